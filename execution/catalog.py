@@ -90,6 +90,7 @@ class Place:
 
     settings: Any = None
     least: RiskMinimum = NOTHING
+    refuses_stale_writes: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

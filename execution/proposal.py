@@ -47,6 +47,7 @@ class Proposal:
     other_id: the same key's object ID in its other form, plain or hashed. It is used if commands already have it.
     reason: an operator's reason, recorded in the journal.
     agent_reason: why the agent proposes it. The approver signs it, but a retry may word it differently.
+    based_on: the reads that the agent made it from. Like the reason, it is no part of the key.
     member_order: the order of the members in its arguments, which the fingerprint does not cover.
     request: the job that the caller says it belongs to (`execution.admission._requests`).
     values_key: for a call without a declared key, the hash of its place and values, filled in by admission.
@@ -83,6 +84,7 @@ class Proposal:
     added_steps: Mapping[str, Any] | None = None
     selected: Selected | None = None
     signed_request: str = ""
+    based_on: tuple[str, ...] = ()
 
     def may_read(self, grant: str, scope: str) -> bool:
         """Whether the proposer has this scope of reads at the proposal's place."""

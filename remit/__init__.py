@@ -72,6 +72,7 @@ if TYPE_CHECKING:
     from execution.core._calls.written_values import WrittenValue
     from execution.core._plans.readiness import Readiness, ReadinessState, Startup
     from execution.core._plans.undo_notes import report_edit
+    from execution.core._stale_reads.replacements import AgentRead, ReplacedValue, Replacements
     from execution.core.outcomes import (
         Absent,
         CannotTell,
@@ -96,6 +97,7 @@ if TYPE_CHECKING:
 __all__ = [
     "CREDENTIAL_MASK",
     "Absent",
+    "AgentRead",
     "Batch",
     "Bounds",
     "Call",
@@ -143,6 +145,8 @@ __all__ = [
     "Receipt",
     "Refused",
     "Rejected",
+    "ReplacedValue",
+    "Replacements",
     "Reply",
     "Result",
     "RetryPolicy",
@@ -199,6 +203,7 @@ _MODULES = (
     "adapters.transport.http",
     "execution.store._drivers.libpq",
     "execution.core._calls.footprint",
+    "execution.core._stale_reads.replacements",
     "execution.core._plans.undo_notes",
 )
 

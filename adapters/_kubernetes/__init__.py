@@ -66,6 +66,7 @@ connector: Final = Connector(
             arguments=ApplyArguments,
             title=titles.apply_title,
             parts=split_manifest,
+            labels=("read_version",),
             is_idempotent=ApplyArguments.names_its_object,
             **Operation(draft_apply).functions(),
             **_EVERY_WRITE,

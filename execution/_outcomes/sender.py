@@ -22,6 +22,7 @@ from typing import Final, Protocol
 from execution._outcomes.events import ConsoleLink, Outcome, OutcomeEvent, build_event, outcome_of
 from execution._outcomes.requests import QueuedRequests
 from execution._outcomes.work_undos import Undone, undone_with
+from execution.core._calls.stale_reads import READ_AGAIN
 from execution.core._plans.selection import is_work_undo
 from execution.core._principals import PERSON
 from execution.core.states import RejectionReason
@@ -188,7 +189,7 @@ class OutcomeSender:
         outcome = await self._outcome_to_report(view)
         if outcome is None:
             return _Report(claim, view)
-        comment = await self._approvers_comment(view)
+        comment = _what_to_read_again(view) or await self._approvers_comment(view)
         event = await self.store.read(partial(build_event, view=view, outcome=outcome, link=self.link, comment=comment))
         if event.message.event_id == claim.sent_event_id:
             return _Report(claim, view)
@@ -282,3 +283,9 @@ def _skip(claim: Claim, view: CommandView | None, conn: Connection) -> None:
         for call in view.group.calls:
             if call.command_id:
                 outcome_queue.add_note(conn, claim.principal, call.command_id)
+
+
+def _what_to_read_again(view: CommandView) -> str | None:
+    if view.error_code not in READ_AGAIN:
+        return None
+    return " ".join(message.text for message in view.messages) or READ_AGAIN[view.error_code]

@@ -14,6 +14,7 @@ from execution.core.identity import differing_arguments, fingerprint, generation
 from execution.core.states import AttemptSettlement
 from execution.proposal import IntakeRefused
 from execution.store._commands import registry
+from execution.store._reads.new_reads import is_new_after_read
 from execution.store.connection import Connection
 
 
@@ -41,9 +42,11 @@ def repetition_key_suffix(conn: Connection, newest: Command | None, incoming: Pl
 
 
 def _asks_again(conn: Connection, newest: Command | None, incoming: PlannedProposal) -> bool:
-    """An agent's own proposal that has only ever expired needs no right to repeat, because it never ran."""
+    """An agent's own proposal that has only ever expired or been stale never ran, so it needs no right to repeat."""
     if newest is None or newest.principal != incoming.proposer.principal:
         return False
+    if is_new_after_read(conn, newest, incoming.proposer.principal, incoming.proposal.based_on):
+        return True
     return expired_to_repeat(conn, newest, None) is not None
 
 

@@ -13,6 +13,7 @@ from execution.core._calls.batches import has_skipped_some, runs_in_batches, sho
 from execution.core._calls.event_ids import failed_event_id
 from execution.core._calls.losses import is_lost
 from execution.core._calls.objects import is_title_hash, stored_objects
+from execution.core._calls.stale_reads import needs_new_read
 from execution.core._plans.groups import Outcome, is_group, link_of, outcome_of, progress_of
 from execution.core.command import Command, SagaState
 from execution.core.identity import fingerprint
@@ -73,6 +74,8 @@ def earlier_command(
     """Describe the command that has the proposal's key. Returns None if it is not the agent's, or is unfinished."""
     is_same = root.principal == proposer.principal and root.request_fingerprint == fingerprint(proposal.arguments)
     if not (is_same and root.is_terminal):
+        return None
+    if needs_new_read(root):  # only a new read makes the same call a new proposal
         return None
     if is_withdrawn_by_agent(root) or has_expired(conn, root):
         return _before_withdrawal(conn, catalog, root, proposal, proposer)

@@ -12,6 +12,7 @@ from execution.catalog import CatalogEntry, Plan, PreviousVersion
 from execution.core._calls.attachments import AGENT_REASON, REQUEST_ID, document_digest, split_off_erasable_params
 from execution.core._calls.objects import OBJECTS
 from execution.core._calls.requests import CORRECTS, FOLLOWS, NORMAL_KEYS, SAME_REQUEST, SAME_VALUES_AS, VALUES_KEYS
+from execution.core._calls.stale_reads import BASED_ON
 from execution.core._decisions.schedules import PARAMETER, LongSchedule
 from execution.core._person import PERSON_PARAMETER, SIGNERS_PARAMETER
 from execution.core._plans.groups import LINK, GroupLink
@@ -133,6 +134,8 @@ def _root_command(incoming: PlannedProposal, key: BusinessKey, policy: str, now:
         params[PARAMETER] = asdict(schedule)
     if proposal.agent_reason:
         params[AGENT_REASON] = proposal.agent_reason
+    if proposal.based_on:
+        params[BASED_ON] = list(proposal.based_on)
     params |= _request_params(incoming)
     if proposer.person:
         params[PERSON_PARAMETER] = proposer.person

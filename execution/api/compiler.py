@@ -27,6 +27,7 @@ from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.member_order import MEMBER_ORDER
 from execution.core._calls.readings import STATE_UNCLEAR
 from execution.core._calls.refusals import REFUSALS
+from execution.core._calls.stale_reads import READ_AGAIN
 from execution.core._decisions.restored_steps import LOOKUP_NEEDS_RESULT, STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core._reviews.verdicts import default_manual_check
 from execution.core.command import StepContext
@@ -41,6 +42,7 @@ _IN_BATCHES: Final = "write in batches, with the limits and checks that the prev
 """Replaces the summary of a connector's step, because batches do not repeat the preview."""
 _MESSAGES: Final = {
     **REFUSALS,
+    **READ_AGAIN,
     **{
         f"{kind}_raised": f"The intent's {kind} code raised an exception. The worker's log has its type and location."
         for kind in ("action", "lookup", "check", "prepare", "client", "probe")

@@ -36,6 +36,7 @@ from execution.store._commands.groups import load_documents
 from execution.store.connection import Connection
 
 if TYPE_CHECKING:  # commands that only read a status import this module
+    from execution.engine._stale_reads.check import ReadCheck
     from execution.engine.leased_saga import LeasedSaga, WorkerContext
 
 DAMAGED: Final = "plan_damaged"
@@ -105,8 +106,12 @@ async def preview_calls(
     listed: Sequence[Mapping[str, str]],
     shown: Sequence[Preview] = (),
     stage: PlanStage = "proposal",
+    reads: ReadCheck | None = None,
 ) -> list[Preview] | CallRefusal | CannotTell:
-    """Preview these calls in order. `shown` has the previews that the approver sees, if these repeat them."""
+    """Preview these calls in order. `shown` has the previews that the approver sees, if these repeat them.
+
+    With `reads`, they are also compared with what the agent has read.
+    """
     digests = [call["sha256"] for call in listed]
     documents = await env.store.hot(lambda conn: _load_documents(conn, digests))
     if None in documents:
@@ -114,7 +119,7 @@ async def preview_calls(
     calls = [StoredCall.of(document) for document in documents if document]
     previews: list[Preview] = []
     with projecting(stage, is_work_undo=is_work_undo(group)) as projection:
-        previewer = CallPreviewer(env, group, projection, calls)
+        previewer = CallPreviewer(env, group, projection, calls, reads)
         for position in range(1, len(calls) + 1):
             found = await previewer.preview(position, shown[position - 1] if position <= len(shown) else None)
             if not isinstance(found, Preview):
@@ -126,7 +131,15 @@ async def preview_calls(
 class CallPreviewer:
     """Previews one call after another. Each diff starts from what the calls before it will have left."""
 
-    def __init__(self, env: WorkerContext, group: Command, projection: Projection, calls: Sequence[StoredCall]) -> None:
+    def __init__(
+        self,
+        env: WorkerContext,
+        group: Command,
+        projection: Projection,
+        calls: Sequence[StoredCall],
+        reads: ReadCheck | None = None,
+    ) -> None:
+        self._reads = reads
         self._env = env
         self._group = group
         self._projection = projection
@@ -148,7 +161,7 @@ class CallPreviewer:
             await env.performer.read(intent.in_group.read_ahead(env.performer.ports, remaining))
         is_independent = position == 1 or (call.strict and call.target not in self._targets)
         previewed = shown.receipts if shown else {}
-        found = await _preview_call(env, group, intent, call, previewed, is_independent=is_independent)
+        found = await _preview_call(env, group, intent, call, previewed, self._reads, is_independent=is_independent)
         if isinstance(found, CannotTell):
             return CallRefusal(position, found.code, found.message) if found.code == TOO_LARGE else found
         if isinstance(found, CheckFinding):
@@ -215,6 +228,7 @@ async def _preview_call(
     intent: CatalogEntry,
     call: StoredCall,
     previewed: Mapping[str, Receipt],
+    reads: ReadCheck | None,
     *,
     is_independent: bool,
 ) -> Preview | CheckFinding | CannotTell:
@@ -228,7 +242,8 @@ async def _preview_call(
     for gate in intent.definition.parts:
         if not isinstance(gate, CheckGate) or not gate.when(call.params):
             continue
-        found = await env.performer.check(gate, replace(_context(env, group, call, receipts), previewed=previewed))
+        context = replace(_context(env, group, call, receipts), previewed=previewed)
+        found = await (reads.run(intent, gate, context) if reads else env.performer.check(gate, context))
         name = gate.name.removeprefix(f"{intent.operation.upper()}_").lower()
         if isinstance(found, Receipt):
             receipts[gate.name] = found

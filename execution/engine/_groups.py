@@ -59,6 +59,7 @@ from execution.engine._group_waits import Holdup, find_holdup
 from execution.engine._long_previews import run_preview
 from execution.engine._own_changes import find_own_change_in_plan
 from execution.engine._readiness import attach_observation
+from execution.engine._stale_reads.previews import read_check_of
 from execution.engine._two_approvers import lacks_second_approver
 from execution.engine.gates import _may_preview_again, _retry_unread_gate, retry_approval_request
 from execution.engine.leased_saga import LeasedSaga
@@ -121,7 +122,7 @@ async def _read_previews(leased: LeasedSaga) -> list[Preview] | SortedUndos | Ca
         from execution.engine._undo_sorting import sort_undos
 
         return await sort_undos(leased.env, root)
-    return await preview_calls(leased.env, root, groups.listed_calls(root))
+    return await preview_calls(leased.env, root, groups.listed_calls(root), reads=read_check_of(leased))
 
 
 async def preview_plan_again(leased: LeasedSaga, asking_id: str) -> Next | None:

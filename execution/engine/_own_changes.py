@@ -20,14 +20,16 @@ from execution.core._decisions.own_changes import OwnChange, changed_objects, ow
 from execution.core._decisions.stale_approvals import is_untouched
 from execution.core._plans.groups import PREVIEW_GATE
 from execution.core._plans.same_finding import same_finding
+from execution.core._stale_reads.replacements import collecting_replacements
 from execution.core.command import SagaState, receipt_json
 from execution.core.definition import CheckGate
 from execution.core.events import FactType
 from execution.core.next_action import Next
-from execution.core.outcomes import CannotTell, Receipt
+from execution.core.outcomes import CannotTell, FailureClass, Receipt, Refused
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine._long_previews import run_preview
+from execution.engine._stale_reads.previews import compare_with_reads
 from execution.engine._write_limits import preview_limit_finding
 from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.policy.approvers import rule_name
@@ -62,8 +64,11 @@ async def _find_own_change(
     return own_change(shown, found, writes)
 
 
-async def preview_after_own_change(leased: LeasedSaga, step_id: str) -> Next | CannotTell | None:
-    """Replace the preview and void its approval. Return None if the step should go on with the preview that it has."""
+async def preview_after_own_change(leased: LeasedSaga, step_id: str) -> Next | CannotTell | Refused | None:
+    """Replace the preview and void its approval. Return None if the step should go on with the preview that it has.
+
+    The write is refused if one of those commands has changed a value that its agent had read and now replaces.
+    """
     previewed = previewed_write(leased.saga)
     # An undo restores one state, and a write that may have been sent is looked up by the preview that it had.
     if previewed is None or undoes(leased.saga.root) or not is_untouched(leased.saga):
@@ -77,16 +82,22 @@ async def preview_after_own_change(leased: LeasedSaga, step_id: str) -> Next | C
     context = leased.context(gate_id)
     # With its earlier result, a connector would keep to the rows and the time of the first preview.
     others = {name: receipt for name, receipt in context.receipts.items() if name != gate.name}
-    result = await run_preview(leased, step_id, env.performer.check(gate, replace(context, receipts=others)))
-    if isinstance(result, CannotTell):
-        return result
-    if not isinstance(result, Receipt):
+    with collecting_replacements() as reported:
+        found = await run_preview(leased, step_id, env.performer.check(gate, replace(context, receipts=others)))
+    if isinstance(found, CannotTell):
+        return found
+    if not isinstance(found, Receipt):
         return None
 
     root = leased.saga.root
-    change = await _find_own_change(env, root.tenant, previewed.result, opened_receipt(result), previewed.began_at_ms)
-    if change is None or await preview_limit_finding(env, root, result):
+    change = await _find_own_change(env, root.tenant, previewed.result, opened_receipt(found), previewed.began_at_ms)
+    if change is None or await preview_limit_finding(env, root, found):
         return None
+    result = await run_preview(leased, step_id, compare_with_reads(leased, context, found, reported))
+    if isinstance(result, CannotTell):
+        return result
+    if not isinstance(result, Receipt):
+        return Refused(failure=FailureClass.BUSINESS, code=result[0].code, message=result[0].message)
 
     def journal_result(draft: UnitOfWork) -> None:
         void_approvals(draft, _void_reason(draft.saga, change))

@@ -19,6 +19,7 @@ from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine._groups import preview_plan_again
 from execution.engine._long_previews import run_preview
+from execution.engine._stale_reads.previews import check_with_reads
 from execution.engine._write_limits import preview_limit_finding
 from execution.engine.gates import retry_approval_request
 from execution.engine.leased_saga import LeasedSaga
@@ -85,7 +86,7 @@ async def _check_again(leased: LeasedSaga, step_id: str, gate: CheckGate[Ports])
     is_waived = leased.saga.approvals[-1].reason == WAIVED
     began_at_ms = leased.env.clock.now_ms()
     with waiving(outdated.data if outdated and is_waived else None):
-        checking = leased.env.performer.check(gate, replace(context, receipts=others))
+        checking = check_with_reads(leased, gate, replace(context, receipts=others))
         result = await run_preview(leased, step_id, checking)
     if isinstance(result, CannotTell):
         return await retry_approval_request(leased, step_id, result)

@@ -251,6 +251,8 @@ async def _renew_outdated_preview(leased: LeasedSaga, command_id: str, turn: Tur
     if turn.line.ahead or not turn.follows_other_write:
         return None
     renewed = await preview_after_own_change(leased, command_id)
+    if isinstance(renewed, Refused):
+        return await _record_unsent(leased, command_id, renewed, None)
     if not isinstance(renewed, CannotTell):
         return renewed
     failure = Refused(

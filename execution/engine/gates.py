@@ -46,6 +46,7 @@ from execution.engine._group_approval import approve_by_group
 from execution.engine._long_previews import run_preview
 from execution.engine._restored_state import ask_person
 from execution.engine._revisions import read_revision
+from execution.engine._stale_reads.previews import check_with_reads
 from execution.engine._two_approvers import reason_for_two
 from execution.engine._write_limits import OutsideAccess, preview_limit_finding
 from execution.engine.conflict_diff import TEXT_BYTES_MAX, store_comparison
@@ -76,8 +77,7 @@ async def _run_check_gate(leased: LeasedSaga, command_id: str) -> Next:
     row = leased.saga.member(command_id)
     gate = leased.definition.part(row.command_type)
     assert isinstance(gate, CheckGate)
-    checking = leased.env.performer.check(gate, leased.context(command_id))
-    result = await run_preview(leased, command_id, checking)
+    result = await run_preview(leased, command_id, check_with_reads(leased, gate, leased.context(command_id)))
     _report_read_to_throttle(leased, command_id, result)
 
     if isinstance(result, CannotTell) and result.code == TOO_LARGE and not _may_preview_again(leased, command_id, gate):

@@ -41,7 +41,7 @@ from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine._restored_state import ask_person
 from execution.engine.leased_saga import Guard, LeasedSaga
 from execution.policy._draft_rules import rule_subject, saves_draft
-from execution.policy._resends import is_computed_resend
+from execution.policy._resends import is_harmless_resend
 from execution.policy.approval_rules import ADD, REASONS, REVOKE, RULE_AMOUNT, ApprovalRule, RuleState, parse_rules
 from execution.policy.approvers import (
     RULE_PREFIX,
@@ -215,7 +215,7 @@ def _matching_rules(
 
     matching: list[ApprovalRule] = []
     reasons: list[str] = []
-    is_resend = is_computed_resend(conn, leased.saga)
+    is_resend = is_harmless_resend(conn, leased.saga)
     for rule in active:
         mismatch = _rule_mismatch(rule, leased, request, approvers, is_resend=is_resend)
         mismatch = mismatch or _token_mismatch(leased, details, rule)
@@ -315,6 +315,8 @@ def _warning_needs_person(saga: SagaState, request: Approval) -> str | None:
     subject = full_subject(saga, request) or {}
     facts = subject.get("facts", {})
     previews = [PreviewData.of(result["data"]) for result in facts.values()]
+    if any(each.is_held_as_stale for each in previews):
+        return "Approval rules do not apply, because a value may have changed since the agent read it."
     if any(each.warning is not None for each in previews):
         return "Approval rules do not apply to a write that may destroy something that Remit cannot show or save."
     if any(each.is_cut_off for each in previews):
@@ -524,7 +526,7 @@ async def verify_rule_approval(drive: LeasedSaga) -> tuple[str | None, Guard | N
             continue
         is_resend = False
         if drive.saga.root.repeat_of is not None and not rule.terms.repeats:
-            is_resend = await env.store.read_for_fence(partial(is_computed_resend, saga=drive.saga))
+            is_resend = await env.store.read_for_fence(partial(is_harmless_resend, saga=drive.saga))
         if _rule_mismatch(rule, drive, approval, env.approvers, is_resend=is_resend) is None:
             return approval.approval_id, partial(_recheck_rule_before_sending, drive, rule, approval)
     return None, None

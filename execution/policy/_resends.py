@@ -5,15 +5,27 @@ from __future__ import annotations
 from typing import Final
 
 from execution.core._calls.footprint import Footprint, previewed_write
+from execution.core._calls.stale_reads import based_on
 from execution.core._decisions.own_changes import keeps_other_changes
 from execution.core._plans.groups import Outcome, outcome_of
 from execution.core.command import SagaState
 from execution.store._commands import registry
+from execution.store._reads.new_reads import is_new_after_read
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound
 
 _RESENDS_MAX: Final = 20
 """A change that was refused more often goes to a person."""
+
+
+def is_harmless_resend(conn: Connection, saga: SagaState) -> bool:
+    """Whether the command follows a new read after a stale one, or sends a computed change again."""
+    root = saga.root
+    if root.repeat_of is None:
+        return False
+    if is_new_after_read(conn, registry.find(conn, root.repeat_of), root.principal, based_on(root)):
+        return True
+    return is_computed_resend(conn, saga)
 
 
 def is_computed_resend(conn: Connection, saga: SagaState) -> bool:

@@ -662,7 +662,7 @@ class CustomApprovalScreen(RequestScreen):
 
     def possible_losses(self) -> list[str]:
         """Return the checks' warnings about what the write may destroy unseen."""
-        warnings = (each.warning for each in self._previews())
+        warnings = (text for each in self._previews() for text in (each.stale_warning, each.warning))
         return [str(warning) for warning in (*warnings, self._placeholder_warning()) if warning]
 
     def _placeholder_warning(self) -> str:
@@ -670,7 +670,8 @@ class CustomApprovalScreen(RequestScreen):
         return unchecked_placeholder(self.saga.root.command_type, self.subject.get("arguments"), results)
 
     def _warns_of_loss(self) -> bool:
-        return any(each.warns_of_loss for each in self._previews()) or bool(self._placeholder_warning())
+        is_lossy = any(each.warns_of_loss or each.stale_warning for each in self._previews())
+        return is_lossy or bool(self._placeholder_warning())
 
     def can_be_outdated(self) -> bool:
         """Whether it shows a diff that a worker can compare with the present value."""

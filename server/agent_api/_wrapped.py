@@ -53,6 +53,7 @@ class WrappedProposeTool(ProposeTool):
 
     grant: str = ""
     has_dry_run: bool = False
+    has_diff: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +87,7 @@ def wrapped_offers(known: catalog.Catalog) -> Iterator[ProposeTool]:
                     intent.revised_by,
                     grant,
                     has_dry_run=(grant, dry_run_name(name)) in known.reads,
+                    has_diff=tool.has_diff,
                 )
 
 

@@ -22,6 +22,7 @@ from capabilities.errors import CredentialError, KeyFileError
 from capabilities.token import Capability
 from execution.bus._signals import PAUSES_S, Signals
 from execution.core._calls.requests import NamedRequest
+from execution.core._calls.stale_reads import BASED_ON
 from execution.core.states import ApprovalState, Blocker
 from execution.ports import Clock, IdGenerator
 from execution.proposal import AcceptedProposal, CommandView, Proposal
@@ -32,6 +33,7 @@ from execution.views._waits.access_end import BOT_INFIX
 from execution.views._waits.same_object import warnings_for_agent
 from server.agent_api._advice.access_notes import AccessNotes
 from server.agent_api._brief_tools import brief_texts
+from server.agent_api._proposals.based_on import parse_based_on, with_based_on
 from server.agent_api._proposals.plans import PlanTool, authorize_plan
 from server.agent_api._proposals.publish_call import publish_call
 from server.agent_api._proposals.reason import has_own_reason, parse_reason, with_reason
@@ -222,7 +224,7 @@ class GatewayTools:
     def texts(self) -> tuple[ToolText, ...]:
         """The tools that are offered."""
         return (
-            *(with_request_id(with_reason(offer.text)) for offer in self._offers),
+            *(with_request_id(with_reason(with_based_on(offer))) for offer in self._offers),
             *(query.text for query in self._queries),
             QUERY if self.gateway.offers(GrantAction.PUBLISH) else QUERY_WITHOUT_SITES,
         )
@@ -357,6 +359,9 @@ class GatewayTools:
             reason = parse_reason(arguments.pop(REASON, None))
         given_id = None if has_own_request_id(offer.text) else arguments.pop(REQUEST_ID, None)
         request_id = chosen_request_id(call.envelope, given_id)
+        based_on: tuple[str, ...] = ()
+        if isinstance(offer, WrappedProposeTool | PlanTool):
+            based_on = parse_based_on(offer, arguments.pop(BASED_ON, None))
         request = await self._validate_call(offer, replace(call, arguments=arguments))
         if isinstance(request, ProposalCall) and not request_id:
             request = request._replace(proposal=await self._as_current_run(request.proposal, call))
@@ -366,6 +371,7 @@ class GatewayTools:
             return await self._report_withdrawal(authorized, request, call)
 
         proposal = replace(authorized.proposal, correlation_id=self._ids.new("req"), trace_id=call.trace_id)
+        proposal = replace(proposal, based_on=based_on)
         if request_id:
             # `propose_publish` can undo too, and the undo of a request's edit is no retry of that edit.
             tool = "undo" if isinstance(request, UndoCall) else offer.text.name

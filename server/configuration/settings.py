@@ -446,6 +446,10 @@ class PlaceSection(RateLimitedSection):
 
     risk: RiskClass = RiskClass.MEDIUM
     """Minimum risk class of the intent's proposals."""
+    stale_writes: Literal["refuse", "warn"] = "warn"
+    """What happens to a write that would replace a value which has changed since its agent read it. With `warn`, a
+    rule can still approve it. `remit wrap` sets `refuse` for a new system.
+    """
 
 
 class IntentSection(PlaceSection):

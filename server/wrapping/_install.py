@@ -11,7 +11,7 @@ import stat
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import tomlkit
 
@@ -35,6 +35,9 @@ from server.wrapping._containers import mounted_paths, runs_container
 from server.wrapping._directory import create_directory
 from server.wrapping._known_servers import KUBECONFIG_SECRET
 from server.wrapping._source import ToolSource, secret_key
+
+NEW_SYSTEM_KEYS: Final = {"stale_writes": "refuse"}
+"""Setup writes these only the first time, so that an existing system keeps its behavior."""
 
 
 def wrapped_server_file(config: Config | None, name: str) -> str:
@@ -176,7 +179,7 @@ def _with_section(home: Path, name: str, keys: Mapping[str, Any], removed: Seque
     text = _files.read_text(home / CONFIG_NAME, bytes_max=CONFIG_BYTES_MAX)
     document: Any = tomlkit.parse(text)
     if name not in document.get("intent", ()):
-        return f"{text.rstrip()}\n\n{tomlkit.dumps({'intent': {name: dict(keys)}})}"
+        return f"{text.rstrip()}\n\n{tomlkit.dumps({'intent': {name: {**keys, **NEW_SYSTEM_KEYS}}})}"
     section = document["intent"][name]
     for key in removed:
         section.pop(key, None)

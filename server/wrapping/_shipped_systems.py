@@ -32,7 +32,7 @@ from server.intents.declared.systems import SystemConnection
 from server.intents.loading import load_intent, load_server
 from server.intents.places import places_of
 from server.intents.registry import build_catalog
-from server.wrapping._install import wrapped_server_file, write_with_undo
+from server.wrapping._install import NEW_SYSTEM_KEYS, wrapped_server_file, write_with_undo
 
 SaveSecret = Callable[[Setting, str], str]
 """Takes a secret's setting and its value, and returns the file that the setting must name."""
@@ -88,6 +88,8 @@ def _settings_text(home: Path, setup: Setup, answers: Answers, file: str, save_s
     tables: dict[Setting, dict[str, Any]] = {("intent", name): {} for name in setup.sections}
     if not setup.intents:
         tables["intent", setup.name]["file"] = file
+        if setup.name not in load_config(home).settings.intent:
+            tables["intent", setup.name] |= NEW_SYSTEM_KEYS
     for table, settings in answers.settings.items():
         tables.setdefault(table, {}).update(settings)
     for table, values in answers.secrets.items():

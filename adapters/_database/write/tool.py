@@ -31,6 +31,7 @@ from adapters._database.rows.source import StoredRows
 from adapters._database.side_effects import learned, report
 from adapters._database.side_effects.model import Counts, TableEffect, encode
 from adapters._database.side_effects.observer import Observer
+from adapters._database.stale_reads.replacements import replacements_of
 from adapters._database.tools import SQL_CHANGE, SQL_UNDO, SqlWrite
 from adapters._database.undo import saved_rows
 from adapters._database.undo import transaction as undo
@@ -67,7 +68,7 @@ async def _preview(call: Call[SqlWrite, Database]) -> Preview:
     shown = replace(shown, state=found.signed_state, former_state=found.state)
     shown = _with_memo(shown, found, pinning)
     if call.stage != "write":
-        shown = replace(shown, footprint=footprint_of(found))
+        shown = replace(shown, footprint=footprint_of(found), replacements=partial(replacements_of, call.client, found))
     former = await former_forecast(call.client, call.args.statements, earlier, call.planned["written"])
     if former := former or found.without_nullable_keys:
         shown = replace(shown, former_state=former.state)

@@ -8,15 +8,17 @@ from collections.abc import Iterator
 from typing import Any, Final, Literal, Self
 
 from pydantic import BaseModel, ConfigDict, Field, model_validator
+from pydantic.json_schema import SkipJsonSchema
 
 from adapters._kubernetes.drafting.startups import WaitReadySeconds
 from adapters._kubernetes.objects.content import SERVER_METADATA
-from adapters._kubernetes.objects.fields import Object
+from adapters._kubernetes.objects.fields import Object, dig
 from adapters._kubernetes.objects.yaml import checked_copy, read_documents
 from remit import Rejected
 
 KIND_HELP: Final = "As in kubectl: Deployment, deploy, or widgets.example.com."
 NAMESPACE_HELP: Final = "Omit it for the default namespace, or if the kind has none."
+_VERSION_CHARS_MAX: Final = 100
 _COUNTERS: Final = frozenset({"deployment.kubernetes.io/revision", "deprecated.daemonset.template.generation"})
 
 
@@ -29,6 +31,8 @@ class ApplyArguments(Arguments):
     namespace: str = Field("", max_length=253, description="For objects that name none. Omit it for the default.")
     run_cronjob: str = Field(default="", max_length=52, description="Instead of a manifest: a CronJob to run now.")
     wait_ready_seconds: WaitReadySeconds = None
+    # `split_manifest` keeps an object's resourceVersion here, where it is no part of the call's key.
+    read_version: SkipJsonSchema[str] = Field(default="", max_length=_VERSION_CHARS_MAX)
 
     @model_validator(mode="after")
     def _require_one_source(self) -> Self:
@@ -52,6 +56,15 @@ class ApplyArguments(Arguments):
         if not objects:
             raise Rejected("invalid_manifest", "The manifest contains no object.")
         return objects
+
+    def resource_version(self) -> str:
+        """Return the version that the manifest of one object was made from, if it says."""
+        return self.read_version or self.resource_versions()[0]
+
+    def resource_versions(self) -> list[str]:
+        """Return that version of each object."""
+        documents = read_documents(self.manifest) if isinstance(self.manifest, str) else [self.manifest]
+        return list(map(_resource_version, _items(documents)))
 
     def body(self) -> Object:
         first, *others = self.objects()
@@ -115,6 +128,10 @@ class PatchArguments(ObjectArguments):
             "A JSON patch is one list of operations with op and path. Any other patch is one mapping of fields.",
         )
 
+    def resource_version(self) -> str:
+        """Return the version that the patch was made from, if it says."""
+        return "" if self.patch is None else _resource_version(self.body())
+
     def shifts_items(self) -> bool:
         """Whether it adds or removes a list item by position, so that a second run would change the list again."""
         try:
@@ -135,7 +152,12 @@ def split_manifest(args: ApplyArguments) -> list[ApplyArguments]:
     if len(objects) == 1:
         return [args]
     texts = (json.dumps(each, ensure_ascii=False) for each in objects)
-    return [args.model_copy(update={"manifest": text}) for text in texts]
+    parts = zip(texts, args.resource_versions(), strict=True)
+    return [args.model_copy(update={"manifest": text, "read_version": version}) for text, version in parts]
+
+
+def _resource_version(document: Any) -> str:
+    return str(dig(document, "metadata", "resourceVersion") or "")[:_VERSION_CHARS_MAX]
 
 
 def _items(documents: list[Any]) -> Iterator[Any]:

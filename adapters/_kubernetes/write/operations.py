@@ -29,6 +29,7 @@ from adapters._kubernetes.preview.budgets import BREAKS_BUDGET, within_budgets
 from adapters._kubernetes.preview.consequences import is_final_removal, is_too_large_to_save
 from adapters._kubernetes.preview.dependents import Dependents, find_dependents
 from adapters._kubernetes.preview.previews import preview_of
+from adapters._kubernetes.preview.replacements import DraftValues
 from adapters._kubernetes.preview.surroundings import has_approved_surroundings, with_surroundings
 from adapters._kubernetes.preview.undo_scope import as_saved, saved_scope, with_scope
 from adapters._kubernetes.preview.users import Users, find_users
@@ -93,6 +94,7 @@ class Operation:
         former_state = preview.state | {"object": draft.former_state}
         if draft.deletes_pod and former_state == preview.state:
             former_state |= {BREAKS_BUDGET: True}  # an approval despite a broken budget holds once it has recovered
+        preview = replace(preview, replacements=DraftValues(draft, call.args).replacements)
         return replace(preview, startup=startup_of(call, draft), former_state=former_state)
 
     async def save(self, call: KubeCall) -> Object:

@@ -61,6 +61,7 @@ from execution.core._decisions.restored_steps import STATE_CHANGED, STATE_NOT_RE
 from execution.core._plans.projection import Projection, active_projection
 from execution.core._plans.readiness import WAIT_MAX_S
 from execution.core._plans.same_finding import same_finding
+from execution.core._stale_reads.replacements import Replacements, report_replacements
 from execution.core.command import StepContext
 from execution.core.definition import Action, CheckFinding
 from execution.core.events import canonical
@@ -273,6 +274,7 @@ class ConnectorBinding(BoundIntent):
             with catch_user_errors(f"showing the preview of {self.intent.name}"):
                 if self.operation is self.write:  # an undo restores values that Remit has saved whole
                     refuse_lossy_changes(preview.changes, call.args.model_dump(), call.settings)
+                    report_replacements(preview.replacements or _unlisted_replacements)
                 if not for_page:
                     # Only a page needs the list of all changes, which takes long to mask and compress.
                     preview = replace(preview, changes=replace(preview.changes, all_changes=()))
@@ -542,6 +544,10 @@ class ConnectorBinding(BoundIntent):
         if isinstance(result, Absent):
             return result
         return _ask_operator(STATE_NOT_RECORDED, result.message)
+
+
+def _unlisted_replacements() -> Replacements:
+    return Replacements(is_complete=False, advice="Leave out `based_on`.")
 
 
 async def _load_saved_value(ports: Ports, root_id: str) -> Any:

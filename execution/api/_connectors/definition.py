@@ -15,6 +15,7 @@ from execution.core._plans.readiness import Startup
 
 if TYPE_CHECKING:  # only previews need it
     from execution.core._calls.footprint import Footprint
+    from execution.core._stale_reads.replacements import Replacements
 
 Fact = str | int | Sequence[str]
 STATE_BYTES_MAX: Final = 65_536
@@ -111,6 +112,8 @@ class Preview:
             say that the write can be undone. They must not quote the system's content.
         footprint: The fields that the write reads and sets. With it, a write that other commands have outdated is
             previewed again instead of failing. It is not needed at the stage "write".
+        replacements: Returns the values that the write changes. With it, a write is refused if one that it replaces
+            has changed since the agent read it. Remit calls it only for the previews that it compares with reads.
     """
 
     changes: ChangeList
@@ -128,6 +131,7 @@ class Preview:
     timeout_s: float = 0.0
     undo_limits: str = ""
     footprint: Footprint | None = field(default=None, repr=False)
+    replacements: Callable[[], Replacements] | None = field(default=None, repr=False, compare=False)
 
 
 @dataclass(frozen=True)

@@ -49,6 +49,8 @@ async def require_approved_state(watch: Watch, now: Readings, ctx: AnyContext, p
             continue
         if name == CURRENT and _is_same_edit(watch, ctx, preview, found):
             continue
+        if preview.is_based_on_reads:  # the earlier proposals may be those of another worker with the same name
+            raise Unprepared(FailureClass.BUSINESS, guard)
         if name == CURRENT and await _has_only_own_additions(ctx, ports, preview, found):
             continue
         own = await _own_changes(ctx, ports, found.object, approved[state_field(name)])

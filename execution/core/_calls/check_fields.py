@@ -81,6 +81,14 @@ TIMEOUT_FIELD: Final = "remit_timeout_s"
 """The seconds that a connector's preview asked for its write, if they exceed the write's own timeout."""
 DIFFERENCE_FIELD: Final = "remit_difference"
 """In a repeated preview of a connector, a sentence that says what has changed since the first."""
+VALUES_FIELD: Final = "remit_values"
+"""The values that the write changes, as compressed digests. They explain a difference to the agent's later writes."""
+STALE_FIELD: Final = "remit_stale"
+"""The warning that a value has changed, or may have, since the agent read it."""
+HELD_AS_STALE_FIELD: Final = "remit_stale_held"
+"""Marks such a write on a system that refuses stale writes. No rule approves."""
+BASED_ON_FIELD: Final = "remit_based_on"
+"""Marks a write that names its reads. It does not follow its agent's earlier calls."""
 LOCATION_CHECK: Final = "location_changed"
 """The check whose result has the `url` at which a wrapped call acts."""
 _ANNOUNCES_LOSS: Final = re.compile("lost for good|Remit does not save")
@@ -135,6 +143,12 @@ class PreviewData:
     context_switch_id: str | None = _stored_as(CONTEXT_FIELD)
     is_named: bool | None = _stored_as(NAMED_FIELD)
     is_advisory: bool | None = _stored_as(ADVISORY_FIELD)
+
+    # From the comparison with the agent's reads
+    packed_values: str | None = _stored_as(VALUES_FIELD)
+    stale_warning: str | None = _stored_as(STALE_FIELD)
+    is_held_as_stale: bool | None = _stored_as(HELD_AS_STALE_FIELD)
+    is_based_on_reads: bool | None = _stored_as(BASED_ON_FIELD)
 
     # In a plan
     follows_earlier_calls: bool | None = _stored_as(FOLLOWS_FIELD)

@@ -12,6 +12,7 @@ from execution.core._agent_withdrawal import WITHDRAWN_BY_AGENT
 from execution.core._calls.media import split_media
 from execution.core._calls.preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
 from execution.core._calls.refusals import CONTEXT_SWITCHED, REFUSALS
+from execution.core._calls.stale_reads import READ_AGAIN, READ_AGAIN_ADVICE
 from execution.core._calls.undo import NOTHING_TO_UNDO
 from execution.core._decisions.outage import is_outage
 from execution.core._plans.groups import (
@@ -329,6 +330,8 @@ def _after_stop(view: CommandView, saga: SagaState, group: GroupView, problems: 
     advice = _advice_after_partial_run(group) if is_partial else _CORRECT if is_correctable else None
     if is_correctable and not is_partial and any(call.undoes for call in group.calls):
         advice = _advice_after_refused_undo(group)
+    if is_correctable and code in READ_AGAIN:
+        advice = READ_AGAIN_ADVICE
     if is_work_undo(saga.root):
         advice = "A person asked for this undo, and decides about the rest. Do not write old values back."
     view = view.with_outcome("is only partly done" if is_partial else "was not carried out", *filter(None, sentences))

@@ -158,8 +158,9 @@ def _with_preview(call: CallView, preview: Preview) -> CallView:
         for gate, each in receipts.items()
         if checked[gate].diff is None and not has_only_own_fields(each.data)
     }
-    warnings = [str(each.warning or "") for each in checked.values()]
-    losses = [str(each.warning) for each in checked.values() if each.warns_of_loss]
+    stale = [str(each.stale_warning or "") for each in checked.values()]
+    warnings = stale + [str(each.warning or "") for each in checked.values()]
+    losses = stale + [str(each.warning) for each in checked.values() if each.warns_of_loss]
     if not call.undoes:
         placeholder = unchecked_placeholder(call.intent, call.arguments, (each.data for each in receipts.values()))
         warnings.append(placeholder)

@@ -13,6 +13,7 @@ from execution.core._calls.attachments import full_receipt
 from execution.core._calls.changes import ChangeList
 from execution.core._calls.check_fields import APPROVED_FIELD, PreviewData
 from execution.core._calls.preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
+from execution.core._calls.stale_reads import READ_AGAIN
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import Outcome, outcome_of
@@ -55,6 +56,8 @@ def with_connector_status(view: CommandView, saga: SagaState, catalog: Catalog) 
         return view.with_message(replace(message, outcome=_STORED)) if message.is_completion else view
     was_refused = view.ending == "failed" and outcome_of(saga) is Outcome.FAILED
     if not was_refused or not (view.messages or view.error_code == ErrorCode.CURRENT_VALUE_CHANGED):
+        return view
+    if view.error_code in READ_AGAIN:
         return view
     if undoes(saga.root):
         return replace(view, revision_advice=_NOT_UNDONE)

@@ -25,6 +25,7 @@ from execution.core._calls.read_back import (
     UNFINISHED,
 )
 from execution.core._calls.refusals import REFUSALS
+from execution.core._calls.stale_reads import READ_AGAIN, READ_AGAIN_ADVICE
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import CommandKind
 from execution.proposal import CommandView, StatusMessage
@@ -42,12 +43,16 @@ _NOT_SHOWN_YET: Final = (
 
 def with_possible_losses(view: CommandView, saga: SagaState) -> CommandView:
     """Give the agent the warnings that the approver gets, and let it correct a call that was refused for a loss."""
-    if view.done:
+    if view.done and view.error_code in READ_AGAIN:
+        return replace(view, next_action="fix_input", revision_advice=READ_AGAIN_ADVICE)
+    if view.done and view.ending != "completed":
         return replace(view, next_action="fix_input") if view.error_code in REFUSALS else view
     checks = (row.receipt for row in saga.members if row.kind is CommandKind.GATE and row.receipt)
     previews = [PreviewData.of(full_receipt(saga, parse_receipt(receipt)).data) for receipt in checks]
-    warnings = [each.warning for each in previews]
-    if any(each.is_cut_off for each in previews):
+    warnings = [each.stale_warning for each in previews]  # these stay, because a rule may have approved at once
+    if not view.done:
+        warnings += [each.warning for each in previews]
+    if not view.done and any(each.is_cut_off for each in previews):
         warnings.append(_CUT_OFF)
     return replace(view, warnings=(*filter(None, warnings), *view.warnings))
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from execution.core._calls.batches import SKIPPED_SOME
+from execution.core._calls.stale_reads import READ_AGAIN
 from execution.proposal import RUNS_ONCE_ADVICE, AcceptedProposal, CommandView
 from server.agent_api._repeats.repeated_calls import Duplicate
 from server.agent_api.results import CommandStatus, keep_failures
@@ -71,6 +72,8 @@ def as_duplicate(
 
 
 def _how_to_repeat(answer: CommandStatus, view: CommandView, accepted: AcceptedProposal) -> str | None:
+    if view.error_code in READ_AGAIN:  # a new read makes the same call a new proposal
+        return None
     # A repeat of a change that ran in part would make that part twice.
     is_partial = view.progress or view.error_code == SKIPPED_SOME or view.answers.executed == "partly"
     if accepted.repeat_advice and view.done and (view.undone_by or not is_partial):

@@ -15,9 +15,12 @@ from functools import partial
 from execution.admission._expired import expired_to_repeat
 from execution.admission._repeats import EarlierCommand, EarlierWrite, earlier_command, newest_with_key
 from execution.core._calls.objects import is_title_hash
+from execution.core._calls.stale_reads import needs_new_read
 from execution.core.command import Command
+from execution.core.identity import fingerprint
 from execution.proposal import GroupCall, Proposal, Proposer
 from execution.store._batches.jobs import PrefetchingWork
+from execution.store._reads.new_reads import has_read_again
 from execution.store.connection import Connection
 from server.agent_api._queries.reads import ReadService
 from server.agent_api._queries.write_checks import read_writes
@@ -60,13 +63,15 @@ class RepeatedCalls:
     def _after_expiry(
         self, proposal: Proposal, proposer: Proposer, conn: Connection
     ) -> tuple[Proposal, Command | None, EarlierCommand | None]:
-        """Like `_find_earlier`, but first make the proposal a repeat if it asks again for one that has expired."""
+        """Like `_find_earlier`, but first make the proposal a repeat if it asks again for an expired or stale one."""
         catalog = self.reads.catalog
         newest = newest_with_key(conn, catalog, proposal, proposer)
         if newest is None or newest.principal != proposer.principal:
             return proposal, newest, None
         if expired_id := expired_to_repeat(conn, newest, proposal.repeat_of):
             proposal = replace(proposal, repeat_of=expired_id)
+        elif proposal.repeat_of is None and _follows_new_read(conn, newest, proposal):
+            proposal = replace(proposal, repeat_of=newest.command_id)
         is_built_in = not proposal.calls and catalog.intents[proposal.intent].tool is None
         if is_built_in or proposal.repeat_of is not None:
             return proposal, newest, None
@@ -131,3 +136,8 @@ class RepeatedCalls:
             if shown[each.command_id] is None and (each.is_undone or each.is_overwritten):
                 shown[each.command_id] = False
         return shown
+
+
+def _follows_new_read(conn: Connection, newest: Command, proposal: Proposal) -> bool:
+    is_same = needs_new_read(newest) and newest.request_fingerprint == fingerprint(proposal.arguments)
+    return is_same and has_read_again(conn, newest, proposal.based_on)

@@ -33,6 +33,7 @@ def read_operation(system: str, name: str, read: Read, places: Mapping[str, Plac
         run=partial(_run_read, system, read, ToolModel(read.arguments), places),
         secrets=lambda place: secrets_of(places[place].settings) if place in places else (),
         timeout_s=_TIMEOUT_S,
+        connector_name=read.name,
     )
 
 

@@ -19,6 +19,7 @@ from execution.core._calls.check_fields import PreviewData, WarningKind
 from execution.core._calls.readings import ABSENT, CURRENT, Reading
 from execution.core._calls.refusals import CUT_TEXT, has_cut_text
 from execution.core._plans.projection import active_projection
+from execution.core._stale_reads.replacements import report_replacements
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.engine._rollback_promises import NOT_READ
 from execution.text._plurals import plural
@@ -30,6 +31,7 @@ from server.intents._pairs.inverse import PairInverse
 from server.intents._pairs.naming import readable_address
 from server.intents._pairs.planned import EarlierCalls, after_earlier_calls, follows_other_calls
 from server.intents._pairs.promises import first_terms, renewed_terms
+from server.intents._pairs.replacements import UNREAD_OBJECT, PairedValues
 from server.intents._pairs.responses import FAILED, NotShown
 from server.intents._pairs.state import NAME, NAME_LABEL, ObjectState
 from server.intents._pairs.surroundings import location_labels
@@ -79,7 +81,7 @@ async def _later_preview(watch: PairWatch, inverse: PairInverse, call: PairedCal
         state = state.under(first_terms(state, await _second_reading(watch, state, ctx), ctx))
     elif not call.terms.is_former:
         state = state.under(renewed_terms(state, ctx))
-    return _describe(state, page, inverse, ctx)
+    return _describe(watch, state, page, inverse, ctx)
 
 
 def _was_absent_in_plan(ctx: DeclaredContext) -> bool:
@@ -97,7 +99,7 @@ async def _first_preview(watch: PairWatch, inverse: PairInverse, call: PairedCal
     except TimeoutError:
         return _unread(call, ctx, "the read took too long")
     second = await _second_reading(watch, state, ctx)
-    return _describe(state.under(first_terms(state, second, ctx)), page, inverse, ctx)
+    return _describe(watch, state.under(first_terms(state, second, ctx)), page, inverse, ctx)
 
 
 async def _second_reading(watch: PairWatch, state: ObjectState, ctx: DeclaredContext) -> ObjectState | None:
@@ -110,7 +112,9 @@ async def _second_reading(watch: PairWatch, state: ObjectState, ctx: DeclaredCon
     return second
 
 
-def _describe(state: ObjectState, page: PartialList | None, inverse: PairInverse, ctx: DeclaredContext) -> PreviewData:
+def _describe(
+    watch: PairWatch, state: ObjectState, page: PartialList | None, inverse: PairInverse, ctx: DeclaredContext
+) -> PreviewData:
     call = state.call
     pair = call.pair
     may_be_new = pair.is_guarded and (pair.absent or pair.raw or call.method == "PUT")
@@ -118,6 +122,7 @@ def _describe(state: ObjectState, page: PartialList | None, inverse: PairInverse
         return _unread(call, ctx, _NOT_FOUND)
     if pair.action == "count":
         return _count(state, ctx)
+    report_replacements(PairedValues(state, watch.reads[pair.read], secrets_of(ctx.settings)).replacements)
     if not pair.is_guarded:
         return _named(state, ctx)
     return _guarded(state, page, inverse, ctx)
@@ -128,6 +133,7 @@ def _unread(call: PairedCall, ctx: DeclaredContext, reason: str) -> PreviewData:
     if call.pair.is_guarded:
         _refuse_uncompared_cut_text(call, call.given, ctx)
         may_create = reason == _NOT_FOUND and not call.deletes_something
+        report_replacements(lambda: None if may_create else UNREAD_OBJECT)
         return _unguarded(call, ctx, problem, may_create=may_create)
     unknown = Change(kind=call.pair.noun, name="", action=ChangeAction.UNKNOWN)
     return PreviewData(changes_json=_as_json(ChangeList((unknown,), notes=(f"{problem}.", _ONLY_NAMED)), ctx))

@@ -96,7 +96,8 @@ class WrappedServer:
         self.name = file.name
         self.file = file
         reviewed = ReviewedTools(file.reviewed_input, runtime.history and runtime.history / file.name)
-        self._runtime = replace(runtime, reviewed=reviewed)
+        offered_reads = {tool.name: tool.declaration for tool in file.tools if tool.is_read}
+        self._runtime = replace(runtime, reviewed=reviewed, reads=offered_reads)
         self._writes = {tool.name for tool in file.tools if not tool.is_read}
         self._reads = {tool.name: tool for tool in (*file.pair_reads, *file.tools) if tool.is_read}
         self._profiled = {tool.name for tool in file.tools if tool.has_profile}

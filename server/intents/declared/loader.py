@@ -160,7 +160,7 @@ def _build_intent(
             erasable=declaration.erasable,
             plain_key=declaration.plain_key,
             steps=list(_build_steps(declaration)),
-            checks=list(_build_checks(declaration)),
+            checks=list(_build_checks(declaration, runtime)),
             connect=partial(SystemConnections, declaration, runtime),
             object_version=declaration.object_version and field_name(declaration.object_version),
             title=partial(_render_title, declaration) if declaration.title else None,
@@ -276,11 +276,11 @@ def _schema_check(declaration: Declaration, until: str | None) -> Iterator[Check
         yield Check(SCHEMA_CHANGED, partial(check_tools_unchanged, declaration), message=_TOOL_CHANGED, until=until)
 
 
-def _build_checks(declaration: Declaration) -> Iterator[Check]:
+def _build_checks(declaration: Declaration, runtime: IntentRuntime) -> Iterator[Check]:
     yield from _schema_check(declaration, until=declaration.steps[0].name)
     for check in declaration.checks:
         test = partial(run_check, declaration, check)
         with _errors_at_key(f"checks.{check.name}"):
             yield Check(check.name, test, message=check.message, on_failure=check.on_failure, until=check.until)
-    if compared := current_check(declaration):
+    if compared := current_check(declaration, reads=runtime.reads):
         yield compared

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -13,6 +13,7 @@ from adapters.upstream.calls import RequestSender as RequestSender
 
 if TYPE_CHECKING:
     from server.intents.declared._schemas.tool_updates import ReviewedTools
+    from server.intents.declared.schema import Declaration
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -25,6 +26,7 @@ class IntentRuntime:
     directory: the working directory of MCP servers.
     home: where operators' sign-ins are stored.
     reviewed: a wrapped server's reviewed schemas. Without them, any change of a tool's schemas stops its calls.
+    reads: a wrapped server's read tools by name, whose results a write's `current` value is compared with.
     """
 
     history: Path | None = None
@@ -33,3 +35,4 @@ class IntentRuntime:
     directory: Path | None = None
     home: Path | None = None
     reviewed: ReviewedTools | None = None
+    reads: Mapping[str, Declaration] = field(default_factory=dict, compare=False)

@@ -55,6 +55,7 @@ WITHOUT_EFFECT = {
     "_valid_path_segments: if not text or": "saves splitting a text whose segments cannot be valid",
     "_command_id_if_visible: if command_id is None": "saves a query that would find nothing",
     "is_computed_resend: if earlier_id is None": "saves a query that would find nothing",
+    "is_harmless_resend: if root.repeat_of is None": "saves a query that would find nothing",
     "find_signed_undo: if not requester_of(root)": "saves a query, after which the signer would not match",
     "has_persons_authority: if not requester_of(root)": "saves a read that begins with the same condition",
 }

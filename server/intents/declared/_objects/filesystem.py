@@ -12,9 +12,9 @@ import hashlib
 import posixpath
 import re
 import unicodedata
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Any, Final
 
 from adapters.upstream.responses import CallResponse
 from execution.core._calls.readings import MAYBE_NOT_TEXT, NOT_TEXT, Reading
@@ -24,6 +24,8 @@ Probe = Callable[[str, str], Awaitable[CallResponse | None]]
 PROBES: Final = ("bytes", "info", "listing")
 _NAMED_IN_ERROR: Final = re.compile(r"E(?:NOENT|NOTDIR): [^,]*, scandir '(.*)'", re.DOTALL)
 _MISSING_PARENT: Final = re.compile(r"Parent directory does not exist: (.*)", re.DOTALL)
+WHOLE_FILE_READS: Final = ("read_text_file", "read_file", "read_multiple_files")
+_BETWEEN_FILES: Final = "\n---\n"
 _NO_SUCH_FILE: Final = ".remit-probe"
 
 
@@ -84,6 +86,26 @@ class FileInspector:
             return base64.b64decode(block["data"] if "data" in block else block["resource"]["blob"], validate=True)
         except (KeyError, TypeError, binascii.Error):
             return None
+
+
+def files_in_read(arguments: Mapping[str, Any], response: CallResponse) -> dict[str, CallResponse]:
+    """Return, by path, what `read_text_file` would have returned for each whole file of one of `WHOLE_FILE_READS`."""
+    paths = arguments.get("paths")
+    if not isinstance(paths, list):
+        is_whole = not (arguments.get("head") or arguments.get("tail"))
+        return {str(arguments.get("path")): response} if is_whole else {}
+    text = _BETWEEN_FILES + response.text
+    headings = [f"{_BETWEEN_FILES}{path}:" for path in dict.fromkeys(paths)]
+    if response.is_error or any(text.count(each) != 1 for each in headings):  # a file can contain a heading
+        return {}
+    starts = [*map(text.index, headings), len(text)]
+    files = {}
+    for number, path in enumerate(dict.fromkeys(paths)):
+        entry = text[starts[number] + len(headings[number]) : starts[number + 1]]
+        is_error = not entry.startswith("\n")
+        content = entry.removeprefix(" Error - ") if is_error else entry[1:-1]
+        files[path] = CallResponse(text=content, body=None, is_error=is_error)
+    return files
 
 
 def _name_in_error(message: str, path: str) -> str | None:

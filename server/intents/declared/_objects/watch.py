@@ -145,7 +145,7 @@ class DeclaredWatch:
             if value is not None and value is not False:
                 return Reading.of(value, name)
         response = await self.call(table, ctx, scope)
-        reading, value = self._reading_of(table, response, scope)
+        reading, value = self.reading_of(table, response, scope)
         if table.then and response and not (reading.missing or is_absent(table, response, scope)):
             return (await self._read_further(table, ctx, {**scope, "first": value})).named(name)
         if reading.missing and (inspector := self.inspector(table, ctx, scope)):
@@ -164,7 +164,7 @@ class DeclaredWatch:
             return Reading.unreadable()
         return Reading(value=value, digest=Reading.of(comparable(table, value)).digest)
 
-    def _reading_of(self, table: CurrentValueTable, response: CallResponse | None, scope: Scope) -> tuple[Reading, Any]:
+    def reading_of(self, table: CurrentValueTable, response: CallResponse | None, scope: Scope) -> tuple[Reading, Any]:
         """Also return the value as it arrived, even if it may not be exact."""
         name = object_name(table, scope)
         if response is None:

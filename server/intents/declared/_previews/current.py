@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -18,6 +19,7 @@ from execution.core._calls.readings import CURRENT, Reading
 from execution.core._calls.signed_changes import PLAIN_KIND
 from execution.core._plans.projection import active_projection
 from execution.core._plans.same_finding import is_same_result
+from execution.core._stale_reads.replacements import Replacements, report_replacements
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.views.titles import shorten_title
@@ -53,22 +55,27 @@ from server.intents.declared.schema import CurrentValueTable, Declaration
 CHANGED_MESSAGE: Final = "The value changed after the approver's diff was made. Read it again before you propose again."
 _PARTS_MAX: Final = 2_000
 _BEFORE_EARLIER_CALLS: Final = "… This is the present value. Earlier calls of the plan may change it first."
+_Reads = Mapping[str, Declaration]
 
 
-def current_check(declaration: Declaration, current: CurrentValueTable | None = None) -> Check | None:
+def current_check(
+    declaration: Declaration, current: CurrentValueTable | None = None, reads: _Reads | None = None
+) -> Check | None:
     """Return the check. It ends with the first step, which may itself change the value."""
     current = current or declaration.current
     if current is None:
         test: Any = partial(preview_watched_objects, declaration) if needs_preview(declaration) else None
     else:
         compares = _compare_with_reading if declaration.compares_readings else _compare_with_current
-        test = partial(compares, declaration, current)
+        test = partial(compares, declaration, current, reads or {})
     if declaration.warn or declaration.limits:
         test = partial(with_warnings, declaration, test)
     return Check(CHANGED, test, message=CHANGED_MESSAGE, until=declaration.steps[0].name) if test else None
 
 
-async def _compare_with_current(declaration: Declaration, current: CurrentValueTable, ctx: DeclaredContext) -> Result:
+async def _compare_with_current(
+    declaration: Declaration, current: CurrentValueTable, reads: _Reads, ctx: DeclaredContext
+) -> Result:
     """An outage is waited out. Any other error does not block the write, but the approver is warned of it."""
     scope = _expression_scope(declaration, ctx)
     try:
@@ -85,6 +92,8 @@ async def _compare_with_current(declaration: Declaration, current: CurrentValueT
     value = None if response.is_error else evaluate(current.value or default, response.add_to_template_scope(scope))
     value = keep_written_fields(proposed, value) if current.partial else value
     is_missing = is_absent(current, response, scope)
+    reading = Reading.unreadable() if response.is_error and not is_missing else Reading.of(value)
+    _report_current_value(declaration, current, reads, ctx, (reading, proposed))
     await note_affected_objects(declaration, ctx, scope)
     if _depends_on_earlier_call(declaration, current, ctx, proposed, is_absent=is_missing):
         return own_result(ctx, PreviewData(follows_earlier_calls=True, state_digest=Reading.of(value).digest).stored())
@@ -106,13 +115,41 @@ async def _compare_with_current(declaration: Declaration, current: CurrentValueT
     return own_result(ctx, PreviewData.of(result.data).with_warning(page.warning, WarningKind.LOSS).stored())
 
 
+def _report_current_value(
+    declaration: Declaration,
+    current: CurrentValueTable,
+    reads: _Reads,
+    ctx: DeclaredContext,
+    sides: tuple[Reading, Any],
+) -> None:
+    def describe() -> Replacements | None:
+        from server.intents.declared._previews.replacements import CurrentValue  # only workers get here
+
+        reading, proposed = sides
+        scope = _expression_scope(declaration, ctx)
+        return CurrentValue(
+            declaration=declaration,
+            table=current,
+            reads=reads,
+            ctx=ctx,
+            scope=scope,
+            reading=reading,
+            proposed=proposed,
+        ).replacements()
+
+    if reads:
+        report_replacements(describe)
+
+
 def _steady_digest(current: CurrentValueTable, value: Any, proposed: Any) -> str | None:
     from server.intents.declared._fields.api_guards import steady_digest  # only workers get here
 
     return steady_digest(current, value, proposed)
 
 
-async def _compare_with_reading(declaration: Declaration, current: CurrentValueTable, ctx: DeclaredContext) -> Result:
+async def _compare_with_reading(
+    declaration: Declaration, current: CurrentValueTable, reads: _Reads, ctx: DeclaredContext
+) -> Result:
     """Return what the approver is shown, with the digests that the write must find again."""
     scope = _expression_scope(declaration, ctx)
     if current.dry_run and condition_holds(current.dry_run, scope):
@@ -120,6 +157,8 @@ async def _compare_with_reading(declaration: Declaration, current: CurrentValueT
     watch = DeclaredWatch(declaration)
     reading = await read_as_planned(declaration, current, ctx, scope)
     value, proposed = watch.sides(ctx, reading or Reading.unreadable())
+    if reading is not None:  # before the plan's objects get this call's result
+        _report_current_value(declaration, current, reads, ctx, (reading, proposed))
     is_predicted = proposed is not None or not current.proposes_from_state
     if (objects := planned_objects(declaration, ctx)) and (name := object_name(current, scope)):
         objects.write(name, Reading.of(proposed) if is_predicted else None)

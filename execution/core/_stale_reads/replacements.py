@@ -1,0 +1,123 @@
+"""What a kind of system says about a write: which values it replaces, and what a read showed of them."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass
+from functools import cached_property
+from json import loads
+from typing import Any, ClassVar, Final, Literal
+
+
+@dataclass(frozen=True)
+class AgentRead:
+    """An earlier read of the agent. Search the two texts before you use `arguments` or `result`, which parse them.
+
+    Attributes:
+        command_id: Its ID.
+        tool: The name of its `Read`.
+        arguments_json: The arguments as the agent sent them.
+        result_json: The result as the agent got it, with any masks.
+    """
+
+    command_id: str
+    tool: str
+    arguments_json: str
+    result_json: str
+
+    @cached_property
+    def arguments(self) -> dict[str, Any]:
+        """The parsed arguments."""
+        return dict(loads(self.arguments_json))
+
+    @cached_property
+    def result(self) -> dict[str, Any]:
+        """The parsed result."""
+        return dict(loads(self.result_json))
+
+
+@dataclass(slots=True, eq=False, kw_only=True)
+class ReplacedValue:
+    """One value that a write changes. `before` and `after` are JSON, in the form in which a read shows them.
+
+    Args:
+        object: A lasting ID of its object. Remit stores only digests of it and of the values.
+        field: Its place in that object, or nothing for the whole object.
+        before: The value now, or `ReplacedValue.UNKNOWN`.
+        after: The value after the write, or `ReplacedValue.UNKNOWN`.
+        how: "sets": the agent has supplied the new value, so a stale read refuses the write. "removes": the value is
+            deleted, or may be lost, and a stale read is a warning. "edits": the write builds on the present value or
+            tests it. That is never checked, but explains the value to the agent's later writes.
+        is_new: There is nothing yet that could be lost, so `based_on` needs no read of it.
+        argument: If the system may store the new value in another form, the path of the argument that holds it.
+        holds: With `argument`, tells whether `before` is what the system makes of such an argument.
+    """
+
+    UNKNOWN: ClassVar[Any] = ...
+
+    object: str
+    field: str = ""
+    before: Any
+    after: Any
+    how: Literal["sets", "removes", "edits"]
+    is_new: bool = False
+    argument: Sequence[str] = ()
+    holds: Callable[[Any], bool] | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Replacements:
+    """Lets Remit refuse a write that would replace a value which has changed since its agent read it.
+
+    Args:
+        values: What the write changes.
+        name: Names a value for the agent and the approver, as in `stock of product 7`. It must not quote the value.
+        reads: The names of the reads that `shown_by` understands.
+        shown_by: Returns what a read showed for each of the values that it certainly showed.
+        hinted_by: Takes any read of the system and some values, and returns those whose present state it seems to
+            show. That can clear a write, but never stops one.
+        read_again: If a read may spell a value differently from `before`, returns what a read shows now for these
+            values. It runs only before a refusal or a warning.
+        cut_mark: What a read puts where it cuts a text. Such a value never stops a write.
+        advice: A sentence that tells the agent how to read the values again.
+        is_complete: False if the write may set values that are not listed. It cannot be `based_on` a read then.
+        claims_read: The call names the version that it was made from, so it gets a warning if no read shows that.
+    """
+
+    values: Sequence[ReplacedValue] = ()
+    name: Callable[[ReplacedValue], str] = lambda value: f"{value.field} of {value.object}".removeprefix(" of ")
+    reads: Collection[str] = ()
+    shown_by: Callable[[AgentRead], Mapping[ReplacedValue, Any]] = lambda read: {}
+    hinted_by: Callable[[AgentRead, Collection[ReplacedValue]], Iterable[ReplacedValue]] = lambda read, values: ()
+    read_again: Callable[[Sequence[ReplacedValue]], Awaitable[Mapping[ReplacedValue, Any]]] | None = None
+    cut_mark: str = ""
+    advice: str = ""
+    is_complete: bool = True
+    claims_read: bool = False
+
+
+_REPORTED: Final = ContextVar[list[Replacements] | None]("replacements", default=None)
+
+
+@contextmanager
+def collecting_replacements() -> Iterator[list[Replacements]]:
+    """Yield a list that gets what the check which runs inside it reports."""
+    reported: list[Replacements] = []
+    previous = _REPORTED.get()
+    _REPORTED.set(reported)
+    try:
+        yield reported
+    finally:
+        _REPORTED.set(previous)  # a token would fail if another context closes the coroutine
+
+
+def report_replacements(describe: Callable[[], Replacements | None]) -> None:
+    """Pass on what a check's write replaces. `describe` runs only if this preview is compared with reads."""
+    reported = _REPORTED.get()
+    if reported is None:
+        return
+    replacements = describe()
+    if replacements is not None:
+        reported.append(replacements)

@@ -1,0 +1,47 @@
+"""Runs the comparison with an agent's reads for a command that a worker has leased."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from execution.core._decisions.stale_approvals import OUTDATED, WAIVED
+from execution.core.command import StepContext
+from execution.core.definition import CheckGate
+from execution.core.outcomes import Receipt
+from execution.ports import Ports
+
+if TYPE_CHECKING:
+    from execution.core._stale_reads.replacements import Replacements
+    from execution.engine._stale_reads.check import CheckResult, ReadCheck
+    from execution.engine.leased_saga import LeasedSaga
+
+
+def read_check_of(leased: LeasedSaga) -> ReadCheck | None:
+    """Return the check for the command's next preview, or None if the home has no system that agents read."""
+    if not leased.env.catalog.servers:
+        return None
+    from execution.engine._stale_reads.check import ReadCheck  # only workers of such homes load this
+
+    approvals = leased.saga.approvals
+    is_requested = bool(approvals) and approvals[-1].reason in (OUTDATED, WAIVED)
+    return ReadCheck(leased.env, leased.saga.root, is_repeated=bool(approvals), is_requested=is_requested)
+
+
+async def check_with_reads(leased: LeasedSaga, gate: CheckGate[Ports], context: StepContext) -> CheckResult:
+    """Run a check, and compare what its write replaces with the agent's reads."""
+    check = read_check_of(leased)
+    intent = leased.env.catalog.intents.get(leased.definition.intent)
+    if check is None or intent is None:
+        return await leased.env.performer.check(gate, context)
+    return await check.run(intent, gate, context)
+
+
+async def compare_with_reads(
+    leased: LeasedSaga, context: StepContext, result: Receipt, reported: Sequence[Replacements]
+) -> CheckResult:
+    """Make that comparison for a check that has run already."""
+    check = read_check_of(leased)
+    if check is None:
+        return result
+    return await check.apply(leased.env.catalog.intents[leased.definition.intent], context, result, reported)

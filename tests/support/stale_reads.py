@@ -1,0 +1,145 @@
+"""Agents that read and then write under a rule, on a database, a folder and a tracker that a colleague also edits."""
+
+import asyncio
+import contextlib
+from dataclasses import dataclass
+
+from tests.adapters.database.wrapping import wrapped
+from tests.adapters.database.writing import arguments
+from tests.support.connectors import ConnectorAgent, connected
+from tests.support.wrapping.tracker import ISSUE, PAIR
+from tests.testbeds.third_party.servers import installed
+from tests.testbeds.tracker_mcp import Tracker
+
+OBJECTS = 40
+PRODUCTS = """
+CREATE TABLE product (
+    id integer PRIMARY KEY, sku varchar(20) UNIQUE, stock integer, price decimal(8, 2), note text,
+    updated_at timestamp NULL
+);
+CREATE TABLE shelf (id integer PRIMARY KEY, product_id integer, stock integer);
+INSERT INTO product VALUES {products};
+INSERT INTO shelf VALUES {shelves};
+""".format(
+    products=", ".join(f"({n}, 'sku-{n}', 10, 2.5, 'plain', '2020-01-01 00:00:00')" for n in range(1, OBJECTS)),
+    shelves=", ".join(f"({n}, {n}, 3)" for n in range(1, OBJECTS)),
+)
+TEXT = "one\ntwo\nthree\n"
+
+
+@dataclass
+class System:
+    """`read`, `write` and `edit` take the number of an object, and then what a step of a sequence gives."""
+
+    agent: ConnectorAgent
+    store: object
+
+    async def play(self, number, steps):
+        """Run the steps on one object, and return the status of the last write. The earlier ones must succeed."""
+        status = None
+        for verb, *given in steps:
+            if verb == "write":
+                assert status is None or status["state"] == "SUCCESS", status
+                status = await self.write(number, *given)
+            elif verb == "undo":
+                assert (await self.agent.undo(status))["state"] == "SUCCESS"
+            elif verb == "read":
+                assert "untrusted" in (result := await self.read(number, *given)), result
+            else:
+                self.edit(number, *given)
+        return status
+
+
+class Rows(System):
+    async def read(self, number, sql="SELECT * FROM product WHERE id = {n}"):
+        return await self.agent.read("shop_sql", sql=sql.format(n=number))
+
+    async def write(self, number, *statements, **options):
+        return await self.agent.propose("shop_sql", sql_call(number, *statements), **options)
+
+    def edit(self, number, assignments):
+        self.store.sql(f"UPDATE product SET {assignments} WHERE id = {number}")
+
+    def value(self, number, column):
+        return self.store.sql(f"SELECT {column} FROM product WHERE id = {number}")[0][0]
+
+
+def sql_call(number, *statements):
+    """A statement that does not begin with a verb is the SET clause for the numbered product."""
+    verbs = ("UPDATE", "INSERT", "DELETE")
+    whole = (sql if sql.startswith(verbs) else f"UPDATE product SET {sql} WHERE id = {{n}}" for sql in statements)
+    return arguments(*(sql.replace("{n}", str(number)) for sql in whole))
+
+
+class Files(System):
+    def path(self, number):
+        return self.store / f"{number}.txt"
+
+    async def read(self, number, tool="read_text_file", more=None):
+        if tool == "read_multiple_files":
+            paths = [str(self.path(each)) for each in (0, number, OBJECTS - 1)]
+            return await self.agent.read(f"files_{tool}", paths=paths)
+        return await self.agent.read(f"files_{tool}", path=str(self.path(number)), **more or {})
+
+    async def write(self, number, text, replaced=None, **options):
+        path = str(self.path(number))
+        if replaced is None:
+            return await self.agent.propose("files_write_file", {"path": path, "content": text}, **options)
+        edits = [{"oldText": replaced, "newText": text}]
+        return await self.agent.propose("files_edit_file", {"path": path, "edits": edits}, **options)
+
+    def edit(self, number, text):
+        if text is None:
+            self.path(number).unlink()
+        else:
+            self.path(number).write_text(text)
+
+
+class Issues(System):
+    async def read(self, number):
+        return await self.agent.read("bugs_get_issue", issue_number=number)
+
+    async def write(self, number, values, tool="update_issue", **options):
+        return await self.agent.propose(f"bugs_{tool}", {"issue_number": number, **values}, **options)
+
+    def edit(self, number, values):
+        self.store.edit(number, **values)
+
+
+@contextlib.asynccontextmanager
+async def under_rule(desk, system):
+    added = await desk.asks("rule", "add", "all", "--system", system, "--count", "1000", "--request-ids")
+    assert added.code == 0, added.stdout
+    async with connected(desk, "--allow-rules", "--uses", "1000") as agent:
+        yield agent
+
+
+@contextlib.asynccontextmanager
+async def rows(desk, db, *options, schema=PRODUCTS, setting="refuse"):
+    db.sql(schema)
+    await wrapped(desk, db, *options)
+    desk.rewrite('stale_writes = "refuse"', f'stale_writes = "{setting}"')
+    async with under_rule(desk, "shop.sql") as agent:
+        yield Rows(agent, db)
+
+
+@contextlib.asynccontextmanager
+async def files(desk, folder):
+    folder.mkdir()
+    for number in range(OBJECTS):
+        await asyncio.to_thread((folder / f"{number}.txt").write_text, TEXT)
+    await desk.wrapped("files", command=[installed("mcp-servers", "mcp-server-filesystem"), folder])
+    async with under_rule(desk, "files") as agent:
+        yield Files(agent, folder)
+
+
+@contextlib.asynccontextmanager
+async def issues(desk, folder):
+    server = Tracker(folder)
+    folder.mkdir()
+    server.store({"issues": {str(number): ISSUE for number in range(1, OBJECTS)}})
+    await desk.wrapped("bugs", command=server.command)
+    for tool, action in {"update_issue": "update", "delete_issue": "delete", "add_comment": "parent"}.items():
+        desk.edit("bugs", tool, pair=PAIR | {"action": action})
+    async with under_rule(desk, "bugs") as agent:
+        yield Issues(agent, server)
