@@ -44,8 +44,10 @@ INVARIANTS: Final = {
     Invariant.IN_ORDER: "An agent's approved calls of a wrapped server run one at a time, in the order proposed.",
     Invariant.SELECTION_HOLDS: "When a call fails, the later calls that were approved with it are held.",
     Invariant.TAKES_TURNS: (
-        "Changes to the same rows are sent one at a time, and none fails only because another has outdated its preview."
+        "Changes to the same rows are sent one at a time, and none fails only because another has outdated its "
+        "preview, unless it replaces a value that its agent had read."
     ),
+    Invariant.READS_HOLD: "A write does not replace a value that someone else has changed since its agent read it.",
     Invariant.RULE_KEEPS_CHANGES: (
         "A rule approves a new preview only for an update that builds on what the other commands wrote."
     ),

@@ -16,6 +16,7 @@ from server.intents._database_worlds.agent_undo import AgentUndoWorld
 from server.intents._database_worlds.batches import BatchWorld
 from server.intents._database_worlds.requests import RequestWorld
 from server.intents._database_worlds.schedule import RestoreWorld, RetryWorld
+from server.intents._database_worlds.stale_reads import StaleReadWorld
 from server.intents._database_worlds.turns import TurnWorld
 from server.intents._handover_world import HandoverWorld
 from server.intents.provisioning.world import ProvisioningWorld
@@ -36,4 +37,5 @@ WORLDS: Final[tuple[type[IntentWorld], ...]] = (
     OutcomeWorld,
     AddedStepWorld,
     AgentUndoWorld,
+    StaleReadWorld,
 )

@@ -23,6 +23,7 @@ from tests.support.engine.mutants import (
     continues_without_asking,
     counts_a_recomputed_change_twice,
     deletes_notes_that_it_did_not_claim,
+    excuses_no_own_write,
     fails_without_a_rollback,
     ignores_late_requests,
     ignores_writes_in_flight,
@@ -66,6 +67,7 @@ FIRST_SEEDS = {
     takes_any_edit_for_its_own: 2,
     counts_a_recomputed_change_twice: 27,
     deletes_notes_that_it_did_not_claim: 6,
+    excuses_no_own_write: 6,
 }
 """Seeds that are known to show a mutant. If an engine change shifts the schedules, the search continues from there."""
 
@@ -152,6 +154,13 @@ def test_tickets_for_one_row_take_turns_and_lose_nothing():
     assert report.failed == []
     laws = (Invariant.TAKES_TURNS, Invariant.RULE_KEEPS_CHANGES, Invariant.NO_LOST_UPDATE, Invariant.BUDGETS_HOLD)
     assert min(report.kills, *(report.checked[each] for each in laws)) > 0
+
+
+def test_workers_that_read_and_then_write_lose_no_update():
+    report = run_all_schedules(sampled(4, full=100), world="database-reads", intents=WORLDS)
+    assert report.failed == []
+    assert report.checked[Invariant.READS_HOLD] > 0
+    assert {"SUCCESS", "FAILED"} <= {ending.split()[0] for ending in report.endings}
 
 
 def test_the_undo_of_a_revoked_agents_work_loses_no_edit_and_repeats_nothing():

@@ -27,7 +27,7 @@ from server.intents._connectors.writes import WriteTool
 
 REPEATING_AGENT: Final = replace(AGENT, may_repeat=True)
 _SYSTEM: Final = "shop"
-_PLACES: Final = {SIM: Place(settings=SETTINGS)}
+_PLACES: Final = {SIM: Place(settings=SETTINGS, refuses_stale_writes=True)}
 
 
 class ConnectorSchedule(WatchedSchedule):

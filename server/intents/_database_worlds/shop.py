@@ -71,9 +71,10 @@ class Shop:
         observed = replace(write, apply=partial(self._apply, write.apply), undo=undo)
         return replace(connector, connect=lambda _: SimulatedDatabase(self._file, self._store), tools=[observed])
 
-    def edit(self, rng: Random) -> Callable[[], None]:
+    def edit(self, rng: Random, cell: Cell | None = None) -> Callable[[], None]:
         """Change a row as another writer. Return a function that reverts the change if it is still there."""
-        table, row = cell = rng.choice(_EDITED_CELLS)
+        cell = cell or rng.choice(_EDITED_CELLS)
+        table, row = cell
         column, earlier = _COLUMNS[table], self.cells().get(cell, 0)
         value = _FIRST_EDIT * (len(self.edits) + 1)
         self.edits.append((cell, value))

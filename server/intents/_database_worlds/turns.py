@@ -23,6 +23,7 @@ from execution.core.states import ReviewKind, State, Verdict
 from execution.core.unit_of_work import CommitUnit
 from execution.policy.approval_rules import ADD, RuleTerms
 from execution.policy.approvers import rule_name
+from execution.proposal import Proposer
 from execution.simulation.bench import SimulationDatabase
 from execution.simulation.intents._identities import AGENT, OPERATOR, SIM
 from execution.simulation.intents.schedule import IntentSchedule, ScheduledWorld
@@ -51,6 +52,7 @@ class TurnWorld(ScheduledWorld):
     """Most tickets add to a balance, and some set it."""
 
     name = "database-turns"
+    has_request_ids = False
 
     def __init__(self, rng: Random) -> None:
         self.accounts: dict[str, Cell] = {}
@@ -163,6 +165,7 @@ class TurnSchedule(ConnectorSchedule):
             period_s=_DAY_S,
             until_ms=now_ms + _DAY_S * 1000,
             reason=SIM,
+            request_ids=self._world.has_request_ids,
         )
         what = canonical(terms.signed())
         subject = self._intent.definition.name.lower()
@@ -174,13 +177,16 @@ class TurnSchedule(ConnectorSchedule):
         await asyncio.sleep(self._rng.choice(_PAUSES_S))
         tool = self._intent.tool
         assert tool is not None
+        agent = self._agent(self._rng.choice(_AGENTS))
+        await self._admit(store, tool.proposal(SIM, tool.arguments(arguments=arguments)), agent)
+
+    def _agent(self, name: str) -> Proposer:
         detail = {
             "actions": [required_token_action(self._intent.definition.intent)],
             "resources": [resource_name(self._intent.object_kind, SIM, "*")],
             "constraints": {"approval": RULE_OR_HUMAN},
         }
-        agent = replace(AGENT, principal=self._rng.choice(_AGENTS), details=(detail,))
-        await self._admit(store, tool.proposal(SIM, tool.arguments(arguments=arguments)), agent)
+        return replace(AGENT, principal=name, details=(detail,))
 
     def _check_endings(self) -> None:
         """Only someone else's edit may fail a ticket, and each ticket counts once against the rule's budget."""

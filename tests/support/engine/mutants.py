@@ -4,6 +4,8 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 from adapters._database.markers import Marker
+from adapters._database.stale_reads import assignments
+from adapters._database.stale_reads.tracing import WrittenTable
 from adapters._database.undo import reversal
 from execution.admin import operations
 from execution.api._connectors import undo as connector_undo
@@ -18,12 +20,23 @@ from execution.core._plans import groups
 from execution.core._plans.step_notices import StepNotice
 from execution.core.quiescence import Bounds
 from execution.core.transitions import Trigger
-from execution.engine import _added_step_approval, _group_approval, _turns, after_restore, attempts, rule_approval
+from execution.engine import (
+    _added_step_approval,
+    _group_approval,
+    _own_changes,
+    _turns,
+    after_restore,
+    attempts,
+    rule_approval,
+)
 from execution.engine._outdated_steps import article_state, fence, requests
+from execution.engine._stale_reads import check as read_check
+from execution.engine._stale_reads import search
 from execution.policy._signed_undos import SignedUndo
 from execution.simulation.intents._added_steps import AddedStepWorld
 from execution.simulation.intents._calls import CallWorld
 from execution.simulation.intents._files import FileWorld
+from execution.simulation.intents._identities import SIM
 from execution.simulation.intents._jobs import JobWorld
 from execution.simulation.intents._outcomes import OutcomeWorld
 from execution.simulation.intents.nested import NestedWorld
@@ -34,7 +47,10 @@ from execution.store._commands import outcome_queue
 from execution.store._commands import turns as stored_turns
 from execution.store._objects import writers
 from remit.orders.memory import MemoryShop
+from server.agent_api._repeats import repeated_calls
+from server.intents._database_worlds import connector_schedule
 from server.intents._database_worlds.agent_undo import AgentUndoWorld
+from server.intents._database_worlds.stale_reads import StaleReadWorld
 from server.intents._database_worlds.turns import TurnWorld
 
 NO_ROWS = ("SELECT 1 WHERE 0", ())
@@ -231,7 +247,66 @@ def undoes_another_agents_work(patch):
     patch.setattr(jobs, "writes_in_period", writes_of_colleague)
 
 
+def takes_a_relative_update_for_a_constant(patch):
+    patch.setattr(assignments, "_is_supplied", lambda *_: True)
+
+
+def lets_the_oldest_read_decide(patch):
+    page = search.page_of_reads
+    patch.setattr(search, "page_of_reads", lambda *given, **named: page(*given, **named)[::-1])
+
+
+def lets_any_vague_read_clear_a_write(patch):
+    patch.setattr(WrittenTable, "hinted_in", lambda self, select, result, values: list(values))
+
+
+def excuses_an_own_write_on_top_of_an_edit(patch):
+    patch.setattr(search, "explains_difference", lambda value, shown, writes: any(True for _ in writes))
+
+
+def excuses_no_own_write(patch):
+    patch.setattr(search, "explains_difference", lambda *_: False)
+
+
+def exempts_equal_numbers(patch):
+    patch.setattr(search, "is_already_written", lambda value, shown: value.before == value.after)
+
+
+def compares_reads_only_before_the_turn(patch):
+    async def unchecked(leased, context, result, reported):
+        return result
+
+    patch.setattr(_own_changes, "compare_with_reads", unchecked)
+
+
+def keeps_a_refusal_after_a_new_read(patch):
+    patch.setattr(repeated_calls, "has_read_again", lambda *_: False)
+
+
+def only_warns_on_a_system_that_refuses(patch):
+    patch.setattr(
+        connector_schedule, "_PLACES", {SIM: replace(connector_schedule._PLACES[SIM], refuses_stale_writes=False)}
+    )
+
+
+def ignores_based_on(patch):
+    patch.setattr(read_check, "based_on", lambda root: ())
+
+
+STALE_READ_MUTANTS = (
+    takes_a_relative_update_for_a_constant,
+    lets_the_oldest_read_decide,
+    lets_any_vague_read_clear_a_write,
+    excuses_an_own_write_on_top_of_an_edit,
+    excuses_no_own_write,
+    exempts_equal_numbers,
+    compares_reads_only_before_the_turn,
+    keeps_a_refusal_after_a_new_read,
+    only_warns_on_a_system_that_refuses,
+    ignores_based_on,
+)
 INTENT_MUTANTS = [
+    *((mutate, StaleReadWorld, Invariant.READS_HOLD) for mutate in STALE_READ_MUTANTS),
     (trusts_an_unsigned_request_for_an_undo, AgentUndoWorld, Invariant.STOPS_HOLD),
     (lets_a_revoked_agent_undo, AgentUndoWorld, Invariant.STOPS_HOLD),
     (stops_a_persons_undo_at_its_fence, AgentUndoWorld, Invariant.CONSISTENT),
