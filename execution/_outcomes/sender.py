@@ -22,7 +22,7 @@ from typing import Final, Protocol
 from execution._outcomes.events import ConsoleLink, Outcome, OutcomeEvent, build_event, outcome_of
 from execution._outcomes.requests import QueuedRequests
 from execution._outcomes.work_undos import Undone, undone_with
-from execution.core._calls.stale_reads import READ_AGAIN
+from execution.core._calls.refusals import READ_AGAIN
 from execution.core._plans.selection import is_work_undo
 from execution.core._principals import PERSON
 from execution.core.states import RejectionReason

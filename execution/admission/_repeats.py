@@ -13,7 +13,7 @@ from execution.core._calls.batches import has_skipped_some, runs_in_batches, sho
 from execution.core._calls.event_ids import failed_event_id
 from execution.core._calls.losses import is_lost
 from execution.core._calls.objects import is_title_hash, stored_objects
-from execution.core._calls.stale_reads import needs_new_read
+from execution.core._calls.refusals import needs_new_read
 from execution.core._plans.groups import Outcome, is_group, link_of, outcome_of, progress_of
 from execution.core.command import Command, SagaState
 from execution.core.identity import fingerprint

@@ -11,8 +11,8 @@ from capabilities.token import EFFECT_S_MAX
 from execution.catalog import CatalogEntry, Plan, PreviousVersion
 from execution.core._calls.attachments import AGENT_REASON, REQUEST_ID, document_digest, split_off_erasable_params
 from execution.core._calls.objects import OBJECTS
+from execution.core._calls.refusals import BASED_ON
 from execution.core._calls.requests import CORRECTS, FOLLOWS, NORMAL_KEYS, SAME_REQUEST, SAME_VALUES_AS, VALUES_KEYS
-from execution.core._calls.stale_reads import BASED_ON
 from execution.core._decisions.schedules import PARAMETER, LongSchedule
 from execution.core._person import PERSON_PARAMETER, SIGNERS_PARAMETER
 from execution.core._plans.groups import LINK, GroupLink

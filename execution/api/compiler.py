@@ -26,8 +26,7 @@ from execution.core._calls.attachments import MEDIA, SEALED
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.member_order import MEMBER_ORDER
 from execution.core._calls.readings import STATE_UNCLEAR
-from execution.core._calls.refusals import REFUSALS
-from execution.core._calls.stale_reads import READ_AGAIN
+from execution.core._calls.refusals import READ_AGAIN, REFUSALS
 from execution.core._decisions.restored_steps import LOOKUP_NEEDS_RESULT, STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core._reviews.verdicts import default_manual_check
 from execution.core.command import StepContext

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from execution.core._calls.footprint import Footprint, previewed_write
-from execution.core._calls.stale_reads import based_on
+from execution.core._calls.refusals import based_on
 from execution.core._decisions.own_changes import keeps_other_changes
 from execution.core._plans.groups import Outcome, outcome_of
 from execution.core.command import SagaState

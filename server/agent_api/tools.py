@@ -21,8 +21,8 @@ from capabilities.details import GrantAction
 from capabilities.errors import CredentialError, KeyFileError
 from capabilities.token import Capability
 from execution.bus._signals import PAUSES_S, Signals
+from execution.core._calls.refusals import BASED_ON
 from execution.core._calls.requests import NamedRequest
-from execution.core._calls.stale_reads import BASED_ON
 from execution.core.states import ApprovalState, Blocker
 from execution.ports import Clock, IdGenerator
 from execution.proposal import AcceptedProposal, CommandView, Proposal

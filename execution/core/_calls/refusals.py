@@ -1,6 +1,7 @@
-"""The reasons for which a check refuses a write although the object has not changed.
+"""The reasons for which a check refuses a write although the object has not changed since its preview.
 
 Most concern the placeholders that a read puts for a secret or for the rest of a text. Those are defined here too.
+After the others, the agent must read again.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from typing import Any, Final
 from _remit.error_codes import ErrorCode
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.tools import wrapped_tool_name
+from execution.core.command import Command, parse_params
 
 MASK: Final = "[redacted]"
 CREDENTIAL_MASK: Final = "[redacted:credential]"
@@ -48,6 +50,20 @@ REFUSALS: Final = {
 }
 """The message for each code."""
 
+BASED_ON: Final = "based_on"
+"""The option of a proposal, and its key in a root's parameters: the IDs of the reads that the write was made from."""
+STALE_READ: Final = ErrorCode.STALE_READ
+BASED_ON_UNUSABLE: Final = ErrorCode.BASED_ON_UNUSABLE
+READ_AGAIN: Final[dict[str, str]] = {
+    STALE_READ: "A value that it would replace has changed since the agent read it.",
+    BASED_ON_UNUSABLE: "The reads in `based_on` have expired, are not the agent's, or do not show what it replaces.",
+}
+"""The message for each code."""
+READ_AGAIN_ADVICE: Final = (
+    "Read the named values again, redo your change on what you find so that the other edit is kept, and propose it "
+    "again. Keep any request_id."
+)
+
 
 def has_cut_text(arguments: Any) -> bool:
     """Whether an argument has the form of a text that a read has shortened."""
@@ -75,3 +91,13 @@ def unchecked_placeholder(command_type: str, arguments: Any, results: Iterable[M
     if wrapped_tool_name(command_type) or any(PreviewData.of(data).diff is not None for data in results):
         return ""
     return describe_placeholder(arguments)
+
+
+def based_on(root: Command) -> tuple[str, ...]:
+    """Return the reads that the proposal named."""
+    return tuple(parse_params(root.params).get(BASED_ON, ()))
+
+
+def needs_new_read(root: Command) -> bool:
+    """Whether the command has ended with a code of `READ_AGAIN`."""
+    return root.is_terminal and root.ending == "failed" and root.error_code in READ_AGAIN

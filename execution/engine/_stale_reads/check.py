@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final
 from execution.catalog import CatalogEntry
 from execution.core._calls.attachments import opened_receipt, seal_receipt
 from execution.core._calls.check_fields import PreviewData
-from execution.core._calls.stale_reads import BASED_ON_UNUSABLE, READ_AGAIN, STALE_READ, based_on
+from execution.core._calls.refusals import BASED_ON_UNUSABLE, READ_AGAIN, STALE_READ, based_on
 from execution.core._calls.undo import UNDOES
 from execution.core._plans.groups import link_of
 from execution.core._principals import PERSON

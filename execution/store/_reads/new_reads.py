@@ -7,7 +7,7 @@ from typing import Final
 
 from sqlalchemy import Connection
 
-from execution.core._calls.stale_reads import BASED_ON_UNUSABLE, based_on, needs_new_read
+from execution.core._calls.refusals import BASED_ON_UNUSABLE, based_on, needs_new_read
 from execution.core._plans.groups import Outcome, is_group, outcome_of
 from execution.core.command import Command
 from execution.store._commands import registry

@@ -11,8 +11,7 @@ from execution.catalog import Catalog
 from execution.core._agent_withdrawal import WITHDRAWN_BY_AGENT
 from execution.core._calls.media import split_media
 from execution.core._calls.preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
-from execution.core._calls.refusals import CONTEXT_SWITCHED, REFUSALS
-from execution.core._calls.stale_reads import READ_AGAIN, READ_AGAIN_ADVICE
+from execution.core._calls.refusals import CONTEXT_SWITCHED, READ_AGAIN, READ_AGAIN_ADVICE, REFUSALS
 from execution.core._calls.undo import NOTHING_TO_UNDO
 from execution.core._decisions.outage import is_outage
 from execution.core._plans.groups import (

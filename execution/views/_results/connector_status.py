@@ -13,7 +13,7 @@ from execution.core._calls.attachments import full_receipt
 from execution.core._calls.changes import ChangeList
 from execution.core._calls.check_fields import APPROVED_FIELD, PreviewData
 from execution.core._calls.preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
-from execution.core._calls.stale_reads import READ_AGAIN
+from execution.core._calls.refusals import READ_AGAIN
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import Outcome, outcome_of

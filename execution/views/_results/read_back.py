@@ -24,8 +24,7 @@ from execution.core._calls.read_back import (
     STORED,
     UNFINISHED,
 )
-from execution.core._calls.refusals import REFUSALS
-from execution.core._calls.stale_reads import READ_AGAIN, READ_AGAIN_ADVICE
+from execution.core._calls.refusals import READ_AGAIN, READ_AGAIN_ADVICE, REFUSALS
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import CommandKind
 from execution.proposal import CommandView, StatusMessage

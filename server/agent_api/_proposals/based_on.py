@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from execution.core._calls.stale_reads import BASED_ON
+from execution.core._calls.refusals import BASED_ON
 from server.agent_api._proposals.plans import PlanTool
 from server.agent_api._texts.tool_texts import ToolText
 from server.agent_api._wrapped import WrappedProposeTool

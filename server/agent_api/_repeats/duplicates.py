@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from execution.core._calls.batches import SKIPPED_SOME
-from execution.core._calls.stale_reads import READ_AGAIN
+from execution.core._calls.refusals import READ_AGAIN
 from execution.proposal import RUNS_ONCE_ADVICE, AcceptedProposal, CommandView
 from server.agent_api._repeats.repeated_calls import Duplicate
 from server.agent_api.results import CommandStatus, keep_failures

@@ -15,7 +15,7 @@ from functools import partial
 from execution.admission._expired import expired_to_repeat
 from execution.admission._repeats import EarlierCommand, EarlierWrite, earlier_command, newest_with_key
 from execution.core._calls.objects import is_title_hash
-from execution.core._calls.stale_reads import needs_new_read
+from execution.core._calls.refusals import needs_new_read
 from execution.core.command import Command
 from execution.core.identity import fingerprint
 from execution.proposal import GroupCall, Proposal, Proposer

@@ -10,8 +10,8 @@ from random import Random
 from typing import Any, Final, cast
 
 from execution.admission._reads import ReadQuotas
+from execution.core._calls.refusals import STALE_READ
 from execution.core._calls.requests import NamedRequest
-from execution.core._calls.stale_reads import STALE_READ
 from execution.core.command import SagaState
 from execution.core.states import State
 from execution.proposal import Proposer

@@ -92,7 +92,7 @@ datetime | {TIMES}
 """
 
 
-async def check_types(desk, db, table, preamble=""):
+async def unguarded_types(desk, db, table, preamble=""):
     """Row 1 stays as it was read. Each other row gets an edit of one column after the read."""
     types = [line.split(" | ") for line in table.splitlines() if line]
     columns = ", ".join(f"c{index} {kind}" for index, (kind, _, _) in enumerate(types, start=2))
@@ -107,21 +107,26 @@ async def check_types(desk, db, table, preamble=""):
         status = await system.write(1, ", ".join(f"c{index} = NULL" for index in range(2, len(types) + 2)))
         assert status["state"] == "SUCCESS", status
 
+        unguarded = []
         for number, (kind, original, other) in enumerate(types, start=2):
             system.edit(number, f"c{number} = {other}")
             status = await system.write(number, f"c{number} = {original}")
-            assert status.get("error_code") == "stale_read", (kind, status)
-            assert f"c{number} of product {number}" in message(status)
+            if status.get("error_code") != "stale_read" or f"c{number} of product {number}" not in message(status):
+                unguarded.append(kind)
+    return unguarded
 
 
 @pytest.mark.services
 async def test_postgresql(desk, pg):
-    await check_types(desk, pg, POSTGRESQL, POSTGRESQL_TYPES)
+    assert await unguarded_types(desk, pg, POSTGRESQL, POSTGRESQL_TYPES) == []
 
 
 async def test_mysql_and_mariadb(desk, my, request):
-    await check_types(desk, my, MYSQL + (MARIADB if request.node.callspec.params["my"] == "mariadb" else ""))
+    assert (
+        await unguarded_types(desk, my, MYSQL + (MARIADB if request.node.callspec.params["my"] == "mariadb" else ""))
+        == []
+    )
 
 
 async def test_sqlite(desk, lite):
-    await check_types(desk, lite, SQLITE)
+    assert await unguarded_types(desk, lite, SQLITE) == []

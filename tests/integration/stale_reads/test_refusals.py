@@ -6,11 +6,12 @@ import pytest
 
 from adapters._database.stale_reads.tracing import WrittenTable
 from execution.engine._stale_reads import search
+from execution.proposal import Proposer
 from server._approvals import approvals
 from server._approvals.new_preview import preview_again
+from server.agent_api import gateway
 from server.jobs._outcomes import send_outcomes
 from tests.adapters.database.wrapping import section, wrapped
-from tests.support.administration import issue
 from tests.support.connectors import call, connected, message
 from tests.support.stale_reads import PRODUCTS, TEXT, Rows, files, issues, rows, sql_call
 
@@ -109,6 +110,7 @@ async def test_rows(desk, any_db):
 async def test_files(desk, tmp_path):
     async with files(desk, tmp_path / "notes") as system:
         await check_refusals(system, FILES, lambda each: system.path(each).exists() and system.path(each).read_text())
+        assert system.path(1).read_text() == "new\n"
 
 
 async def test_paired_objects(desk, tmp_path):
@@ -237,13 +239,9 @@ async def test_a_read_that_cannot_be_interpreted_leaves_the_decision_to_a_person
         assert WARNING in (await system.play(1, [READ, SET]))["approval"]["why_manual"]
 
 
-async def test_a_token_that_may_not_repeat_can_propose_again_after_a_read(desk, lite):
-    lite.sql(PRODUCTS)
-    await wrapped(desk, lite)
-    assert (await desk.asks("rule", "add", "all", "--system", "shop.sql", "--count", "9")).code == 0
-    await issue(desk, "--intent", "shop", "--allow-rules")
-    async with desk.serving(token=False) as agent:
-        system = Rows(agent, lite)
+async def test_a_token_that_may_not_repeat_can_propose_again_after_a_read(desk, lite, monkeypatch):
+    monkeypatch.setattr(gateway, "Proposer", lambda **claims: Proposer(**claims | {"may_repeat": False}))
+    async with rows(desk, lite) as system:
         assert (await system.play(1, [READ, SOLD, SET]))["error_code"] == "stale_read"
         done = await system.play(1, [READ, SET])
         assert done["approval"]["rule"] == "all"

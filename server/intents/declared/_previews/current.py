@@ -19,7 +19,6 @@ from execution.core._calls.readings import CURRENT, Reading
 from execution.core._calls.signed_changes import PLAIN_KIND
 from execution.core._plans.projection import active_projection
 from execution.core._plans.same_finding import is_same_result
-from execution.core._stale_reads.replacements import Replacements, report_replacements
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.views.titles import shorten_title
@@ -122,23 +121,17 @@ def _report_current_value(
     ctx: DeclaredContext,
     sides: tuple[Reading, Any],
 ) -> None:
-    def describe() -> Replacements | None:
-        from server.intents.declared._previews.replacements import CurrentValue  # only workers get here
+    if not reads:
+        return
+    from execution.core._stale_reads.replacements import report_replacements  # only workers get here
+    from server.intents.declared._previews.replacements import CurrentValue
 
-        reading, proposed = sides
-        scope = _expression_scope(declaration, ctx)
-        return CurrentValue(
-            declaration=declaration,
-            table=current,
-            reads=reads,
-            ctx=ctx,
-            scope=scope,
-            reading=reading,
-            proposed=proposed,
-        ).replacements()
-
-    if reads:
-        report_replacements(describe)
+    reading, proposed = sides
+    scope = _expression_scope(declaration, ctx)
+    value = CurrentValue(
+        declaration=declaration, table=current, reads=reads, ctx=ctx, scope=scope, reading=reading, proposed=proposed
+    )
+    report_replacements(value.replacements)
 
 
 def _steady_digest(current: CurrentValueTable, value: Any, proposed: Any) -> str | None:
