@@ -224,6 +224,18 @@ class AddedStepSupport(Protocol):
     ) -> dict[str, Any]:
         """Return the final values of the approved command that a later one changes, with their new values."""
 
+    async def read_public_post(self, ports: Ports, newest: StepContext) -> Mapping[str, Any] | CannotTell | None:
+        """Return the present fields of the post that this command wrote, or None if readers cannot see it."""
+
+    def values_edited_on_site(
+        self,
+        conn: Connection,
+        sent: Mapping[str, Any],
+        approved: StepContext | Mapping[str, Any],
+        post: Mapping[str, Any],
+    ) -> dict[str, Any]:
+        """Like `edited_values`, for the post as it is now. `approved` is a command, or the subject of a step run."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AddedStepSettings:

@@ -24,11 +24,13 @@ from execution.core.command import Approval, SagaState
 from execution.core.events import FactType
 from execution.core.follow_up import step_link_of
 from execution.core.next_action import Next
+from execution.core.outcomes import CannotTell
 from execution.core.states import ApprovalState, Phase
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine._added_step_preview import described_arguments, load_article_values, load_copy, plan_step
 from execution.engine._group_approval import frozen_values, has_same_values
 from execution.engine._outdated_steps.article_state import final_values, load_notice, was_restored
+from execution.engine._outdated_steps.live_post import read_live_post
 from execution.engine._renewals import offer_renewal
 from execution.engine.leased_saga import Guard, LeasedSaga
 from execution.policy.approvers import approval_problem, approvers_needed, is_withdrawn, matches_shown_text
@@ -55,11 +57,16 @@ class _Evidence:
 
 async def approve_by_article(
     leased: LeasedSaga, request: Approval, record: Callable[[UnitOfWork, Approval], None]
-) -> Next:
-    """Approve the step if the article's approval covers it. Otherwise ask a person, and record why."""
+) -> Next | CannotTell:
+    """Approve the step if the article's approval covers it. Otherwise ask a person, and record why.
+
+    Return why the request must wait if a person is needed while the post is hidden or cannot be read.
+    """
+    post = await read_live_post(leased, request.command_id)
+    fields = None if isinstance(post, CannotTell) else post
 
     def read_journal(conn: Connection) -> tuple[_Evidence | None, StepNotice]:
-        return _load_evidence(conn, leased.env.catalog, leased.saga), load_notice(conn, leased.env, leased.saga)
+        return _load_evidence(conn, leased.env.catalog, leased.saga), load_notice(conn, leased.env, leased.saga, fields)
 
     evidence, notice = await leased.env.store.hot(read_journal)
     notice = replace(notice, may_have_arrived=_needs_resend(leased))
@@ -74,6 +81,8 @@ async def approve_by_article(
         why = await _coverage_problem(leased, evidence, request) or _reason_to_ask_again(leased, evidence)
         if why is None:
             return await leased.commit(partial(_approve, evidence.listed.approval, request, record))
+    if isinstance(post, CannotTell) and not notice.lapse:
+        return post
     request = await offer_renewal(leased, notice.added_to(request))
     reason = f"The article's approval does not cover this step: {why}."
     return await leased.commit(lambda draft: record(draft, replace(request, reason=reason)))

@@ -20,6 +20,7 @@ whose fence committed before the revocation is not recalled. `_build_fence` list
 from __future__ import annotations
 
 import logging
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
@@ -349,6 +350,7 @@ async def _run_attempt(
         decision, lookup = await _lookup_before_send(leased, command_id, action)
         if not decision.proceed:
             return await _record_decision(leased, command_id, decision, lookup)
+    post = await _read_post_of_added_step(leased, command_id)
 
     # 2. Connect, before the fence and never after it. A process that stalls just before it writes then finds that the
     # server has closed the connection, instead of opening a new one and writing late. An action that uses an SDK
@@ -370,7 +372,7 @@ async def _run_attempt(
         # Later lookups may show the same old failure, which must not be taken for this attempt's.
         attempt = replace(attempt, cause=AttemptCause.AFTER_FAILURE)
     try:
-        await _commit_attempt_before_sending(leased, attempt, prepared, lookup, turn, is_repair=is_repair)
+        await _commit_attempt_before_sending(leased, attempt, prepared, lookup, turn, post, is_repair=is_repair)
     except FenceRefused as refused:
         if await _load_new_authorization(leased, attempt, refused):
             return None
@@ -388,6 +390,15 @@ async def _run_attempt(
         await _settle_missed_send_budget(leased, attempt)
         return None
     return await _send_and_record_response(leased, attempt, prepared, stamp)
+
+
+async def _read_post_of_added_step(leased: LeasedSaga, command_id: str) -> Mapping[str, Any] | CannotTell | None:
+    """Return what the fence of an added step must know about its article's post. Other writes need nothing."""
+    if step_link_of(leased.saga.root) is None or leased.saga.member(command_id).compensates is not None:
+        return None
+    from execution.engine._outdated_steps.live_post import read_live_post  # most sites have no added steps
+
+    return await read_live_post(leased, command_id)
 
 
 async def _load_new_authorization(leased: LeasedSaga, attempt: Attempt, refused: FenceRefused) -> bool:
@@ -449,6 +460,7 @@ async def _commit_attempt_before_sending(
     prepared: Prepared,
     lookup: PreSendLookup | None,
     turn: Turn,
+    post: Mapping[str, Any] | CannotTell | None,
     *,
     is_repair: bool,
 ) -> None:
@@ -464,7 +476,7 @@ async def _commit_attempt_before_sending(
         from execution.engine._outdated_steps.fence import with_article_check
 
         derived_approval_id, guard = await verify_article_approval(leased)
-        guard = with_article_check(leased, attempt.command_id, guard)
+        guard = with_article_check(leased, attempt.command_id, guard, post)
     else:
         derived_approval_id, guard = await verify_rule_approval(leased)
     receipts = leased.receipts(attempt.command_id).values()

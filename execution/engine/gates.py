@@ -263,7 +263,8 @@ async def _create_approval_request(leased: LeasedSaga, command_id: str) -> Next:
     if step_link_of(leased.saga.root) is not None:
         from execution.engine._added_step_approval import approve_by_article
 
-        return await approve_by_article(leased, request, _record_request)
+        decided = await approve_by_article(leased, request, _record_request)
+        return await retry_approval_request(leased, command_id, decided) if isinstance(decided, CannotTell) else decided
     may_have_rule = (gate.covers and not is_step_run(leased.saga.root)) or saves_draft(leased.saga.root)
     if may_have_rule and not is_group(leased.saga.root) and not two_approvers_reason:
         return await request_approval(leased, request, _record_request)

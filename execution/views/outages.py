@@ -21,6 +21,7 @@ from execution.core._host_obstacles import CACHED, CHALLENGE, HOST_OUTAGES, METH
 from execution.core._plans.groups import is_group, listed_calls
 from execution.core.command import Command, SagaState
 from execution.core.definition import SagaDefinition
+from execution.core.follow_up import step_link_of
 from execution.core.outcomes import IN_PROGRESS
 from execution.proposal import NOBODY, CommandView, WaitingFor
 from execution.text._phrases import phrase, timestamp
@@ -42,6 +43,17 @@ _CONNECTOR_CONDITIONS: Final[dict[str | None, str]] = {
     LOGIN_REFUSED: "refusing Remit's login",
     SYSTEM_CHANGED: "unusable after a change",
 }
+POST_WAITS: Final[dict[str | None, tuple[str, str]]] = {
+    ErrorCode.ARTICLE_HIDDEN: (
+        "the post to be public again",
+        "Someone has hidden or deleted it in WordPress, so nothing is sent. Publish it again, or cancel this step.",
+    ),
+    ErrorCode.ARTICLE_PUBLIC: (
+        "the post to be hidden again",
+        "Someone has published it in WordPress, so nothing is sent. Hide it again, or cancel this step.",
+    ),
+}
+"""What an added step waits for, and the advice. It waits as in an outage, although every system works."""
 
 
 def waiting_for_system(saga: SagaState, definition: SagaDefinition[Any] | None) -> WaitingFor | None:
@@ -53,6 +65,9 @@ def waiting_for_system(saga: SagaState, definition: SagaDefinition[Any] | None) 
     # While a worker holds the lease, the root's time is the end of that lease.
     wakes_ms = None if root.lease_owner else root.next_check_at_ms
     next_try_ms = max(filter(None, (row.next_retry_at_ms, row.next_check_at_ms, wakes_ms)), default=None)
+    if code in POST_WAITS:
+        what, advice = POST_WAITS[code]
+        return WaitingFor(what=what, who=NOBODY, since_ms=row.outage_since_ms, next_try_ms=next_try_ms, advice=advice)
     return WaitingFor(
         what=describe_wait(system, code, row.outage_since_ms, next_try_ms),
         who=NOBODY,
@@ -88,6 +103,8 @@ def outage_cause(saga: SagaState, definition: SagaDefinition[Any] | None, row: C
     # A slow system can use up the send budget too, but only a slow fence leaves an attempt uncounted.
     if last == ErrorCode.SEND_BUDGET and row.error_code in (None, last) and len(attempts) > row.attempt_count:
         return "journal", ErrorCode.JOURNAL_SLOW
+    if row.error_code == ErrorCode.ARTICLE_UNREADABLE and (link := step_link_of(saga.root)):
+        return f"wordpress/{link.site}", row.error_code
     return system_of(saga, definition, row), row.error_code
 
 

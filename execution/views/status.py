@@ -524,7 +524,7 @@ def _message_facts(
         # What follows a withdrawal is a publication, so the withdrawal's own verb does not describe it.
         later_verb = presenter.past
     outage = ""
-    if waiting and waiting.system:
+    if waiting and (waiting.system or waiting.advice):
         outage = outage_sentences(waiting)
     return MessageFacts(
         word=summary.word,

@@ -65,10 +65,12 @@ def _describe_notice(notice: StepNotice, link: StepLink) -> dict[str, list[str]]
         doubts.append("An earlier request got no response and may have arrived. If it did not, approving sends it.")
     outdated = []
     if notice.changed:
+        where = " in WordPress" if notice.site_digest else ""
         outdated.append(
-            f"The article was edited after this step was prepared. Approving sends the old "
-            f"{name_values(notice.changed)}, not what the article has now. To send that instead, use "
-            f"Run step on the article's page, or `remit repeat {link.command_id} --step {link.name}`."
+            f"The article was edited{where} after this step was prepared. Approving sends the old "
+            f"{name_values(notice.changed)}, not what the article has now. Someone with the repair role can send "
+            f"that instead, with Run a step on the article's page or "
+            f"`remit repeat {link.command_id} --step {link.name}`."
         )
     if notice.lapse:
         outdated.append(f"Approving sends this although {notice.lapse}.")

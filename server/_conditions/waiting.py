@@ -9,7 +9,7 @@ from execution.catalog import Catalog
 from execution.store._commands import registry
 from execution.store._fleet import outages
 from execution.store.connection import Connection
-from execution.views.outages import outage_cause
+from execution.views.outages import POST_WAITS, outage_cause
 
 DUE_WITHIN_MS: Final = 2 * 3_600_000
 """Longer than any delay between two tries."""
@@ -31,7 +31,7 @@ def current_outages(catalog: Catalog, now_ms: int, conn: Connection) -> list[Sys
     found: dict[str, SystemOutage] = {}
     for group in sorted(outages.waiting_step_groups(conn, now_ms + DUE_WITHIN_MS), key=lambda group: group.since_ms):
         row = registry.find(conn, group.example)
-        if row is None:
+        if row is None or row.error_code in POST_WAITS:
             continue
         saga = registry.load_saga(conn, row.root_id)
         system, code = outage_cause(saga, catalog.find(saga.root.command_type, saga.root.definition_version), row)

@@ -6,6 +6,7 @@ from typing import Final
 
 from execution.simulation.intents._added_steps import AddedStepWorld
 from execution.simulation.intents._calls import CallWorld
+from execution.simulation.intents._direct_edits import DirectEditWorld
 from execution.simulation.intents._files import FileWorld
 from execution.simulation.intents._jobs import JobWorld
 from execution.simulation.intents._outcomes import OutcomeWorld
@@ -38,4 +39,5 @@ WORLDS: Final[tuple[type[IntentWorld], ...]] = (
     AddedStepWorld,
     AgentUndoWorld,
     StaleReadWorld,
+    DirectEditWorld,
 )

@@ -101,6 +101,13 @@ def test_simulated_steps_after_an_article_send_only_what_was_signed():
     assert min(report.kills, *(report.checked[law] for law in laws)) > 0
 
 
+def test_simulated_steps_follow_what_people_do_on_the_site():
+    report = run_all_schedules(sampled(4, full=100), world="direct-edits", intents=WORLDS)
+    assert report.failed == []
+    laws = (Invariant.PLAN_IS_SIGNED, Invariant.STOPS_HOLD, Invariant.NOTHING_LOST)
+    assert min(report.checked[law] for law in laws) > 0
+
+
 def test_a_harmless_step_whose_response_was_lost_ends_after_a_withdrawal():
     assert AddedStepWorld.schedule(SimulationDatabase(), 284).run().violations == ()
 

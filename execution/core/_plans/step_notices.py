@@ -21,6 +21,7 @@ class StepNotice:
     lapse: why none of the article's steps may be sent any more.
     changed: the article's values that were edited, if the step sends them or uses a result that was made from them.
     edit_digest: identifies what would be sent for the edited article, so that a further edit can be told from this one.
+    site_digest: identifies the values among them that someone edited on the site. It is empty if there are none.
     is_restored: the step may have been sent after the backup from which the journal was restored.
     may_have_arrived: one of its requests got no response.
     """
@@ -28,6 +29,7 @@ class StepNotice:
     lapse: str = ""
     changed: Sequence[str] = ()
     edit_digest: str = ""
+    site_digest: str = ""
     is_restored: bool = False
     may_have_arrived: bool = False
 
@@ -41,19 +43,28 @@ class StepNotice:
     @property
     def objection(self) -> str:
         """A clause that says why the step is outdated. It is empty if the step is not."""
+        if self.site_digest:
+            return f"an edit in WordPress has changed the article's {name_values(self.changed)}"
         if self.changed:
             return f"an edit has changed the article's {name_values(self.changed)}"
         return self.lapse
 
     def has_same_objection(self, other: StepNotice) -> bool:
         """Whether both describe the same state of the article."""
+        return self.has_same_history(other) and self.site_digest == other.site_digest
+
+    def has_same_history(self, other: StepNotice) -> bool:
+        """Whether both describe the same changes through Remit, which is all that the journal knows."""
         return (self.lapse, self.edit_digest) == (other.lapse, other.edit_digest)
 
     def added_to(self, request: Approval) -> Approval:
         """Return the request with this notice in its signed text."""
         if self == StepNotice():
             return request
-        subject = canonical({**json.loads(request.subject), STEP_NOTICE: asdict(self)})
+        notice = asdict(self)
+        if not self.site_digest:
+            del notice["site_digest"]  # a worker of an earlier release can then still read it
+        subject = canonical({**json.loads(request.subject), STEP_NOTICE: notice})
         return replace(request, subject=subject, content_hash=document_digest(subject))
 
 

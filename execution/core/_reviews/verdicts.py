@@ -113,6 +113,11 @@ _ASKS_ABOUT: Final[Mapping[tuple[ReviewKind, str], str]] = MappingProxyType(
             "run. Continuing sends the old version. Abandon the step to send nothing more. "
             "After that, `remit repeat ARTICLE --step NAME` sends the article as it is now."
         ),
+        **dict.fromkeys(
+            ((ReviewKind.DEAD_LETTER, ErrorCode.ARTICLE_HIDDEN), (ReviewKind.STUCK, ErrorCode.ARTICLE_HIDDEN)),
+            "This step was not sent, because someone has hidden or deleted the post in WordPress. Abandon the step, or "
+            "publish the post again and continue.",
+        ),
         (ReviewKind.LATE_FACT, STEP_FAILED): (
             "The step {source} after this change did not succeed, and the article stays as it is. The article's status "
             "says how each step ended. Do by hand what is missing, then acknowledge."

@@ -1,4 +1,4 @@
-"""Reads from the journal what has happened to an article since its steps were approved."""
+"""Works out what has happened to an article since its steps were approved, from the journal and a read of its post."""
 
 from __future__ import annotations
 
@@ -49,31 +49,57 @@ def load_origin(conn: Connection, command: SagaState) -> tuple[SagaState, Listed
     return None if step is None else (article, listed, step)
 
 
-def load_notice(conn: Connection, env: WorkerContext, command: SagaState) -> StepNotice:
-    """Return what the approver of a step's command would have to be told now."""
+def load_notice(
+    conn: Connection, env: WorkerContext, command: SagaState, post: Mapping[str, Any] | None = None
+) -> StepNotice:
+    """Return what the approver of a step's command would have to be told now. `post` is given if it was read."""
     origin = load_origin(conn, command)
     if origin is None:
         return StepNotice()
     article, listed, step = origin
     # A command that existed at the time of the backup has attempts, and a lookup or a ruling settles those.
     is_restored = was_restored(env, article) and not step.is_harmless and not command.attempts
-    return replace(load_objection(conn, env.catalog, article, listed, step), is_restored=is_restored)
+    return replace(load_objection(conn, env.catalog, article, listed, step, post), is_restored=is_restored)
 
 
 def load_objection(
-    conn: Connection, catalog: Catalog, article: SagaState, listed: ListedSteps, step: ShownStep
+    conn: Connection,
+    catalog: Catalog,
+    article: SagaState,
+    listed: ListedSteps,
+    step: ShownStep,
+    post: Mapping[str, Any] | None = None,
 ) -> StepNotice:
-    """Compare the step with the article's newest version only, so an edit that was undone does not count."""
+    """Compare the step with the article's newest version and its post only, so an undone edit does not count."""
     if step.name in replacing_runs(conn, article.root):
         return StepNotice(lapse=REPLACED)
     lapse = lapse_reason(conn, catalog, article, listed)
     if lapse is not None:
         return StepNotice(lapse=lapse)
     state = load_object_state(conn, article.root.tenant, article_workflow(article.root))
-    if state is None or not state.live or state.root_id == _version_sent_by(article.root):
+    if state is None or not state.live:
         return StepNotice()
-    newest = version_of(registry.load_saga(conn, state.root_id))
-    return compare_with_edit(conn, catalog, article, listed, step, newest)
+    notice = StepNotice()
+    newest = None
+    if state.root_id != _version_sent_by(article.root):
+        newest = version_of(registry.load_saga(conn, state.root_id))
+        notice = compare_with_edit(conn, catalog, article, listed, step, newest)
+    support = support_of(catalog, article.root)
+    sent = final_values(catalog, article, listed)
+    if post is None or support is None or sent is None:
+        return notice
+
+    approved = parse_params(listed.approval.subject) if is_step_run(article.root) else version_of(article)
+    edited = support.values_edited_on_site(conn, sent, approved, post)
+    if newest is not None:
+        # The post also shows the edits through Remit, and the notice has those already.
+        since_newest = support.values_edited_on_site(conn, sent, newest, post)
+        edited = {name: value for name, value in edited.items() if name not in notice.changed or name in since_newest}
+    changed, _ = _changed_arguments(conn, catalog, listed, step, sent, edited)
+    if not changed:
+        return notice
+    site_digest = document_digest(canonical({name: edited[name] for name in changed}))
+    return replace(notice, changed=sorted({*notice.changed, *changed}), site_digest=site_digest)
 
 
 def lapse_reason(conn: Connection, catalog: Catalog, article: SagaState, listed: ListedSteps) -> str | None:
@@ -96,12 +122,27 @@ def compare_with_edit(
     conn: Connection, catalog: Catalog, article: SagaState, listed: ListedSteps, step: ShownStep, edit: StepContext
 ) -> StepNotice:
     """Say whether the edit changes the arguments of the step, or of a step whose result it uses."""
-    support = _support_of(catalog, article.root)
+    support = support_of(catalog, article.root)
     sent = final_values(catalog, article, listed)
     if step.is_harmless or listed.preview.occasion == Occasion.WITHDRAWAL or support is None or sent is None:
         return StepNotice()
     approved = registry.load_saga(conn, _version_sent_by(article.root)) if is_step_run(article.root) else article
     edited = support.edited_values(conn, sent, version_of(approved), edit)
+    changed, new_arguments = _changed_arguments(conn, catalog, listed, step, sent, edited)
+    if not changed:
+        return StepNotice()
+    return StepNotice(changed=sorted(changed), edit_digest=document_digest(canonical(new_arguments)))
+
+
+def _changed_arguments(
+    conn: Connection,
+    catalog: Catalog,
+    listed: ListedSteps,
+    step: ShownStep,
+    sent: Mapping[str, Any],
+    edited: Mapping[str, Any],
+) -> tuple[set[str], dict[str, Any]]:
+    """Return the edited values that the step or one that it needs would send, and their new arguments by step."""
     old_values = load_article_values(conn, sent)
     new_values = load_article_values(conn, {**sent, **edited})
     changed: set[str] = set()
@@ -115,9 +156,7 @@ def compare_with_edit(
             is_same = False
         if not is_same:
             changed |= each.article_fields & edited.keys()
-    if not changed:
-        return StepNotice()
-    return StepNotice(changed=sorted(changed), edit_digest=document_digest(canonical(new_arguments)))
+    return changed, new_arguments
 
 
 def _version_sent_by(root: Command) -> str:
@@ -137,7 +176,7 @@ def final_values(catalog: Catalog, article: SagaState, listed: ListedSteps) -> M
     """Return the signed values with the URL that the pivot gave the post, or None if it left the post hidden."""
     if is_step_run(article.root):
         return listed.preview.article if has_reached_steps(article) else None
-    support = _support_of(catalog, article.root)
+    support = support_of(catalog, article.root)
     pivot = _pivot_of(article)
     if support is None or pivot is None or pivot.state is not State.SUCCESS:
         return None
@@ -173,7 +212,8 @@ def _pivot_of(saga: SagaState) -> Command | None:
     return next((row for row in saga.members if row.effect_class is EffectClass.PIVOT), None)
 
 
-def _support_of(catalog: Catalog, root: Command) -> AddedStepSupport | None:
+def support_of(catalog: Catalog, root: Command) -> AddedStepSupport | None:
+    """Return what the command's intent knows about articles."""
     definition = catalog.find_or_newest(root.command_type, root.definition_version)
     load = None if definition is None else catalog.intents[definition.intent].added_steps
     return None if load is None else load()

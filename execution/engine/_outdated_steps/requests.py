@@ -55,6 +55,6 @@ def _load_outdated(env: WorkerContext, article: SagaState, conn: Connection) -> 
             continue
         shown = StepNotice.of(request)
         notice = load_notice(conn, env, command)
-        if not notice.has_same_objection(shown) or (notice.is_restored and not shown.is_restored):
+        if not notice.has_same_history(shown) or (notice.is_restored and not shown.is_restored):
             outdated.append(command)
     return outdated

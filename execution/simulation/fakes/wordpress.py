@@ -336,6 +336,13 @@ class SimulatedWordPress:
         self._save_post(replace(changed, revision=post.revision + 1, owner="person"))
         self._record_effect(None, act, str(post_id), post.status, changed.status)
 
+    def person_saves(self, post_id: int, changes: Mapping[str, Any]) -> None:
+        """A person saves a post with other values in some of its fields."""
+        post = self.posts[post_id]
+        changed = replace(post, **changes, revision=post.revision + 1, owner="person")
+        self._save_post(changed)
+        self._record_effect(None, FaultAction.EDIT, str(post_id), post.status, changed.status)
+
     def person_creates(self, slug: str) -> None:
         """A person publishes something under that slug."""
         number = max(self.posts, default=self._last_id) + 1

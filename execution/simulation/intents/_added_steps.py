@@ -50,22 +50,22 @@ from execution.store._access import authority
 from execution.store.writer import Store
 
 _URL: Final = "https://blog.example/tea/"
-_TITLE: Final = "Tea"
+TITLE: Final = "Tea"
 _ALTERED: Final = "altered"
 _READS: Final = {"announce": "article.url", "draft": "article.title", "post": "steps.draft.id"}
 """The value that each step sends."""
-_SIGNED: Final = {"announce": _URL, "draft": _TITLE, "post": f"draft of {_TITLE}"}
+_SIGNED: Final = {"announce": _URL, "draft": TITLE, "post": f"draft of {TITLE}"}
 _STOPS: Final = {"freeze": "freeze:all", "revoke": f"revoked:agent:{AGENT.principal}"}
 _EVENTS: Final = ("change", *_STOPS, "change", "withdraw", "restore", "alter")
-_DOWN: Final = ""
+DOWN: Final = ""
 _CHANGES: Final = (
     ("Green tea",),
-    ("Green tea", _DOWN),
-    (_DOWN, "Green tea"),
-    (_TITLE,),
+    ("Green tea", DOWN),
+    (DOWN, "Green tea"),
+    (TITLE,),
     ("Green tea", "Black tea"),
-    ("Green tea", _TITLE),
-    (_DOWN, _TITLE),
+    ("Green tea", TITLE),
+    (DOWN, TITLE),
     (),
 )
 """The title of each later version, or a withdrawal. Every version also has a new text, which no step sends."""
@@ -123,13 +123,15 @@ class AddedStepWorld(ScheduledWorld):
 class AddedStepSchedule(WatchedSchedule):
     """One seed of the world. One kind of event happens while the steps run."""
 
+    keeps_draft_edits = False
     _world: AddedStepWorld
 
     def __init__(self, bench: SimulationDatabase, world: type[AddedStepWorld], seed: int) -> None:
         super().__init__(bench, world, seed)
         wire = SimulatedNetwork(self._loop, self._rng, EffectLog(), "wordpress", SystemLimits(), FaultRates())
         self._site = SimulatedWordPress(wire, plugin=False, alters=False)
-        settings = PublishSettings(sites={BLOG: SiteRules(url="https://blog.example/{slug}/")})
+        rules = SiteRules(url="https://blog.example/{slug}/", keep_draft_edits=self.keeps_draft_edits)
+        settings = PublishSettings(sites={BLOG: rules})
         articles = [replace(each(settings), added_steps=ArticleSteps) for each in (publish_intent, withdrawal_intent)]
         self._steps = [compile_intent(each, {SIM: Place()}, hooks=self._network) for each in self._world.intents]
         self._catalog = Catalog([*articles, *self._steps])
@@ -163,7 +165,7 @@ class AddedStepSchedule(WatchedSchedule):
         self._check_endings()
         return [FinishedProposal({}, saga.root.state.value, saga) for saga in self._sagas.values()]
 
-    def _article(self, version: int, title: str = _TITLE) -> Proposal:
+    def _article(self, version: int, title: str = TITLE) -> Proposal:
         content = f"<p>Version {version}</p>".encode()
         arguments = {"title": title, "slug": "tea", "content_format": "html", SKIP_STEPS: self._world.skipped}
         return Proposal(
@@ -180,7 +182,7 @@ class AddedStepSchedule(WatchedSchedule):
         """Approve what asks. A step that asks is cancelled if it was altered or has been sent already."""
         link = step_link_of(saga.root)
         if link is not None and saga.approvals and not saga.approvals[-1].given and not saga.root.is_terminal:
-            is_corrected = link.name != "announce" and any(title != _TITLE for title in self._changes)
+            is_corrected = link.name != "announce" and any(title != TITLE for title in self._changes)
             may_ask = self._event in ("restore", "alter") or is_corrected
             self._check_invariant(Invariant.CONSISTENT, may_ask, f"{link.name} asks for an approval of its own")
             if self._ignores_steps:
@@ -194,7 +196,7 @@ class AddedStepSchedule(WatchedSchedule):
 
     def _public_title(self) -> str:
         """Return what readers see, whatever the journal knows."""
-        return next((post.title for post in self._site.posts.values() if post.status == "publish"), _DOWN)
+        return next((post.title for post in self._site.posts.values() if post.status == "publish"), DOWN)
 
     def _is_finished(self) -> bool:
         return super()._is_finished() and not any(map(has_steps_to_run, self._sagas.values()))
@@ -235,7 +237,7 @@ class AddedStepSchedule(WatchedSchedule):
         newest_id = self._article_id
         await self._until_ended(newest_id)
         for version, title in enumerate(self._changes, start=2):
-            if title == _DOWN:
+            if title == DOWN:
                 proposal = withdrawal_proposal(self._sagas[newest_id], reason=SIM)
                 self._withdrawal_id = (await intake.propose(proposal, AGENT)).command_id
                 await self._until_ended(self._withdrawal_id)
@@ -245,7 +247,7 @@ class AddedStepSchedule(WatchedSchedule):
                 await self._until_ended(newest_id)
             await asyncio.sleep(self._rng.choice((0, 3, 6)) * _IDLE_S)
         self._world.unavailable_step = ""
-        if self._ignores_steps and self._public_title() == _DOWN:
+        if self._ignores_steps and self._public_title() == DOWN:
             await self._check_that_requests_end()
         self._ignores_steps = False
 
@@ -305,22 +307,29 @@ class AddedStepSchedule(WatchedSchedule):
         if link.name == "announce":
             return
         title = self._public_title()
-        self._check_invariant(Invariant.STOPS_HOLD, title != _DOWN, f"{link.name} was sent for a hidden article")
-        is_wanted = title in (_DOWN, _TITLE, self._accepted_despite.get(saga.root.command_id))
-        self._check_invariant(Invariant.APPROVED_BYTES, is_wanted, f"{link.name} sent {_TITLE} instead of {title}")
+        self._check_invariant(Invariant.STOPS_HOLD, title != DOWN, f"{link.name} was sent for a hidden article")
+        is_wanted = title in (DOWN, TITLE, self._accepted_despite.get(saga.root.command_id))
+        self._check_invariant(Invariant.APPROVED_BYTES, is_wanted, f"{link.name} sent {TITLE} instead of {title}")
 
     def _on_send(self, ctx: AnyContext, digest: str) -> None:
         was_public = any(effect.operation == "publish" for effect in self._site.wire.log.effects)
         link = step_link_of(self._sagas[ctx.command_id].root)
         is_listed = link is not None and (link.command_id == self._withdrawal_id or ctx.step not in self._world.skipped)
-        is_signed = was_public and is_listed and ctx.args.text == _SIGNED[ctx.step]
+        is_signed = was_public and is_listed and ctx.args.text == self._signed_text(ctx)
         self._check_invariant(Invariant.PLAN_IS_SIGNED, is_signed, f"{ctx.step} sent {ctx.args}, which nobody signed")
         self._approved.add(ctx.command_id)
         super()._on_send(ctx, digest)
 
+    def _signed_text(self, ctx: AnyContext) -> str:
+        return _SIGNED[ctx.step]
+
     def _check_endings(self) -> None:
-        expected = _DOWN if self._event == "withdraw" else (_TITLE, *self._changes)[-1]
+        expected = DOWN if self._event == "withdraw" else (TITLE, *self._changes)[-1]
         self._check_invariant(Invariant.FORWARD_ONLY, self._public_title() == expected, "the article's state is wrong")
+        expects_all = self._event in ("change", "freeze") and DOWN not in self._changes and not self._is_abandoned
+        self._check_steps(expects_all=expects_all, edits=len(self._changes))
+
+    def _check_steps(self, *, expects_all: bool, edits: int) -> None:
         succeeded = [
             row.command_type.lower()
             for saga in self._started_steps()
@@ -332,9 +341,9 @@ class AddedStepSchedule(WatchedSchedule):
         for name, texts in self._world.received.items():
             is_true = len(texts) >= succeeded.count(name)
             self._check_invariant(Invariant.SUCCESS_IS_TRUE, is_true, f"{name} succeeded without an effect")
-        if self._event in ("change", "freeze") and _DOWN not in self._changes and not self._is_abandoned:
+        if expects_all:
             left_out = {*self._world.skipped, *(["post"] if "draft" in self._world.skipped else [])}
-            due = [name for name in (*_READS, *["announce"] * len(self._changes)) if name not in left_out]
+            due = [name for name in (*_READS, *["announce"] * edits) if name not in left_out]
             self._check_invariant(Invariant.NOTHING_LOST, sorted(due) == sorted(succeeded), f"{succeeded} of {due} ran")
 
 

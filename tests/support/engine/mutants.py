@@ -33,8 +33,10 @@ from execution.engine._outdated_steps import article_state, fence, requests
 from execution.engine._stale_reads import check as read_check
 from execution.engine._stale_reads import search
 from execution.policy._signed_undos import SignedUndo
+from execution.sagas.publishing._steps.added_steps import ArticleSteps
 from execution.simulation.intents._added_steps import AddedStepWorld
 from execution.simulation.intents._calls import CallWorld
+from execution.simulation.intents._direct_edits import DirectEditWorld
 from execution.simulation.intents._files import FileWorld
 from execution.simulation.intents._identities import SIM
 from execution.simulation.intents._jobs import JobWorld
@@ -154,6 +156,21 @@ def lets_a_step_s_own_approval_outlast_a_withdrawal(patch):
 
 
 def lets_one_approval_cover_every_edit(patch):
+    patch.setattr(article_state, "document_digest", lambda _: "edited")
+
+
+def sends_a_step_without_reading_the_post(patch):
+    async def read_nothing(*_):
+        return None
+
+    patch.setattr(attempts, "_read_post_of_added_step", read_nothing)
+
+
+def ignores_a_correction_in_wordpress(patch):
+    patch.setattr(ArticleSteps, "values_edited_on_site", lambda *_: {})
+
+
+def lets_one_approval_cover_every_edit_in_wordpress(patch):
     patch.setattr(article_state, "document_digest", lambda _: "edited")
 
 
@@ -328,6 +345,9 @@ INTENT_MUTANTS = [
     (lets_a_step_s_own_approval_outlast_a_withdrawal, AddedStepWorld, Invariant.STOPS_HOLD),
     (leaves_a_withdrawn_article_s_step_in_the_inbox, AddedStepWorld, Invariant.STOPS_HOLD),
     (repeats_a_step_after_a_restore, AddedStepWorld, Invariant.CONSISTENT),
+    (sends_a_step_without_reading_the_post, DirectEditWorld, Invariant.STOPS_HOLD),
+    (ignores_a_correction_in_wordpress, DirectEditWorld, Invariant.APPROVED_BYTES),
+    (lets_one_approval_cover_every_edit_in_wordpress, DirectEditWorld, Invariant.APPROVED_BYTES),
     (lets_calls_overtake, CallWorld, Invariant.IN_ORDER),
     (ignores_writes_in_flight, CallWorld, Invariant.IN_ORDER),
     (checks_the_turn_only_before_the_fence, CallWorld, Invariant.IN_ORDER),

@@ -23,9 +23,14 @@ from execution.sagas.publishing._content.pictures import pictures_of
 from execution.sagas.publishing._planning.edit_summary import read_of
 from execution.sagas.publishing._planning.edit_text import edited_text
 from execution.sagas.publishing._site.downloads import download_with_retries
-from execution.sagas.publishing._site.target import site_of
+from execution.sagas.publishing._site.target import PUBLISH, site_of
 from execution.sagas.publishing._steps.draft_revision import approved_params
-from execution.sagas.publishing._steps.edited_values import description_of, edited_values
+from execution.sagas.publishing._steps.edited_values import (
+    description_of,
+    edited_since_run,
+    edited_since_write,
+    edited_values,
+)
 from execution.sagas.publishing._steps.image_uploads import library_of
 from execution.sagas.publishing.params import PublishParams, article_of, artifact_ref, status_of
 from execution.store.connection import Connection
@@ -132,6 +137,27 @@ class ArticleSteps:
         self, conn: Connection, sent: Mapping[str, Any], approved: StepContext, later: StepContext
     ) -> dict[str, Any]:
         return edited_values(conn, sent, approved, later)
+
+    async def read_public_post(self, ports: Ports, newest: StepContext) -> Mapping[str, Any] | CannotTell | None:
+        written = newest.receipts.get(PUBLISH)
+        post_id = written.resource_id if written else newest.params["post_id"]
+        post = await site_of(ports, newest).field_values(post_id=post_id)
+        if isinstance(post, CannotTell):
+            return None if post.code == ErrorCode.GONE else post
+        if written and post["version"] == newest.params.get("base_version") != written.version:
+            return CannotTell(code="stale_read")  # a lagging replica still has the post from before that write
+        return post if post["status"] == _PUBLIC and not post["protected"] else None
+
+    def values_edited_on_site(
+        self,
+        conn: Connection,
+        sent: Mapping[str, Any],
+        approved: StepContext | Mapping[str, Any],
+        post: Mapping[str, Any],
+    ) -> dict[str, Any]:
+        if isinstance(approved, StepContext):
+            return edited_since_write(conn, sent, approved, post)
+        return edited_since_run(sent, approved, post)
 
 
 def _is_run(params: Mapping[str, Any]) -> bool:

@@ -1,19 +1,23 @@
-"""Compares the values that added steps can send between two versions of an article.
+"""Compares the values that added steps can send between two versions of an article, or a version and its post.
 
 It reads only the journal, so that a fence can repeat the comparison inside its transaction.
 """
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from html import unescape
 from typing import Any
 from urllib.parse import unquote
 
+from execution.core._calls.attachments import document_digest
 from execution.core.command import StepContext
 from execution.ports._live_post import LivePost
+from execution.ports._post_fields import TEXTS, changed_fields
 from execution.ports._search import VARIABLE
+from execution.ports._site_parts import STAMPS
 from execution.sagas._purge_urls import live_url
 from execution.sagas.publishing._content.pictures import featured_item
 from execution.sagas.publishing._site.target import PUBLISH
@@ -75,6 +79,79 @@ def edited_values(
     return edited
 
 
+def edited_since_write(
+    conn: Connection, sent: Mapping[str, Any], approved: StepContext, post: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return those of the values `sent` in which the post is neither as approved nor as Remit read it back."""
+    version = _load_version(conn, approved)
+    edited = _differences(sent, version, post, _unchanged_fields(approved, version, post))
+    if post["url"] != version.url:
+        edited |= _moved_urls(sent, live_url(post["url"], approved.params["url"]))
+    return edited
+
+
+def edited_since_run(sent: Mapping[str, Any], subject: Mapping[str, Any], post: Mapping[str, Any]) -> dict[str, Any]:
+    """Return those of the values `sent` in which the post is no longer as the step run with this subject read it."""
+    version = _Version(
+        title=_plain_title(subject["title"]),
+        html_ref=subject["content_ref"],
+        stored_hash="",
+        excerpt=subject["description"],
+        meta_description="",
+        slug=subject["target"]["slug"],
+        url=subject["target"]["url"],
+        media_id=subject["featured_media"],
+        image_sha256="",
+    )
+    return _differences(sent, version, post, set()) | _moved_urls(sent, post["url"])
+
+
+def _unchanged_fields(approved: StepContext, version: _Version, post: Mapping[str, Any]) -> set[str]:
+    """Name the fields that are as the site stored them. Its filters can make that differ from what was approved."""
+    written = approved.receipts.get(PUBLISH)
+    stamps = dict((approved.params.get("edit") or {}).get("stamps", {}))
+    stamps |= json.loads(str(written.data.get(STAMPS) or "{}")) if written else {}
+    unchanged = stamps.keys() - changed_fields(post, stamps)
+    if post["raw_hash"] == version.stored_hash:
+        unchanged |= set(TEXTS) - stamps.keys()
+    if "meta_description" not in stamps and _lost_meta_description(approved):
+        unchanged.add("meta_description")
+    return unchanged
+
+
+def _differences(
+    sent: Mapping[str, Any], old: _Version, post: Mapping[str, Any], unchanged: set[str]
+) -> dict[str, Any]:
+    """Compare the post with a version, except for its URL and the fields that are known to be unchanged."""
+    edited: dict[str, Any] = {}
+    title = _plain_title(unescape(post["title"]))
+    if "title" not in unchanged and title != old.title:
+        edited["title"] = title
+
+    html_ref = artifact_ref(document_digest(post["content"]))
+    if "content" not in unchanged and html_ref not in (old.html_ref, sent["html"]):
+        edited["html"] = html_ref
+
+    excerpt = old.excerpt if "excerpt" in unchanged else unescape(post["excerpt"])
+    meta_description = old.meta_description if "meta_description" in unchanged else post.get("meta_description", "")
+    description = description_of(meta_description, excerpt)
+    if description != description_of(old.meta_description, old.excerpt):
+        edited["description"] = description
+
+    media_id = str(post["featured_media"] or "")
+    if "featured_media" not in unchanged and media_id != old.media_id:
+        edited |= dict.fromkeys(("picture", "picture_url"), media_id or None)
+    return edited
+
+
+def _moved_urls(sent: Mapping[str, Any], url: str) -> dict[str, Any]:
+    return {} if url == sent["url"] else {"url": url, "urls": [url]}
+
+
+def _plain_title(title: str) -> str:
+    return " ".join(title.split())
+
+
 def description_of(meta_description: str, excerpt: str) -> str:
     """An SEO plugin's description can have variables, which only that plugin fills in."""
     if meta_description and not VARIABLE.search(meta_description):
@@ -93,7 +170,7 @@ def _load_version(conn: Connection, context: StepContext) -> _Version:
     written = context.receipts.get(PUBLISH)
     image = featured_item(context)
     version = _Version(
-        title=" ".join(params.title.split()),
+        title=_plain_title(params.title),
         html_ref=artifact_ref(params.content_sha256),
         stored_hash=str(written.data.get("raw_hash") or "") if written else "",
         excerpt=params.excerpt,
