@@ -70,6 +70,7 @@ class ErrorCode(StrEnum):
     DECISION_CLOSED = "decision_closed"
     DECISION_EXHAUSTED = "decision_exhausted"
     DIRECT_ENTRY = "direct_entry"
+    DIVERGED = "diverged"
     DRAFT_CHANGED = "draft_changed"
     DUE_AND_NOT_DONE = "due_and_not_done"
     EARLIER_VERSION_IN_DOUBT = "earlier_version_in_doubt"

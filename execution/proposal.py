@@ -242,6 +242,10 @@ class NestedSagaView:
     command_id: str | None = None
     """An added step is a command of its own, so it has this instead of `steps`."""
     error_code: str | None = None
+    url: str | None = None
+    """Where an added step has put the article, according to its system."""
+    note: str = ""
+    """Why an added step has not been sent, in plain words."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -561,6 +565,8 @@ class CommandView:
     """The article's command, if this is one of its added steps."""
     incomplete_steps: Mapping[str, str] = field(default_factory=dict)
     """The added steps that do not deliver everything, each with a code that says why."""
+    post_finding: str | None = None
+    """The code of what an added step has found in the post on the site, such as `article_hidden`."""
     waiting_step: str | None = None
     """The command of the added step that it is waiting for."""
     own_state: str | None = None
@@ -603,6 +609,11 @@ class CommandView:
     def has_succeeded(self) -> bool:
         """Whether the change itself has succeeded, whatever its added steps are doing."""
         return (self.own_state or self.state) == "SUCCESS"
+
+    @property
+    def scheduled_ms(self) -> int | None:
+        """The time for which the change is scheduled, unless it has been made or stopped."""
+        return self.publish_at_ms if self.answers.executed == "no" and self.ending is None else None
 
     @property
     def shown_kind(self) -> str | None:

@@ -1,4 +1,4 @@
-"""Builds the event for a command's current status. Arguments, results and a system's messages are never part of it."""
+"""Builds the event for a command's current status. It has no arguments or messages, and of results only URLs."""
 
 from __future__ import annotations
 
@@ -66,6 +66,7 @@ class EventData:
     comment: str | None = None
     console_url: str | None = None
     url: str | None = None
+    links: dict[str, str] = field(default_factory=dict)
     undoes: str | None = None
     incomplete_steps: dict[str, str] = field(default_factory=dict)
     occurred_at_ms: int
@@ -127,6 +128,7 @@ def build_event(
         comment=comment,
         console_url=link(*_page(view, outcome)),
         url=_article_url(conn, view, saga),
+        links={step.name: step.url for step in view.nested_sagas if step.url},
         incomplete_steps=dict(view.incomplete_steps),
         undoes=undone_command(conn, saga.root),
         occurred_at_ms=occurred_at_ms,

@@ -39,7 +39,7 @@ _STANDING_STILL: Final = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Auditor:
-    """Runs audits. It writes only with `files`, which opens reviews, or `records_losses`, which marks lost writes.
+    """Runs audits. It writes only with `files`, which opens reviews, or `records_losses`, which marks findings.
 
     With `compares_values`, it also reads the objects of each command for the report's `results`.
     """

@@ -10,6 +10,7 @@ from functools import partial
 from typing import Final
 
 from _remit.error_codes import ErrorCode
+from execution.audit._divergence import record_divergence
 from execution.audit._losses import record_presence
 from execution.audit._results import Standing
 from execution.audit.report import AuditFinding, AuditScope, FindingKind
@@ -152,6 +153,8 @@ class EffectAudit:
             is_explained = oddity is not None and await self._is_explained_by_later_command(saga, oddity)
             if standing := _standing(subject, look, oddity, is_explained=is_explained):
                 self._record_standing(root_id, standing)
+            if self.records_losses and not is_explained:
+                await record_divergence(self.store, self.looker.clock, saga, look, subject.expected, oddity)
             if oddity is not None and not is_explained:
                 yield EffectDiscrepancy(saga=saga, look=look, oddity=oddity)
 

@@ -8,6 +8,7 @@ from typing import Final
 
 from execution.admin import orphans
 from execution.admin.orphans import SystemListing
+from execution.core._calls.losses import DIVERGED
 from execution.core._decisions.apply import lookup_event_body
 from execution.core._reviews.auditing import Discrepancy, was_already_reviewed
 from execution.core.command import SagaState
@@ -80,5 +81,7 @@ def _open_finding_review(
     draft.note(command_id, FactType.FINDING_ADDED, {"kind": oddity.kind, **facts})
     if oddity.kind is ReviewKind.DRIFT and draft.row(command_id).state is State.SUCCESS:
         draft.set(command_id, verified_at_ms=None)
+    if draft.row(command_id).error_code == DIVERGED:
+        draft.set(command_id, error_code=None)
     open_review(draft, command_id, oddity.kind, facts, at)
     draft.block(Blocker.FINDING_OPEN)

@@ -9,8 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from string import Formatter
+from typing import Final
 
 from execution.text.timestamps import format_timestamp
+
+_NAMES: Final = {"wordpress": "WordPress", "cloudflare": "Cloudflare", "github": "GitHub"}
 
 
 class Phrase(str):
@@ -98,6 +101,19 @@ def agent_advice_of(text: str) -> str:
 def step_names(names: Iterable[str], separator: str = ", ") -> str:
     """List steps by their stored names."""
     return join_phrases(map(StepName, names), separator)
+
+
+def step_label(name: str) -> str:
+    """Format a step name: `PUBLISH_WORDPRESS_POST` becomes "Publish WordPress post"."""
+    words = name.lower().split("_")
+    return " ".join([_NAMES.get(words[0], words[0].capitalize()), *(_NAMES.get(word, word) for word in words[1:])])
+
+
+def in_plain_words(text: str) -> str:
+    """Replace the stored names of steps in a phrase with the words that a page shows for them."""
+    return join_phrases(
+        (f"“{step_label(part)}”" if isinstance(part, StepName) else part for part in parts_of(text)), ""
+    )
 
 
 def timestamp(at_ms: int) -> Timestamp:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -15,7 +16,16 @@ from execution.core.identity import ARTICLE
 from execution.core.states import IN_DOUBT, ApprovalState, Blocker, EffectClass, Phase, RejectionReason, State
 from execution.policy.approvers import approvers_needed, describe_awaited_approvers
 from execution.proposal import StatusMessage, WaitingFor
-from execution.text._phrases import ForAgent, OffPage, join_phrases, phrase, step_names, timestamp, with_review_hint
+from execution.text._phrases import (
+    ForAgent,
+    OffPage,
+    in_plain_words,
+    join_phrases,
+    phrase,
+    step_names,
+    timestamp,
+    with_review_hint,
+)
 from execution.text.timestamps import format_timestamp
 from execution.views.articles import CORRECTABLE, ArticlePresenter
 from execution.views.follow_ups import uncompensated_steps
@@ -97,6 +107,12 @@ class MessageFacts:
     outage: str = ""
     wording: StatusWording | None = None
     is_running: bool = False
+
+
+def _name_steps(saga: SagaState, names: Iterable[str], separator: str = ", ") -> str:
+    """Steps that an intent's author has named keep their names. Those of an article are Remit's own."""
+    listed = step_names(names, separator)
+    return in_plain_words(listed) if saga.root.object_kind == ARTICLE else listed
 
 
 def presenter_of(saga: SagaState, wording: StatusWording | None = None) -> Presenter:
@@ -200,10 +216,10 @@ def _finished_message(presenter: Presenter, told: MessageFacts, finding: str) ->
     saga = presenter.saga
     notes = []
     if told.overtaken:
-        steps = step_names(told.overtaken, " and no ")
+        steps = _name_steps(saga, told.overtaken, " and no ")
         notes.append(phrase("No {steps} is on record: it was {past} already.", steps=steps, past=told.past))
     if told.given_up:
-        notes.append(phrase("An administrator skipped these steps: {steps}.", steps=step_names(told.given_up)))
+        notes.append(phrase("An administrator skipped these steps: {steps}.", steps=_name_steps(saga, told.given_up)))
     notes.append(finding)
     if presenter.is_only_accepted():
         return _accepted_message(told).with_failures(*notes)
@@ -245,13 +261,14 @@ def _failure_message(presenter: Presenter, told: MessageFacts) -> StatusMessage:
 def _uncompensated_note(saga: SagaState) -> str:
     """Name the steps whose effects were not compensated."""
     left = uncompensated_steps(saga)
-    return phrase("The effect of {steps} was not undone and remains.", steps=step_names(left)) if left else ""
+    return phrase("The effect of {steps} was not undone and remains.", steps=_name_steps(saga, left)) if left else ""
 
 
 def _with_activity(message: StatusMessage, presenter: Presenter, told: MessageFacts) -> StatusMessage:
     """Add what is happening now."""
     if told.unknown:
-        checking = phrase("The outcome of {steps} is not known yet; Remit is checking.", steps=step_names(told.unknown))
+        steps = _name_steps(presenter.saga, told.unknown)
+        checking = phrase("The outcome of {steps} is not known yet; Remit is checking.", steps=steps)
         return replace(message, activity=checking, outage=told.outage)
     if obstacle := _describe_open_step(presenter, told):
         return replace(message, activity=obstacle)
@@ -268,9 +285,9 @@ def _describe_open_step(presenter: Presenter, told: MessageFacts) -> str:
     if told.review:
         causes = (presenter.explain(review.cause) for review in saga.reviews if review.closed_at_ms is None)
         why = next(filter(None, causes), "")
-        request = phrase("An administrator must review step {steps}", steps=step_names(told.review))
+        request = phrase("An administrator must review step {steps}", steps=_name_steps(saga, told.review))
         return join_phrases((with_review_hint(request), why))
-    if pending := step_names(row.command_type for row in saga.members if row.is_pending):
+    if pending := _name_steps(saga, (row.command_type for row in saga.members if row.is_pending)):
         return phrase(
             "The external system has accepted {steps} and has not finished it. Remit keeps checking.", steps=pending
         )

@@ -14,7 +14,7 @@ from execution.admission.history import ObjectState, load_object_state
 from execution.catalog import Catalog
 from execution.core.command import Command, SagaState
 from execution.core.identity import ARTICLE, workflow_id
-from execution.core.states import ApprovalState, Blocker
+from execution.core.states import ApprovalState, Blocker, Phase
 from execution.store._commands import registry
 from execution.store._objects import history as object_history
 from execution.store._objects import objects
@@ -44,6 +44,7 @@ class UnfinishedCommand:
     state: str
     approved: bool = False
     waiting_for: str | None = None
+    scheduled_ms: int | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -111,6 +112,7 @@ def _unfinished_command(conn: Connection, catalog: Catalog, root: Command) -> Un
         state=summarize_saga(saga, definition, None).word,
         approved=any(each.state in (ApprovalState.APPROVED, ApprovalState.CONSUMED) for each in saga.approvals[-1:]),
         waiting_for=outage.system if outage else None,
+        scheduled_ms=root.not_before_ms if root.phase is Phase.PRE_PIVOT and root.ending is None else None,
     )
 
 

@@ -46,11 +46,11 @@ _CONNECTOR_CONDITIONS: Final[dict[str | None, str]] = {
 POST_WAITS: Final[dict[str | None, tuple[str, str]]] = {
     ErrorCode.ARTICLE_HIDDEN: (
         "the post to be public again",
-        "Someone has hidden or deleted it in WordPress, so nothing is sent. Publish it again, or cancel this step.",
+        "Someone has hidden or deleted it in WordPress, so nothing is sent. Publish it again, or cancel the step.",
     ),
     ErrorCode.ARTICLE_PUBLIC: (
         "the post to be hidden again",
-        "Someone has published it in WordPress, so nothing is sent. Hide it again, or cancel this step.",
+        "Someone has published it in WordPress, so nothing is sent. Hide it again, or cancel the step.",
     ),
 }
 """What an added step waits for, and the advice. It waits as in an outage, although every system works."""

@@ -20,6 +20,7 @@ from execution.admission.repeat import describe_proposer
 from execution.catalog import Catalog, StatusWording
 from execution.core._calls.attachments import is_erased, unsealed_saga
 from execution.core._calls.batches import has_skipped_some, has_stopped_early, runs_in_batches
+from execution.core._calls.losses import DIVERGED
 from execution.core._calls.requests import reason_of, request_id_of
 from execution.core._decisions.outage import is_outage
 from execution.core._person import person_of
@@ -215,10 +216,11 @@ class StatusReader:
         """This comes last, because the article is finished for every other purpose while its steps still run."""
         root = saga.root
         if step_link := step_link_of(root):
-            from execution.views._plans.added_steps import with_doubt_after_restore
+            from execution.views._plans.added_steps import with_doubt_after_restore, with_post_finding
             from execution.views._step_titles import added_step_title  # most sites have no added steps
 
             view = with_doubt_after_restore(view, saga)
+            view = with_post_finding(conn, view, saga)
             return replace(view, step_of=step_link.command_id, short_title=added_step_title(conn, saga))
         has_own_steps = bool(frozen_step_names(root))
         is_finished_plan = is_group(root) and root.is_terminal
@@ -659,7 +661,7 @@ def _recovery_facts(saga: SagaState, summary: SagaSummary, waiting: WaitingFor |
         retry_safe=_retry_safety(summary),
         direction=_recovery_direction(saga, summary),
         compensation=_compensation_progress(saga),
-        diverged=bool(divergence_times),
+        diverged=bool(divergence_times) or any(row.error_code == DIVERGED for row in saga.members),
         checked_at_ms=max(verification_times + divergence_times, default=None),
         resumable=not saga.root.is_terminal,
         human=awaited_person,

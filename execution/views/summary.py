@@ -63,7 +63,7 @@ def summarize_saga(
     forward = [row for row in own if row.compensates is None]
     pivot = next((row for row in forward if row.effect_class is EffectClass.PIVOT), None)
     open_reviews = [review for review in saga.reviews if review.closed_at_ms is None]
-    unfinished = [row for row in forward if not row.is_terminal and row.state is not State.NEEDS_REVIEW]
+    unfinished = [row for row in forward if not row.is_terminal]
     proven = pivot is not None and pivot.state is State.SUCCESS and pivot.verified_at_ms is not None
     takes_down = definition is not None and definition.takes_down
     checks = _precondition_names(definition)

@@ -16,7 +16,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from pydantic.json_schema import GenerateJsonSchema, SkipJsonSchema
 
 from execution.core._calls.tools import TOOL_ERROR
-from execution.core.states import CANCELLED, NOT_RUN
+from execution.core.states import CANCELLED, NOT_RUN, EffectClass
 from execution.text.timestamps import format_timestamp
 from server.agent_api.errors import Refusal
 
@@ -164,6 +164,7 @@ class CommandStatus(ResultWithMedia):
     command_id: str
     say_to_user: str
     failures: SkipJsonSchema[tuple[str, ...]] = Field(default=(), exclude=True, repr=False)
+    main_steps: SkipJsonSchema[tuple[str, ...]] = Field(default=(), exclude=True, repr=False)
     next_action: str = Field(description="wait (ask again after next_poll_after_s), tell_user, stop or fix_input")
     next_poll_after_s: float
     problems: list[str] | None = Field(default=None, description="why it failed or needs review")
@@ -465,6 +466,10 @@ def full_status(view: CommandView) -> CommandStatus:
         fix=_fix_advice(view),
         next_version=view.next_version,
         warnings=list(view.warnings) or None,
+        main_steps=(
+            *(step.name for step in view.steps if step.effect_class == EffectClass.PIVOT),
+            *(child.name for child in view.nested_sagas),
+        ),
         nested_sagas=[_nested_result(child) for child in view.nested_sagas] or None,
         calls=calls_by_state(view.group) if view.group else None,
         page_verified=view.page_verified,

@@ -7,6 +7,7 @@ sentences that report a failure.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Any, Final
 
@@ -14,6 +15,7 @@ from server.agent_api.results import CONCISE_CHARS_MAX, CommandStatus, keep_fail
 
 DETAILED_CHARS_MAX: Final = 16_000
 _NOTICES: Final = dict.fromkeys(("problems", "fix", "warnings"))
+_COUNT: Final = re.compile(r"and (\d+) more")
 _STEP_LISTS: Final = 3
 """The first concise shortenings only abbreviate lists of steps. Nothing else makes room for problems and warnings."""
 
@@ -47,6 +49,29 @@ def _with_note_if_room(answer: CommandStatus, note: str, *, detailed: bool) -> C
 
 def _first_and_count(names: list[str]) -> list[str]:
     return names if len(names) <= 1 else [names[0], f"and {len(names) - 1} more"]
+
+
+def _main_and_count(answer: CommandStatus, names: list[str]) -> list[str]:
+    """Keep the step that makes the change and the added steps, because they say what has happened."""
+    main = [name for name in names if name in answer.main_steps]
+    if not main:
+        return _first_and_count(names)
+    return names if main == names else [*main, f"and {len(names) - len(main)} more"]
+
+
+def _shorten_main_steps(answer: CommandStatus) -> CommandStatus:
+    """Reduce what `_main_and_count` has left to one name."""
+
+    def first_and_total(names: list[str]) -> list[str]:
+        counted = _COUNT.fullmatch(names[-1]) if names else None
+        if counted is None:
+            return _first_and_count(names)
+        return [names[0], f"and {len(names) - 2 + int(counted[1])} more"]
+
+    answers = answer.answers
+    return _with_answers(
+        answer, remaining=first_and_total(answers.remaining), succeeded=first_and_total(answers.succeeded)
+    )
 
 
 def _with_answers(answer: CommandStatus, **changes: Any) -> CommandStatus:
@@ -94,13 +119,14 @@ _DETAILED: Final[tuple[Shortening, ...]] = (
     lambda answer: answer.model_copy(update={"reviews": None}),
 )
 _CONCISE: Final[tuple[Shortening, ...]] = (
-    lambda answer: _with_answers(answer, remaining=_first_and_count(answer.answers.remaining)),
-    lambda answer: _with_answers(answer, succeeded=_first_and_count(answer.answers.succeeded)),
+    lambda answer: _with_answers(answer, remaining=_main_and_count(answer, answer.answers.remaining)),
+    lambda answer: _with_answers(answer, succeeded=_main_and_count(answer, answer.answers.succeeded)),
     lambda answer: answer.model_copy(update={"steps": answer.steps[:3]}),
     _shorten_answer_texts,
     lambda answer: answer.model_copy(update={"steps": answer.steps[:1]}),
     lambda answer: _with_answers(answer, unknown=_first_and_count(answer.answers.unknown)),
     _shorten_wait_texts,
+    _shorten_main_steps,
     _shorten_message,
     lambda answer: _with_answers(answer, human=None if answer.waiting_for else answer.answers.human),
     lambda answer: answer.model_copy(update={"steps": []}),

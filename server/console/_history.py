@@ -70,7 +70,8 @@ async def history_page(visit: OperatorRequest) -> Response:
     found = ChangeSearch() if "after" in query else await _matching_changes(visit, filters, zone)
     scanned_max = SCANNED_AFTER_EXACT_MAX if found.changes else SCANNED_MAX
     jobs, older = ([], None) if "before" in query else await _matching_jobs(visit, filters, after, scanned_max)
-    rows = [await _job_row(visit, root, view, zone) for root, view in jobs]
+    folded = {step.command_id for _, view in jobs for step in view.nested_sagas}
+    rows = [await _job_row(visit, root, view, zone) for root, view in jobs if root.command_id not in folded]
     rows.sort(key=lambda row: row.at, reverse=True)
     today = datetime.fromtimestamp(visit.now_ms / 1000, zone).date()
     days = groupby(rows, key=lambda row: row.at.date())
@@ -128,9 +129,13 @@ async def _matching_jobs(
         principal=chosen["agent"],
         visible=None if visit.viewer.sees_all else visit.viewer.sees,
     )
+    # A filter can match a step without its article, and such a step gets a row of its own.
+    lists_steps = any(chosen[name] for name in ("q", "result", "kind"))
     jobs: list[tuple[Command, CommandView]] = []
     for _ in range(BATCHES_MAX):
-        find = partial(find_jobs, wanted=wanted, limit=JOBS_MAX, after=after, scanned_max=scanned_max)
+        find = partial(
+            find_jobs, wanted=wanted, limit=JOBS_MAX, after=after, scanned_max=scanned_max, lists_steps=lists_steps
+        )
         roots, after = await visit.at.store.read(find)
         for root in roots:
             view = await visit.at.status.view(root.command_id)

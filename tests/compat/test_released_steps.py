@@ -207,6 +207,30 @@ async def test_released_wechat_copies_arrive_once_with_their_pictures(release, t
     assert new.remit("verify").code == 0
 
 
+@pytest.mark.parametrize("release", ["22eabc42"], indirect=True)
+async def test_a_released_request_to_send_the_old_text_still_needs_one_approval(release, tmp_path):
+    with LimitedSocial() as social, LimitedWeChat() as account:
+        old = home_with_steps(release, tmp_path, social, account)
+        token = old.token.read_text().strip()
+        article = {"article_id": "tea", "title": "Tea", "skip_steps": ["wechat_draft"]}
+        with reachable(old, command=RELEASED, PYTHONPATH=str(old.source)) as server:
+            async with http_agent(server.mcp, token) as agent:
+                first = await publish(old, agent, **article, content="It costs 99.")
+                await status_once(agent, first, lambda _: social.writes)
+                await publish(old, agent, **article, content="It costs 999.", version=2)
+                asking = await status_once(agent, first, is_done_or_has_asking_step)
+        assert old.approve(asking["nested_sagas"][0]["resource_id"]).code == 0
+
+        social.is_limited = False
+        new = Home(old.path)
+        assert new.remit("migrate").code == 0
+        with reachable(new) as server:
+            async with http_agent(server.mcp, token) as agent:
+                await status_once(agent, first, lambda status: status["done"])
+
+    assert ["costs 99." in body["html"] for _, body in social.posted] == [True]
+
+
 def is_done_or_has_asking_step(status):
     return status["done"] or "AWAITING_APPROVAL" in states(status).values()
 

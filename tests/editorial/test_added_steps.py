@@ -74,7 +74,7 @@ async def test_one_approval_covers_the_steps_of_each_occasion(chain):
     visitor = Visitor(console_app(chain.room.at))
     await visitor.logs_in()
     step_id = done["nested_sagas"][1]["resource_id"]
-    assert "Steps after the change 1 indexnow done 2 mastodon done" in text(
+    assert f"Steps after the change 1 indexnow done 2 mastodon {chain.social.url}/@blog/1 done" in text(
         await visitor.get(f"/commands/{done['command_id']}")
     )
     assert "a step after a change of an article" in text(await visitor.get(f"/commands/{step_id}"))

@@ -148,7 +148,7 @@ async def check_corrected_chain(chain):
     (_, draft), (_, release) = chain.social.posted
     assert ("costs 999." in draft["html"], draft["title"][:6], release["title"]) == (True, "Tea & ", "id-1")
     assert (await new_run(chain, article, "release"))["command_id"] == run["command_id"]
-    old_step = (await chain.room.at.status.view(article["command_id"])).nested_sagas[0].command_id
+    old_step = article["nested_sagas"][0]["resource_id"]
     assert "repeat_of_not_newest" in (await operate(chain, "repeat", old_step)).stdout
     assert "--step NAME" in (await operate(chain, "repeat", run["command_id"])).stdout
 

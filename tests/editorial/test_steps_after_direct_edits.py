@@ -58,6 +58,9 @@ async def test_wechat_gets_neither_a_post_that_was_taken_down_nor_its_uncorrecte
         view = await held(chain, article, "article_hidden")
         assert (chain.account.published, view.done) == ([], False)
 
+        other = await chain.run(await propose(chain, Article("红茶", "另一篇。")))
+        assert (states(other)["wechat"], chain.account.published.pop()["title"]) == ("SUCCESS", "红茶")
+
         await chain.write(post, status="publish", content="<p>售价九百九十九元。</p>")
         step = await asking_step(chain, article)
         for screen in await chain.screens(step):

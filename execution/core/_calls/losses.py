@@ -9,6 +9,8 @@ from execution.core.command import Command, SagaState
 from execution.core.states import State
 
 LOST: Final = ErrorCode.EFFECT_VANISHED
+DIVERGED: Final = ErrorCode.DIVERGED
+"""Marks a finished step about which an audit has reported any other finding, until a review takes that over."""
 
 
 def is_lost_step(row: Command) -> bool:

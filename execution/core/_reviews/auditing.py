@@ -145,7 +145,10 @@ def _earlier_ruling_applies(saga: SagaState, review: Review, oddity: Discrepancy
     """
     if oddity.kind in STANDING_STILL or review.facts != canonical(dict(oddity.facts)):
         return False
-    verified = saga.member(review.command_id).verified_at_ms
+    row = saga.member(review.command_id)
+    if row.error_code == ErrorCode.DIVERGED:  # an audit has found since that the ruling does not apply
+        return False
+    verified = row.verified_at_ms
     return verified is None or (review.closed_at_ms or 0) > verified
 
 

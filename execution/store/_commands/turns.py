@@ -11,6 +11,8 @@ A write in batches can take hours. Once it has begun, it holds up only later wri
 
 A harmless call, such as a purge, gives up its turn once the server has refused it, because running it later overwrites
 nothing. It keeps its turn if one of its requests may have arrived.
+
+An added step that waits for its article's post holds up nothing, because that wait can last for a day.
 """
 
 from __future__ import annotations
@@ -34,6 +36,7 @@ from sqlalchemy import (
     tuple_,
 )
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.batches import BATCH, runs_in_batches
 from execution.core._calls.objects import is_title_hash, objects_of, stored_objects
 from execution.core._calls.order import WriteOrder, proposal_order
@@ -114,6 +117,12 @@ _LACKS_AUTHORIZATION_ALONE: Final = and_(
     ),
 )
 _WAITS_FOR_ITS_TIME: Final = and_(C.not_before_ms.is_not(None), _is_blocked_by(Blocker.SCHEDULED))
+_POST_CODES: Final = (ErrorCode.ARTICLE_HIDDEN, ErrorCode.ARTICLE_PUBLIC, ErrorCode.ARTICLE_UNREADABLE)
+_WAITS_FOR_ITS_POST: Final = exists().where(
+    _STEP.root_id == C.command_id,
+    _STEP.not_before_ms.is_not(None),
+    _STEP.error_code.in_([_text(code) for code in _POST_CODES]),
+)
 _WAS_REFUSED: Final = and_(
     exists().where(_ATTEMPT.root_id == C.command_id, _ATTEMPT.settlement == _text(AttemptSettlement.REFUSED)),
     ~exists().where(
@@ -127,7 +136,7 @@ _REFUSED_TYPE: Final = CompiledQuery(select(_TYPE_IF_REFUSED).where(C.command_id
 _EARLIER: Final = {
     order: select(C.command_id, C.blockers, _IS_STALLED, _TYPE_IF_REFUSED)
     .where(_UNFINISHED, _SAME_SERVER, _IS_EARLIER, goes_first, _NEEDS_NO_PERSON)
-    .where(~_LACKS_AUTHORIZATION_ALONE, ~_WAITS_FOR_ITS_TIME)
+    .where(~_LACKS_AUTHORIZATION_ALONE, ~_WAITS_FOR_ITS_TIME, ~_WAITS_FOR_ITS_POST)
     .order_by(*_PROPOSED.clauses)
     for order, goes_first in (
         (WriteOrder.PER_AGENT, _SAME_AGENT),

@@ -1,11 +1,13 @@
-"""Finds jobs: single commands and whole plans. The calls and rollbacks of a plan are part of its job."""
+"""Finds jobs: single commands and whole plans. A job includes a plan's calls and an article's added steps."""
 
 from __future__ import annotations
 
 from typing import Final
 
-from execution.core._plans.groups import GROUP_KIND, LINK, is_group, listed_calls, progress_of
+from execution.core._plans.added_steps import StepProgress
+from execution.core._plans.groups import GROUP_KIND, LINK, is_group, link_of, listed_calls, progress_of
 from execution.core.command import Command, SagaState, parse_params
+from execution.core.follow_up import STEP_LINK
 from execution.core.states import Blocker
 from execution.store._commands import registry
 from execution.store._commands.attachments import readable_params
@@ -21,13 +23,20 @@ LOADED_MAX: Final = 2_000
 
 
 def find_jobs(
-    conn: Connection, wanted: SearchCriteria, limit: int, after: PageCursor | None, scanned_max: int = SCANNED_MAX
+    conn: Connection,
+    wanted: SearchCriteria,
+    limit: int,
+    after: PageCursor | None,
+    scanned_max: int = SCANNED_MAX,
+    *,
+    lists_steps: bool = True,
 ) -> tuple[list[Command], PageCursor | None]:
     """Return jobs that no longer wait for their approval, newest first, and where to continue if older ones remain.
 
     The criteria are `text`, `principal`, `object_kind` and `visible`. A plan matches if one of its calls does.
+    With `lists_steps`, added steps are also returned as jobs of their own.
     """
-    search = _JobSearch(conn, wanted)
+    search = _JobSearch(conn, wanted, lists_steps=lists_steps)
     found: list[Command] = []
     for scanned, row in enumerate(candidates(conn, wanted.tenant, "", wanted.principal, after, search.text_query())):
         if len(found) >= limit or scanned >= scanned_max or search.loaded >= LOADED_MAX:
@@ -47,7 +56,8 @@ def kinds_of_plan(plan: Command) -> tuple[str, ...]:
 
 
 class _JobSearch:
-    def __init__(self, conn: Connection, wanted: SearchCriteria) -> None:
+    def __init__(self, conn: Connection, wanted: SearchCriteria, *, lists_steps: bool) -> None:
+        self._lists_steps = lists_steps
         self._conn = conn
         self._kind = wanted.object_kind
         self._words = search_words(wanted.text)
@@ -68,6 +78,8 @@ class _JobSearch:
             return None
         if self._visible is not None and not self._visible(registry.find(self._conn, row.command_id)):
             return None
+        if not self._lists_steps and self._is_shown_with_article(row):
+            return None
         has_words = self._has_words(row)
         if not has_words and not is_plan:
             return None
@@ -78,6 +90,16 @@ class _JobSearch:
         if is_plan and not (self._uses_kind(saga.root) and (has_words or self._has_call_with_words(saga))):
             return None
         return saga.root
+
+    def _is_shown_with_article(self, row: SearchCandidate) -> bool:
+        """A step is a job of its own if it was repeated, or if its article is archived or hidden from the viewer."""
+        link = parse_params(row.params or "{}").get(STEP_LINK)
+        article = registry.find(self._conn, link["command_id"]) if link else None
+        if article is None or row.command_id not in StepProgress.of(article).commands.values():
+            return False
+        plan = link_of(article)
+        job = article if plan is None else registry.find(self._conn, plan.group_id)
+        return job is not None and (self._visible is None or self._visible(job))
 
     def _uses_kind(self, plan: Command) -> bool:
         return not self._kind or self._kind in kinds_of_plan(plan)

@@ -2,28 +2,42 @@
 
 from __future__ import annotations
 
+import json
+import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.tools import TOOL_ERROR
 from execution.core._decisions.stale_gates import pivot_done
 from execution.core._plans.added_steps import MAY_HAVE_RUN, SKIPPED, ShownStep, StepProgress
 from execution.core._plans.groups import progress_of
-from execution.core._plans.step_notices import may_have_run_before_restore
+from execution.core._plans.step_notices import StepNotice, may_have_run_before_restore
 from execution.core.command import SagaState
 from execution.core.follow_up import frozen_step_names, has_reached_steps, has_steps_to_run, is_step_run
-from execution.core.states import NOT_RUN, AttemptCause, Blocker, ReviewKind, State
+from execution.core.states import NOT_RUN, AttemptCause, Blocker, CommandKind, EffectClass, ReviewKind, State
+from execution.core.transitions import Trigger
 from execution.proposal import CommandView, NestedSagaView
-from execution.store._commands import registry
+from execution.store._commands import journal, registry
 from execution.store._commands.added_steps import load_listed_steps, replacing_runs
 from execution.store.connection import Connection
 from execution.text._phrases import join_phrases
 from execution.text._plurals import list_first, plural
+from execution.views.objects import ArticleState
+from execution.views.outages import POST_WAITS
 
 StatusOf = Callable[[str], CommandView]
 _NAMED_MAX: Final = 4
 _POLL_S: Final = 2.0
+_URL: Final = re.compile(r"https?://\S{1,2000}")
+_HIDDEN: Final = "When Remit last read the post, someone had hidden or deleted it in WordPress."
+_POST_NOTES: Final[dict[str | None, str]] = {
+    ErrorCode.ARTICLE_HIDDEN: "The post was hidden or deleted in WordPress.",
+    ErrorCode.ARTICLE_PUBLIC: "The post was published again in WordPress.",
+    ErrorCode.ARTICLE_UNREADABLE: "Remit could not read the post to check it.",
+    ErrorCode.ARTICLE_CHANGED: "The article was changed or withdrawn after its approval.",
+}
 _UNLISTED: Final = "no approval that Remit can read lists it"
 _VERIFIED: Final = "done and verified"
 _ACCEPTED: Final = "accepted, but not verified"
@@ -50,6 +64,8 @@ _REASONS: Final = {
 """The codes of `CommandView.incomplete_steps`."""
 _GAPS: Final = (_FAILED, _UNKNOWN, _STOPPED, _NOT_STARTED)
 _NEEDING_PERSON: Final = (_IN_REVIEW, _IN_DOUBT, _NEEDS_APPROVAL, _HELD)
+_OPEN: Final = (*_NEEDING_PERSON, _UNFINISHED, _COVERED)
+_SENT: Final = (_VERIFIED, _ACCEPTED, _SENT_LATER)
 _SETBACKS: Final = (*_NEEDING_PERSON, *_GAPS, _LEFT_OUT, _LOSSY, _UNFINISHED)
 _ORDINARY: Final = (_ACCEPTED, _VERIFIED, _SENT_LATER, _COVERED)
 """Both are in the order of their sentences. Only the ordinary ones may be cut from an agent's message."""
@@ -100,6 +116,27 @@ def with_doubt_after_restore(view: CommandView, command: SagaState) -> CommandVi
     return replace(view, answers=replace(view.answers, executed="unknown"))
 
 
+def with_post_finding(conn: Connection, view: CommandView, command: SagaState) -> CommandView:
+    """Say that the site has diverged if the step has found that someone changed or hid the post there."""
+    finding = _last_visibility_finding(conn, command)
+    if finding is None and command.approvals and StepNotice.of(command.approvals[-1]).site_digest:
+        finding = ErrorCode.ARTICLE_CHANGED
+    if finding is None:
+        return view
+    return replace(view, post_finding=finding, answers=replace(view.answers, diverged=True))
+
+
+def _last_visibility_finding(conn: Connection, command: SagaState) -> str | None:
+    for row in command.members:
+        code = row.error_code
+        if row.state is State.FAILED:  # giving a step up replaces its code
+            events = journal.events_of_types(conn, row.command_id, (Trigger.NOT_APPLIED, Trigger.FENCED))
+            code = json.loads(events[-1].body).get("code") if events else None
+        if code in POST_WAITS and row.state not in (State.RUNNING, State.SUCCESS):
+            return code
+    return None
+
+
 def _steps_of(conn: Connection, article: SagaState, status_of: StatusOf) -> list[_Step]:
     listed = load_listed_steps(conn, article)
     progress = StepProgress.of(article.root)
@@ -145,9 +182,10 @@ def _with_later_run(conn: Connection, step: _Step, status_of: StatusOf) -> _Step
         return step
     run = registry.load_saga(conn, step.replaced_by)
     command_id = StepProgress.of(run.root).commands.get(step.name)
-    if command_id is None or _outcome_of(status_of(command_id)) not in (_VERIFIED, _ACCEPTED):
+    command = None if command_id is None else status_of(command_id)
+    if command is None or _outcome_of(command) not in (_VERIFIED, _ACCEPTED):
         return step
-    return replace(step, outcome=_SENT_LATER, reason="")
+    return replace(step, outcome=_SENT_LATER, state=command.state, command=command, reason="")
 
 
 def _with_problems(step: _Step, shown: ShownStep | None, run_id: str) -> _Step:
@@ -204,6 +242,7 @@ def _with_steps(view: CommandView, steps: Sequence[_Step], *, is_running: bool) 
     commands = {step.name: step.command for step in steps if step.command is not None}
     messages = (replace(each, step=name) for name, command in commands.items() for each in command.messages)
     results = {name: dict(command.results) for name, command in commands.items() if command.results}
+    view = _with_answers(view, steps)
     view = replace(
         view.with_failures(*_sentences(steps, _SETBACKS)).with_notes(*_sentences(steps, _ORDINARY)),
         nested_sagas=(*view.nested_sagas, *map(_nested_view, steps)),
@@ -217,6 +256,24 @@ def _with_steps(view: CommandView, steps: Sequence[_Step], *, is_running: bool) 
         return _while_running(view, unfinished)
     if view.ending == "completed" and any(step.outcome in _GAPS for step in steps):
         return replace(view, ending="completed_with_gaps")
+    return view
+
+
+def _with_answers(view: CommandView, steps: Sequence[_Step]) -> CommandView:
+    """Add the steps to the lists of what has succeeded, remains and is unknown, and what they found on the site."""
+    commands = {step.name: step.command for step in steps if step.command is not None}
+    answers = replace(
+        view.answers,
+        succeeded=(*view.answers.succeeded, *(step.name for step in steps if step.outcome in _SENT)),
+        remaining=(*view.answers.remaining, *(step.name for step in steps if step.outcome in _OPEN)),
+        unknown=(*view.answers.unknown, *(name for name, command in commands.items() if command.answers.unknown)),
+        diverged=view.answers.diverged or any(command.answers.diverged for command in commands.values()),
+    )
+    view = replace(view, answers=answers)
+    if view.live and any(command.post_finding == ErrorCode.ARTICLE_HIDDEN for command in commands.values()):
+        view = view.with_outcome("was published, but readers may no longer see it").with_failures(_HIDDEN)
+        view = replace(view, live=False, verified=False, page_verified=None, content=ArticleState.STALE)
+        return replace(view, post_finding=ErrorCode.ARTICLE_HIDDEN)
     return view
 
 
@@ -270,13 +327,43 @@ def _warning(step: _Step) -> str:
     is_on_its_way = step.outcome == _UNFINISHED and step.command.waiting_for is None
     if is_on_its_way or step.outcome in (_VERIFIED, _ACCEPTED, _SENT_LATER):
         return ""
+    waiting = step.command.waiting_for
+    if waiting is not None and step.command.post_finding in POST_WAITS and not waiting.needs_person:
+        return (
+            f"The step {step.name} ({step.command.command_id}) is waiting for {waiting.what}. {waiting.advice}".strip()
+        )
     why_manual = step.command.approval.why_manual or ""
-    name = f"The step {step.name} ({step.command.command_id})"
-    return join_phrases((step.command.message_parts.text(name), why_manual))
+    message = step.command.message_parts
+    name = f"{'the' if message.lead else 'The'} step {step.name} ({step.command.command_id})"
+    return join_phrases((message.text(name), why_manual))
 
 
 def _nested_view(step: _Step) -> NestedSagaView:
-    view = NestedSagaView(name=step.name, state=step.state, on_failure="continue", steps=())
-    if step.command is None:
+    view = NestedSagaView(name=step.name, state=step.state, on_failure="continue", steps=(), note=_note(step))
+    command = step.command
+    if command is None:
         return view
-    return replace(view, command_id=step.command.command_id, error_code=step.command.error_code)
+    url = _url_of(command) if step.outcome in _SENT else None
+    return replace(view, command_id=command.command_id, error_code=command.error_code, url=url)
+
+
+def _note(step: _Step) -> str:
+    if step.reason:
+        return f"Not sent, because {step.reason}."
+    if step.outcome in (_VERIFIED, _ACCEPTED, _COVERED):
+        return " ".join(step.losses)
+    command = step.command
+    code = (command.post_finding or command.error_code) if command else None
+    if code in _POST_NOTES:
+        return _POST_NOTES[code]
+    if command and command.waiting_for and command.waiting_for.system:
+        return f"Waiting for {command.waiting_for.system}, which is unavailable."
+    return "" if step.outcome in (_FAILED, _UNFINISHED) else f"{step.outcome.capitalize()}."
+
+
+def _url_of(command: CommandView) -> str | None:
+    """Return the URL in the result of the command's main write. Earlier ones return those of pictures."""
+    writes = [step for step in command.steps if step.kind == CommandKind.STEP]
+    main = next((step for step in writes if step.effect_class == EffectClass.PIVOT), writes[-1] if writes else None)
+    url = command.results.get(main.name.lower(), {}).get("url") if main else None
+    return url if isinstance(url, str) and url.isprintable() and _URL.fullmatch(url) else None

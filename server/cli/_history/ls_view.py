@@ -96,6 +96,7 @@ def _check_sites(sites: Sequence[str], known: set[str]) -> None:
 def _describe_pending_versions(article: ArticleView) -> str | None:
     described = (
         f"v{each.version} {each.state} {each.command_id}"
+        + (f" for {format_timestamp(each.scheduled_ms)}" if each.scheduled_ms else "")
         + (f" ({'approved, ' * each.approved}waiting for {each.waiting_for})" if each.waiting_for else "")
         for each in article.under_way
     )
@@ -154,6 +155,7 @@ def command_rows(views: Sequence[CommandView], *, lists_all: bool = False) -> It
             about = _name_of(view) if view.site == "default" else f"{_name_of(view)} on {view.site}"
             about += f" ({view.shown_kind})" if view.shown_kind else ""
             about += " (withdrawal)" if view.takes_down else ""
+            about += f" for {format_timestamp(view.scheduled_ms)}" if view.scheduled_ms else ""
             yield view.command_id, _format_state(view), about, view.proposed_by
         elif listed[same] == ALIKE_SHOWN + 1:
             yield f"and {more} more", view.state, f"on {_where(view.intent, view.site)}", view.proposed_by

@@ -15,7 +15,7 @@ from _remit.error_codes import ErrorCode
 from execution.core._calls.batches import SKIPPED_SOME
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core.states import CommandKind
-from execution.text._phrases import for_people
+from execution.text._phrases import for_people, step_label
 from execution.text.timestamps import format_timestamp
 from server._history.lookup import find_status, saga_of
 from server.cli._access.freeze import format_restrictions
@@ -320,7 +320,16 @@ def render_steps(view: CommandView) -> RenderableType:
         )
         for step in view.steps
     ]
-    later = [(child.name, _shown_state(child.state), None, child.command_id, child.error_code) for child in added]
+    later = [
+        (
+            child.name,
+            _shown_state(child.state),
+            None,
+            " ".join(filter(None, (child.command_id, child.url))),
+            child.error_code,
+        )
+        for child in added
+    ]
     return render_table(["step", "state", "attempts", "reference", "error"], [*rows, *later])
 
 
@@ -349,7 +358,8 @@ def _step_reference(view: CommandView, step: StepView) -> str | None:
 
 
 def _step_list(view: CommandView, names: Sequence[str]) -> str:
-    return ", ".join(_step_label(view, name) for name in names)
+    own = {step.name for step in view.steps} if view.shown_kind is None else set()
+    return ", ".join(step_label(name) if name in own else _step_label(view, name) for name in names)
 
 
 def exit_code(view: CommandView) -> ExitCode:

@@ -22,6 +22,7 @@ from execution.core.identity import ARTICLE
 from execution.core.states import RejectionReason, ReviewKind
 from execution.proposal import CommandView
 from execution.store._access.authority import FROZEN_ALL, Restriction, RestrictionKind
+from execution.text._phrases import step_label as step_label
 from execution.text.invisible_chars import escape_invisible
 from execution.text.timestamps import format_duration as format_duration
 from execution.views._review_titles import REVIEW_TITLES
@@ -104,9 +105,6 @@ _READINESS_BADGES: Final[Mapping[str | None, tuple[str, str]]] = {
     "stuck": ("bad", "stuck"),
     "reverted": ("ask", "reverted"),
 }
-_NAMES: Final[Mapping[str, str]] = MappingProxyType(
-    {"wordpress": "WordPress", "cloudflare": "Cloudflare", "github": "GitHub"}
-)
 
 
 def state_badge(word: str) -> Markup:
@@ -179,12 +177,6 @@ def review_title(review: Review) -> str:
     if review.kind is ReviewKind.DRIFT and only_page_differs(json.loads(review.facts)):
         return "Public page does not show the article correctly"
     return review_kind_title(review.kind, review.cause)
-
-
-def step_label(name: str) -> str:
-    """Format a step name: `PUBLISH_WORDPRESS_POST` becomes "Publish WordPress post"."""
-    words = name.lower().split("_")
-    return " ".join([_NAMES.get(words[0], words[0].capitalize()), *(_NAMES.get(word, word) for word in words[1:])])
 
 
 def state_label(word: str) -> str:

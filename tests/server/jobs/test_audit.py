@@ -75,7 +75,8 @@ async def test_audit_of_a_deleted_post_opens_a_review_and_clears_its_live_status
     command_id = await vanished(world)
     done = await office.asks(*AUDIT)
     assert (done.code, findings(done)) == (1, [("DRIFT", "gone", "PUBLISH_WORDPRESS_POST")])
-    assert (await world.view(command_id)).live  # nothing is written unless it is told to
+    reported = await world.view(command_id)
+    assert (reported.live, reported.answers.diverged, reported.reviews) == (False, True, ())
     asked = await office.asks(*AUDIT, "--open-reviews")
     (finding,) = asked.document["findings"]
     view = await world.view(command_id)
