@@ -1,4 +1,4 @@
-"""Rewrites a write's saved rows for the columns that their tables have now, and says what that changes."""
+"""Rewrites a write's saved rows for the columns and types that their tables have now, and says what that changes."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from adapters._database.rows.catalog import Name, Table
 from adapters._database.rows.changes import Row, pick
 from adapters._database.rows.source import RowSource
 from adapters._database.undo.column_matching import Matching, is_same_table, match_columns
+from adapters._database.undo.conversions import Retyping, SavedColumn
 from adapters._database.undo.layouts import Layout, read_layout, read_sample
 from remit import ErrorCode, Rejected
 
@@ -30,12 +31,14 @@ class Migration:
         renamed: Sentences about the columns that are known to have another name.
         assumed: Sentences about the columns that Remit could not identify for certain.
         lost: The columns whose earlier values have no place any more.
+        converted: The saved values that a new type writes differently, by table and present name of their column.
     """
 
     names: dict[Name, dict[str, str]] = field(default_factory=dict)
     renamed: list[str] = field(default_factory=list)
     assumed: list[str] = field(default_factory=list)
     lost: list[str] = field(default_factory=list)
+    converted: dict[Name, dict[str, dict[str, str]]] = field(default_factory=dict)
 
     @property
     def loss(self) -> str:
@@ -51,8 +54,9 @@ class Migration:
 
     @property
     def state_suffix(self) -> str:
-        """What a preview adds to its state. It is empty if every value goes back under its own name."""
+        """What a preview adds to its state. It is empty if every value goes back unchanged under its own name."""
         moved = [(table, old, new) for table, names in self.names.items() for old, new in names.items() if old != new]
+        moved += [(table, name, name) for table, columns in self.converted.items() for name in columns]
         if not (moved or self.lost):
             return ""
         return _STATE_PREFIX + hashlib.sha256(ascii((sorted(moved), sorted(self.lost))).encode()).hexdigest()
@@ -75,7 +79,10 @@ async def record_layouts(source: RowSource, tables: Iterable[Table]) -> list[Any
 
 
 async def migrate(source: RowSource, document: Mapping[str, Any]) -> tuple[dict[str, Any], Migration]:
-    """Return the document with today's column names, and without the columns that were dropped."""
+    """Return the document with today's column names and types, and without the columns that were dropped.
+
+    Raises Rejected if a value cannot be restored into its column's new type.
+    """
     layouts = {(schema, name): Layout(**layout) for schema, name, layout in document.get("layouts", ())}
     changed = dict.fromkeys((schema, name) for step in document["steps"] for schema, name, _, _ in step)
 
@@ -99,7 +106,40 @@ async def migrate(source: RowSource, document: Mapping[str, Any]) -> tuple[dict[
     for table, matching, rows in filter(None, await together(source.session, map(match, {**changed, **layouts}))):
         migration.names[table.schema, table.name] = matching.names
         _describe(migration, table, matching, rows)
-    return _translated(document, migration.names), migration
+        old_types = layouts.get((table.schema, table.name), Layout({})).types
+        for old, new in matching.names.items():
+            if old_types.get(old, "") not in ("", table.columns[new].type):
+                saved = _saved_column(document, table, old, is_key=new in table.key)
+                await _convert(migration, Retyping(source, table, table.columns[new], old_types[old], saved))
+    return _translated(document, migration), migration
+
+
+def _saved_column(document: Mapping[str, Any], table: Table, column: str, *, is_key: bool) -> SavedColumn:
+    name = (table.schema, table.name)
+    saved = SavedColumn()
+
+    def values(*rows: Any) -> set[str]:
+        return {row[column] for row in rows if row and row.get(column) is not None}
+
+    for before, after, _, _ in _rows_of(name, (group for step in document["steps"] for group in step)):
+        saved.restored |= values(before, after if is_key else None)
+        saved.others |= values(after)
+    for before, after, _, _ in _rows_of(name, document["left"]):
+        saved.left |= values(after) if before is not None else set()
+        saved.others |= values(before, after)
+    for effect in document.get("side_effects", ()):
+        if tuple(effect["table"]) == name:
+            saved.others.update(*(values(before, after) for before, after, _ in effect["rows"]))
+    return saved
+
+
+async def _convert(migration: Migration, retyping: Retyping) -> None:
+    converted = {old: new for old, new in (await retyping.converted()).items() if old != new}
+    if converted:
+        table = retyping.table
+        migration.converted.setdefault((table.schema, table.name), {})[retyping.column.name] = converted
+    if retyping.warning:
+        migration.assumed.append(retyping.warning)
 
 
 def _rows_of(name: Name, groups: Iterable[Any]) -> list[Any]:
@@ -167,32 +207,40 @@ def _describe(migration: Migration, table: Table, matching: Matching, rows: Sequ
             )
 
 
-def _translated(document: Mapping[str, Any], names: Mapping[Name, Mapping[str, str]]) -> dict[str, Any]:
+def _translated(document: Mapping[str, Any], migration: Migration) -> dict[str, Any]:
     found = dict(document)
-    found["steps"] = [[_group(group, names) for group in step] for step in document["steps"]]
-    found["left"] = [_group(group, names) for group in document["left"]]
+    found["steps"] = [[_group(group, migration) for group in step] for step in document["steps"]]
+    found["left"] = [_group(group, migration) for group in document["left"]]
     if "side_effects" in document:
         found["side_effects"] = [
-            each | {"rows": _rows(each["rows"], names.get(tuple(each["table"])))} for each in document["side_effects"]
+            each | {"rows": _rows(each["rows"], migration, tuple(each["table"]))} for each in document["side_effects"]
         ]
     return found
 
 
-def _group(group: Sequence[Any], names: Mapping[Name, Mapping[str, str]]) -> list[Any]:
+def _group(group: Sequence[Any], migration: Migration) -> list[Any]:
     """A dropped part of the key gets no name, so that the key differs from the table's."""
     schema, table, key, rows = group
-    own = names.get((schema, table))
-    return [schema, table, key if own is None else [own.get(name, "") for name in key], _rows(rows, own)]
+    own = migration.names.get((schema, table))
+    key = key if own is None else [own.get(name, "") for name in key]
+    return [schema, table, key, _rows(rows, migration, (schema, table))]
 
 
-def _rows(rows: Sequence[Any], names: Mapping[str, str] | None) -> Sequence[Any]:
-    if names is None:
+def _rows(rows: Sequence[Any], migration: Migration, table: Name) -> Sequence[Any]:
+    if table not in migration.names:
         return rows
+    names = migration.names[table]
+    converted = migration.converted.get(table, {})
+
+    def translated(row: Row | None) -> Row | None:
+        if not row:
+            return row
+        renamed: dict[str, Any] = {names[name]: value for name, value in row.items() if name in names}
+        for name in converted.keys() & renamed.keys():
+            renamed[name] = converted[name].get(renamed[name], renamed[name])
+        return renamed
+
     return [
-        [_row(before, names), _row(after, names), [names[name] for name in written if name in names], *rest]
+        [translated(before), translated(after), [names[name] for name in written if name in names], *rest]
         for before, after, written, *rest in rows
     ]
-
-
-def _row(row: Row | None, names: Mapping[str, str]) -> Row | None:
-    return row and {names[name]: value for name, value in row.items() if name in names}

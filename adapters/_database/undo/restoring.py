@@ -149,6 +149,10 @@ async def _require_restored(source: RowSource, table: Table, changes: Sequence[R
         if not is_restored:
             name = row_name(source.dialect, table, change.row)
             message = f"A trigger or rule kept {name} from being restored, so the undo was rolled back."
+            if row is not None and change.after is not None and not table.triggers:
+                message = (
+                    f"The database stored other values in {name} than the saved ones, so the undo was rolled back."
+                )
             raise Rejected(ErrorCode.OUTCOME_DIFFERS, message)
 
 

@@ -159,3 +159,46 @@ async def test_rows_of_a_newer_table_that_stop_an_undo_are_reported_before_the_a
         reported = undo.preview.warning
         await writer.refused(undo.apply())
     assert "badge" in reported
+
+
+def prices(db, old_type, first, second):
+    schema = f"CREATE TABLE price (id integer PRIMARY KEY, amount {old_type});"
+    return Writer(db, f"{schema} INSERT INTO price VALUES (1, {first}), (2, {second})")
+
+
+def retype(db, new_type):
+    if db.is_sqlite:
+        db.sql(f"CREATE TABLE new (id integer PRIMARY KEY, amount {new_type}); INSERT INTO new SELECT * FROM price")
+        db.sql("DROP TABLE price; ALTER TABLE new RENAME TO price")
+    elif db.is_mysql:
+        db.sql(f"ALTER TABLE price MODIFY amount {new_type}")
+    else:
+        db.sql(f"ALTER TABLE price ALTER amount TYPE {new_type} USING CAST(amount AS {new_type})")
+
+
+@pytest.mark.parametrize(
+    ("old_type", "new_type", "is_assumed"),
+    [("decimal(8, 2)", "decimal(12, 4)", False), ("integer", "double precision", True), ("integer", "char(2)", False)],
+)
+async def test_values_are_restored_into_a_new_type(db, old_type, new_type, is_assumed):
+    writer = prices(db, old_type, 12, 34)
+    statements = ("DELETE FROM price WHERE id = 1", "UPDATE price SET amount = 99 WHERE id = 2")
+    written = [await writer.run(sql) for sql in (*statements, "INSERT INTO price VALUES (3, 56)")]
+    retype(db, new_type)
+    warnings = [(await each.undo()).preview.warning for each in written]
+    assert [float(amount) for (amount,) in db.sql("SELECT amount FROM price ORDER BY id")] == [12, 34]
+    assert ["cents" in each for each in warnings] == [is_assumed, False, False]
+
+
+@pytest.mark.parametrize(
+    ("old_type", "value", "new_type", "cause"),
+    [("varchar(9)", "'007'", "integer", "does not fit"), ("decimal(8, 2)", "12", "integer", "cents")],
+)
+async def test_the_preview_refuses_a_value_that_converts_only_with_a_loss_or_a_guess(
+    db, old_type, value, new_type, cause
+):
+    writer = prices(db, old_type, value, "'1'")
+    deleted = await writer.run("DELETE FROM price WHERE id = 1")
+    retype(db, new_type)
+    refusal = await writer.refused(deleted.undo())
+    assert (refusal.code, "price.amount" in refusal.message, cause in refusal.message) == ("invalid_value", True, True)
