@@ -43,7 +43,7 @@ def undoes_more_of_job(conn: Connection, known: Command, proposal: Proposal) -> 
 
 
 def _is_stuck_or_reverted(conn: Connection, saga: SagaState) -> bool:
-    command_ids = progress_of(saga).calls if is_group(saga.root) else (saga.root.command_id,)
+    command_ids = progress_of(saga).commands if is_group(saga.root) else (saga.root.command_id,)
     for command_id in command_ids:
         seen = load_observation(conn, command_id)
         if seen is not None and seen.readiness.state in _NOT_WORKING and not seen.readiness.is_superseded:

@@ -87,7 +87,7 @@ def earlier_command(
     if not has_run or (plan is not None and not plan.is_terminal):
         return None
     saga = registry.load_saga(conn, root.command_id)
-    calls = [registry.load_saga(conn, each) for each in progress_of(saga).calls] if is_group(root) else [saga]
+    calls = [registry.load_saga(conn, each) for each in progress_of(saga).commands] if is_group(root) else [saga]
     writes = _writes(conn, catalog, calls)
     newest = registry.recent_roots(conn, root.tenant, principal=root.principal, limit=1)
     # A single call cannot be the retry of a plan that has been rolled back.

@@ -25,8 +25,10 @@ from execution.core._calls.readings import Readings
 from execution.core._calls.undo import NOT_UNDOABLE, NOTHING_TO_UNDO, undoes
 from execution.core._decisions.apply import record_message, record_receipt, void_approvals
 from execution.core._decisions.group_ending import end_group
+from execution.core._decisions.outage import is_outage
 from execution.core._decisions.stale_approvals import STALE
 from execution.core._plans import groups
+from execution.core._plans.blocking import goes_past_refusals, staying_positions
 from execution.core._plans.groups import (
     AdmitCall,
     AdmitUndo,
@@ -71,7 +73,7 @@ from execution.store.connection import Connection
 from execution.store.errors import Stale
 
 if TYPE_CHECKING:  # most workers never undo an agent's work
-    from execution.engine._undo_sorting import SortedUndos
+    from execution.engine._work_undo.sorting import SortedUndos
 
 _EVERYTHING_STAYS: Final = CallRefusal(0, NOTHING_TO_UNDO)
 
@@ -87,6 +89,10 @@ class _Situation:
     progress: Progress
     signed: Mapping[str, Any]
     current: SagaState | None
+
+    @property
+    def staying(self) -> frozenset[int]:
+        return staying_positions(self.signed["steps"], self.progress.refusals)
 
 
 async def run_group_gate(drive: LeasedSaga, gate_id: str) -> Next:
@@ -119,7 +125,7 @@ async def _preview(drive: LeasedSaga, gate_id: str) -> Next:
 async def _read_previews(leased: LeasedSaga) -> list[Preview] | SortedUndos | CallRefusal | CannotTell:
     root = leased.saga.root
     if is_work_undo(root):
-        from execution.engine._undo_sorting import sort_undos
+        from execution.engine._work_undo.sorting import sort_undos
 
         return await sort_undos(leased.env, root)
     return await preview_calls(leased.env, root, groups.listed_calls(root), reads=read_check_of(leased))
@@ -209,7 +215,7 @@ async def _start(drive: LeasedSaga, gate_id: str) -> Next:
     if why is not None:
         return await drive.commit(lambda draft: void_approvals(draft, "approval_invalid", scopes=[why]))
     change = None
-    if not is_work_undo(drive.saga.root):  # that puts back what it can, up to the object that has changed
+    if not is_work_undo(drive.saga.root):  # that puts back whatever has not changed
         change = await run_preview(drive, gate_id, find_change(env, drive.saga.root, approval.subject))
     if isinstance(change, CallRefusal) and change.differing is not None:
         own = await find_own_change_in_plan(env, drive.saga, *change.differing)
@@ -224,7 +230,10 @@ async def _make_move(drive: LeasedSaga, progress: Progress) -> Next:
     saga, current_id = drive.saga, progress.current
     approval = next(each for each in saga.approvals if each.approval_id == progress.approval_id)
     current = await drive.env.store.hot(partial(registry.load_saga, root_id=current_id)) if current_id else None
-    now = _Situation(progress=progress, signed=parse_params(approval.subject), current=current)
+    signed = parse_params(approval.subject)
+    if current is not None and goes_past_refusals(signed["steps"]) and (code := _certain_refusal(current)):
+        progress = progress.with_refusal(len(progress.calls), code)
+    now = _Situation(progress=progress, signed=signed, current=current)
     move = groups.next_move(_state_of(saga, now))
     if current is not None and _builds_on_current(move, now):
         holdup = await drive.with_heartbeat(find_holdup(drive.env, saga.root, progress, current))
@@ -248,8 +257,18 @@ async def _make_move(drive: LeasedSaga, progress: Progress) -> Next:
             assert_never(move)
 
 
+def _certain_refusal(call: SagaState) -> str | None:
+    """Return the code of a call that has written nothing, unless an outage or a person has stopped it."""
+    if groups.outcome_of(call) is not Outcome.FAILED or call.root.ending != "failed":
+        return None
+    code = groups.error_code_of(call)
+    return None if is_outage(code) else code
+
+
 def _builds_on_current(move: Move, now: _Situation) -> bool:
     """Whether the move must wait until the newest command is ready. Nothing depends on the last undo."""
+    if len(now.progress.calls) in now.progress.refusals:
+        return False
     if move is End.COMPLETED:
         return now.current is not None and not undoes(now.current.root)
     return isinstance(move, AdmitCall) or (isinstance(move, AdmitUndo) and bool(now.progress.undos))
@@ -273,7 +292,7 @@ def _wait_or_give_up(progress: Progress, holdup: Holdup, draft: UnitOfWork) -> N
 
 
 def _state_of(saga: SagaState, now: _Situation) -> GroupState:
-    """Only the newest command is read, because none is admitted until the one before it has succeeded."""
+    """Only the newest command is read, because none is admitted until the one before it has succeeded or stays."""
     progress, newest = now.progress, Outcome.DONE if now.current is None else groups.outcome_of(now.current)
     calls, undos = [Outcome.DONE] * len(progress.calls), dict.fromkeys(progress.undos, Outcome.DONE)
     if progress.undos:
@@ -284,15 +303,25 @@ def _state_of(saga: SagaState, now: _Situation) -> GroupState:
         undos[progress.undo_refused_at] = Outcome.FAILED
     if progress.failed_at:
         calls[progress.failed_at - 1] = Outcome.FAILED
+    staying = now.staying
+    for position, command_id in enumerate(progress.calls, start=1):
+        if position in progress.refusals or not command_id:
+            calls[position - 1] = Outcome.FAILED
+    reversibility = tuple(Reversibility(step["undo"]) for step in now.signed["steps"])
+    if goes_past_refusals(now.signed["steps"]):  # what it has put back stays back
+        reversibility = (Reversibility.FINAL,) * len(reversibility)
+    is_plan_split = any(each is Outcome.DONE for position, each in enumerate(calls, start=1) if position in staying)
+    is_stopped = saga.root.ending is not None or is_plan_split
     return GroupState(
-        reversibility=tuple(Reversibility(step["undo"]) for step in now.signed["steps"]),
+        reversibility=reversibility,
         calls=tuple(calls),
         undos=undos,
-        stopping=saga.root.ending is not None or bool(progress.refused_at or progress.unready_at or undos),
+        stopping=is_stopped or bool(progress.refused_at or progress.unready_at or undos),
         in_review=groups.is_awaiting_restore_review(saga),
         lost_calls=groups.may_have_lost_calls(saga),
         unready=bool(progress.unready_at),
         undo_order=undo_order(now.signed["steps"]),
+        staying=staying,
     )
 
 
@@ -300,7 +329,7 @@ def _with_failure(draft: UnitOfWork, now: _Situation) -> Progress:
     """Record why the group stops, if that is the outcome of its last call."""
     progress, call = now.progress, now.current
     outcome = Outcome.DONE if call is None or progress.undos else groups.outcome_of(call)
-    if call is None or outcome is Outcome.DONE:
+    if call is None or outcome is Outcome.DONE or len(progress.calls) in progress.refusals:
         return progress
     if draft.root.ending is None:
         code = groups.error_code_of(call)
@@ -311,6 +340,8 @@ def _with_failure(draft: UnitOfWork, now: _Situation) -> Progress:
 def _end(drive: LeasedSaga, now: _Situation, end: End, snapshot: Readings, draft: UnitOfWork) -> None:
     save_snapshot(draft, AttachmentKind.AFTER, snapshot)
     _save(draft, _with_failure(draft, now))
+    if now.progress.refusals and draft.root.ending is None:
+        draft.set(draft.root.command_id, ending="failed", error_code=now.progress.refusals[max(now.progress.refusals)])
     end_group(draft, end, drive.decision_context(draft.saga))
 
 
@@ -348,9 +379,13 @@ async def _cancel_call(drive: LeasedSaga, call: SagaState | None) -> None:
 async def _admit(drive: LeasedSaga, now: _Situation, link: GroupLink) -> Next:
     env = drive.env
     if PLAN_ENDS_AT in now.signed["steps"][link.position - 1]:
-        from execution.engine._undo_sorting import check_whole_plan
+        from execution.engine._work_undo.sorting import check_whole_plan
 
-        refusal = await drive.with_heartbeat(check_whole_plan(env, drive.saga.root, now.signed, link.position))
+        check = check_whole_plan(env, drive.saga.root, now.signed, link.position, now.staying)
+        refusal = await drive.with_heartbeat(check)
+        if refusal is not None and refusal.code != DAMAGED and goes_past_refusals(now.signed["steps"]):
+            # The next move stores the refusal. After a crash before that, the plan is checked again.
+            return await _make_move(drive, now.progress.with_refusal(refusal.position, refusal.code))
         if refusal is not None:
             return await drive.commit(partial(_record_refusal, now, link, refusal.code))
     intake = CallIntake(env.store, env.catalog, env.clock, env.ids, env.settings)
@@ -387,7 +422,7 @@ def _list_command(
     elif draft.root.ending is not None:
         raise _Overtaken
     else:
-        _save(draft, replace(now.progress, calls=(*now.progress.calls, command_id)))
+        _save(draft, now.progress.with_call(link.position, command_id))
         draft.note(gate_id, FactType.PLANNED, body)
         save_snapshot(draft, AttachmentKind.BEFORE, snapshot)
     draft.set(gate_id, error_class=None, error_code=None)

@@ -63,10 +63,13 @@ class ReversalSupport(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _PlanRecord:
-    """What the journal knows: the readings at the approval request, and each finished call with its readings."""
+    """What the journal knows: the readings at the approval request, and each finished call with its readings.
+
+    A call is None if the undo of an agent's work has gone past it.
+    """
 
     proposed: Readings
-    calls: Sequence[SagaState]
+    calls: Sequence[SagaState | None]
     finished: Sequence[SavedValues]
 
 
@@ -215,11 +218,15 @@ def _load_record(saga: SagaState, conn: Connection) -> _PlanRecord | None:
     progress = progress_of(saga)
     if progress.undos or saga.root.ending is not None:
         return None
-    roots = (registry.find(conn, command_id) for command_id in progress.calls)
-    finished = [root.command_id for root in roots if root and root.state is State.SUCCESS]
+    finished = []
+    for position, command_id in enumerate(progress.calls, start=1):
+        if position in progress.refusals or not command_id:
+            finished.append("")
+        elif (root := registry.find(conn, command_id)) and root.state is State.SUCCESS:
+            finished.append(command_id)
     return _PlanRecord(
         proposed=load_proposed_state(conn, saga.root.command_id) or {},
-        calls=[registry.load_saga(conn, each) for each in finished],
+        calls=[registry.load_saga(conn, each) if each else None for each in finished],
         finished=[load_saved_values(conn, each) for each in finished],
     )
 
@@ -234,9 +241,12 @@ async def _compare_plan(env: WorkerContext, plan: SagaState, record: _PlanRecord
         expected = _expected_state(record, position)
         found = readings_of_call(now, position)
         is_finished = position <= len(record.finished)
+        call = record.calls[position - 1] if is_finished else None
+        if is_finished and call is None:
+            continue
         is_comparable = bool(found) and expected.keys() == found.keys()
         if not is_comparable or not all(each.digest for each in (*expected.values(), *found.values())):
-            is_reversed = is_finished and await _was_reversed(env, record.calls[position - 1])
+            is_reversed = call is not None and await _was_reversed(env, call)
             if isinstance(is_reversed, CannotTell):
                 return is_reversed
             (comparison.reversed if is_reversed else comparison.unknown).append(position)

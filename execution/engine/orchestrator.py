@@ -162,7 +162,7 @@ def _wake_for_added_steps(env: WorkerContext, saga: SagaState) -> None:
         env.signals.send(step_link.command_id)
         env.wake(DueSaga(step_link.command_id, root.tenant))
     elif is_group(root) and root.is_terminal and any(ADDED_STEPS in each.subject for each in saga.approvals):
-        for command_id in progress_of(saga).calls:
+        for command_id in progress_of(saga).commands:
             env.wake(DueSaga(command_id, root.tenant))
 
 

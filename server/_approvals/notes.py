@@ -164,7 +164,7 @@ def _outdated_diff(conn: Connection, saga: SagaState, now_ms: int) -> list[str]:
     if cause := _NOT_BY_A_CHANGE.get(change.get("code", "")):
         return [f"Call {change['call']} cannot run, so nothing is written. {cause}"]
     if is_work_undo(saga.root):
-        return ["This page is out of date, because an object has changed. Without a new preview, the undo stops there."]
+        return ["This page is out of date, because an object has changed. The undo does not overwrite that edit."]
     what = f"The diff of call {change['call']}" if "call" in change else "This diff"
     effect = "Without a new preview, nothing is written"
     if _runs_anyway(saga, change):

@@ -25,13 +25,13 @@ from execution.store._commands.acts import OperatorAct
 from execution.store._commands.registry import load_saga
 from execution.store.connection import Connection
 from execution.text._plurals import plural
+from execution.views._plans.work_rounds import earlier_stays, load_earlier_rounds, older_rest
 from execution.views._plans.work_totals import Tally, Total
 from execution.views._plans.work_undo import (
     StayingChange,
     WorkUndo,
     can_still_write,
     describe_stays,
-    older_rest,
     read_work_undo,
     rest_command,
 )
@@ -158,7 +158,8 @@ async def find_work(at: Installation, selection: Selection, *, operator: str) ->
         unpublishes = may_unpublish(at, operator)
         work = select_work(conn, at.catalog, at.tenant, selection, now_ms, may_undo=may_undo, may_unpublish=unpublishes)
         if not work.request.calls:
-            stays, _ = describe_stays(conn, work.selected.stays, may_undo)
+            earlier = earlier_stays(work.selected, load_earlier_rounds(conn, work.selected))
+            stays, _ = describe_stays(conn, [*earlier, *work.selected.stays], may_undo)
             raise NothingToUndo(work.selected, stays)
         for original, _ in work.request.calls:
             check_other_approver(at, conn, load_saga(conn, original.command_id), operator)

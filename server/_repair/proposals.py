@@ -206,7 +206,8 @@ _FIXES = {
         "The command has already been repeated. Find the latest repeat with `remit ls` and use that ID."
     ),
     "revoked": (
-        "The agent, access or client behind this command was revoked. Submit a new proposal with a valid token."
+        "The agent, access or client behind this command was revoked. Submit a new proposal with a valid token. "
+        "If a revoked agent may write again, `remit reinstate agent NAME` lifts that."
     ),
     "withdrawal_under_way": "A withdrawal of this article is already in progress. Find it with `remit ls`.",
     "stale_version": "The same or a newer version is already live or in progress, so there is nothing to repeat.",

@@ -7,11 +7,12 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
+from capabilities.resources import AGENT_PREFIX
 from execution.admission.history import load_object_state
 from execution.admission.repeat import operator_proposer
 from execution.api._undo.requests import UndoRequest, undo_request
 from execution.core._calls.batches import has_left_some_for_later
-from execution.core._calls.undo import ALREADY_UNDONE, NOT_YET, UNDER_WAY
+from execution.core._calls.undo import ALREADY_UNDONE, NOT_YET, UNDER_WAY, undoes
 from execution.core._plans.groups import is_group, progress_of
 from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState, parse_params
@@ -19,8 +20,9 @@ from execution.core.identity import ARTICLE
 from execution.core.states import State
 from execution.policy._permissions import ROLE_MISSING, Action
 from execution.proposal import AcceptedProposal, IntakeRefused, Proposer
+from execution.store._access.authority import restricted_scopes
 from execution.store._commands.acts import OperatorAct
-from execution.store._commands.registry import load_saga
+from execution.store._commands.registry import find, load_saga
 from execution.store._objects.undone import is_whole_undo, undone_by, undos_of
 from execution.store.connection import Connection
 from server._access.signing import recording_act
@@ -89,7 +91,7 @@ def _is_wholly_undone(conn: Connection, root: Command) -> bool:
 def commands_to_sign(saga: SagaState) -> list[str]:
     """Return the `commands` of the act that asks for the undo of this command or plan."""
     if is_group(saga.root):
-        return list(progress_of(saga).calls)
+        return list(progress_of(saga).commands)
     return [saga.root.command_id]
 
 
@@ -122,6 +124,7 @@ async def _propose_undo(at: Installation, act: OperatorAct) -> ProposedUndo:
         if error.code == UNDER_WAY and error.command_id:
             return ProposedUndo(command_id=error.command_id, undoes=root_id, deduplicated=True)
         fix = f"See what it did with `remit status {root_id}`."
+        fix = await at.store.read(partial(_advice_to_reinstate, saga)) or fix
         raise CommandFailed(error.code, f"Cannot undo {root_id}. {error.detail}".strip(), fix) from None
     if _lacks_right_to_unpublish(at, operator, found):
         said = f"Cannot undo {root_id}. {_NEEDS_REPAIR_ROLE}"
@@ -131,6 +134,20 @@ async def _propose_undo(at: Installation, act: OperatorAct) -> ProposedUndo:
     accepted = await propose_signed(at, act, found)
     return ProposedUndo(
         command_id=accepted.command_id, undoes=root_id, deduplicated=accepted.deduplicated, left=found.left
+    )
+
+
+def _advice_to_reinstate(saga: SagaState, conn: Connection) -> str:
+    """The only way back from an undo is to repeat the original, which needs its agent's access."""
+    root = saga.root
+    writes = (find(conn, each) for each in commands_to_sign(saga))
+    is_undo = any(each is not None and undoes(each) for each in writes)
+    if not is_undo or not restricted_scopes(conn, (f"revoked:agent:{root.principal}",)):
+        return ""
+    agent = root.principal.removeprefix(AGENT_PREFIX)
+    return (
+        f"`remit repeat` is refused while {agent} is revoked. If it may write again, run "
+        f"`remit reinstate agent {agent}` first. Otherwise make the change by hand."
     )
 
 

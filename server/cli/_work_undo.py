@@ -16,6 +16,7 @@ from execution.text.timestamps import format_timestamp
 from execution.views._plans.work_undo import (
     BELONGS_TOGETHER,
     REASONS,
+    STILL_DIFFERENT,
     WORTH_A_CHECK,
     Stage,
     StayingChange,
@@ -63,7 +64,7 @@ def render_request(work: WorkUndo) -> Iterator[RenderableType]:
         yield text_line(BELONGS_TOGETHER, "yellow")
     if work.risks:
         yield text_line("\nRisks:", "bold yellow")
-        yield quote_untrusted((f"{risk.text} ({list_first(risk.command_ids, _NAMED_MAX)})" for risk in work.risks), {})
+        yield quote_untrusted(_risk_lines(work), {})
     yield from _render_totals(work, "What the undo does:")
     for each in work.diffs:
         yield text_line(f"\nOn {each.system}, undoing {', '.join(each.command_ids)}:", "bold")
@@ -71,8 +72,14 @@ def render_request(work: WorkUndo) -> Iterator[RenderableType]:
     # A terminal shows the end of its output, so the counts are repeated next to the prompt.
     counts = f"To undo: {_changes(len(work.changes))}. Staying: {len(work.stays):,}. Risks: {len(work.risks):,}."
     yield text_line(f"\n{counts}", "bold")
-    yield text_line("If an object changes meanwhile, the undo stops there, and what it has put back stays back.")
+    yield text_line(work.outlook)
     yield from render_advice(work)
+
+
+def _risk_lines(work: WorkUndo) -> Iterator[str]:
+    for risk in work.risks:
+        yield f"{risk.text} ({list_first(risk.command_ids, _NAMED_MAX)})"
+        yield from (f"  {line}" for line in risk.details)
 
 
 def describe_period(work: WorkUndo) -> str:
@@ -87,10 +94,21 @@ def render_result(work: WorkUndo | None) -> Iterator[RenderableType]:
     if work is not None and work.stage in (Stage.DONE, Stage.STOPPED):
         yield from _render_totals(work, f"Put back {_changes(work.undone_count)}:")
         yield from render_stays(work.stays)
+        if work.still_different:
+            yield text_line(f"\n{STILL_DIFFERENT}:", "bold yellow")
+            yield quote_untrusted(_difference_lines(work), {})
         if work.caveats:
             yield text_line(f"\n{WORTH_A_CHECK}:", "bold yellow")
             yield quote_untrusted(_caveat_lines(work), {})
         yield from render_advice(work)
+
+
+def _difference_lines(work: WorkUndo) -> Iterator[str]:
+    for difference in work.still_different:
+        yield difference.text
+        for each in difference.changes:
+            values = (f"{value.name} was {value.earlier} and is {value.present}" for value in each.values)
+            yield f"  {each.change.command_id} on {each.change.system}: {'; '.join(values) or each.change.title}"
 
 
 def _caveat_lines(work: WorkUndo) -> Iterator[str]:

@@ -34,7 +34,7 @@ async def stored_values(at: Installation, saga: SagaState) -> StoredValues | Non
     root = saga.root
     if not root.is_terminal or sealed_digest(root.params) is None or is_erased(saga):
         return None
-    calls = progress_of(saga).calls if is_group(root) else [root.command_id]
+    calls = progress_of(saga).commands if is_group(root) else [root.command_id]
     saved_ms = await at.store.read(partial(saved_at_ms, root_ids=calls))
     return StoredValues(None if saved_ms is None else saved_ms + SAVED_MS)
 

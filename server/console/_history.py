@@ -178,7 +178,7 @@ async def _job_row(visit: OperatorRequest, root: Command, view: CommandView, zon
 
 
 def _last_write_ms(root: Command, conn: Connection) -> int | None:
-    calls = progress_of(registry.load_saga(conn, root.command_id)).calls if is_group(root) else ()
+    calls = progress_of(registry.load_saga(conn, root.command_id)).commands if is_group(root) else ()
     return name_index.last_write_ms(conn, [root.command_id, *calls])
 
 

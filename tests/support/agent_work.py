@@ -43,6 +43,16 @@ class Operator:
     async def proposes_rest(self, work):
         return await self._sorted(await self.desk.asks(*shlex.split(work["rest"])[1:]))
 
+    async def finishes(self, work):
+        """Approve the undo, unless everything stays."""
+        return work if work["stage"] == "stopped" else await self.approves(work)
+
+    async def finishes_rest(self, work):
+        proposed = await self.desk.asks(*shlex.split(work["rest"])[1:])
+        if proposed.code and proposed.error == "nothing_to_undo":
+            return {"stays": proposed.document["stays"], "rest": None}
+        return await self.finishes(await self._sorted(proposed))
+
     async def _sorted(self, proposed):
         assert proposed.code == 0, proposed.stdout
         return await self._wait(proposed.document, lambda root: Blocker.AWAITING_APPROVAL in root.blocked_by)

@@ -9,11 +9,13 @@ from __future__ import annotations
 import hashlib
 import json
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from adapters._database.markers import Marker
+from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row, RowChange, Value
+from adapters._database.side_effects.model import TableEffect
 
 Step = tuple[str, str]
 """The digests of a column's value after and before a trigger changed it."""
@@ -43,12 +45,25 @@ async def record(marker: Marker, steps: list[Step]) -> None:
 
 
 class Attribution:
-    """The steps of the undos since a write, which are read on first use. `planned` are those of undos to come."""
+    """The steps of the undos since a write, which are read on first use.
 
-    def __init__(self, original: Marker, planned: Iterable[Step] = ()) -> None:
+    `planned` has the side effects of each write whose undo comes first. None stands for one that did not measure them.
+    """
+
+    def __init__(self, original: Marker, planned: Sequence[Sequence[TableEffect] | None] = ()) -> None:
         self._original = original
-        self._planned = list(planned)
+        self._planned = [effect for effects in planned for effect in effects or ()]
+        self._is_measured = None not in planned
         self._earlier: defaultdict[str, set[str]] | None = None
+
+    def may_put_back(self, table: Table, name: str) -> bool:
+        """Whether the triggers of the planned writes may have changed this column, so that their undos may too."""
+        for effect in (each for each in self._planned if each.table.root == table.root):
+            if effect.may_have_more or not effect.is_complete:
+                return True
+            if any(change.action != "update" or name in change.written for change in effect.rows):
+                return True
+        return not self._is_measured
 
     async def _explains(self, left: RowChange, name: str, value: Value) -> bool:
         """Whether only triggers of undone work have changed a column from the value in `left` to this one."""
@@ -69,6 +84,7 @@ class Attribution:
         if self._earlier is None:
             payloads = await self._original.payloads_since(_SUFFIX, _UNDOS_MAX)
             self._earlier = defaultdict(set)
-            for after, before in [*self._planned, *(step for each in payloads for step in json.loads(each))]:
+            planned = steps_of(row for effect in self._planned for row in effect.rows)
+            for after, before in [*planned, *(step for each in payloads for step in json.loads(each))]:
                 self._earlier[after].add(before)
         return self._earlier

@@ -124,7 +124,11 @@ async def _is_as_left(
         edited = newer.other_edits(change, row, await attribution.edited(change, row, names))
         if change.before is None:
             edited += await _filled_columns(source, change, row)
-        if source.overlay.is_disturbed(table) or all(isinstance(row[name], Unknown) for name in edited):
+        certain = [name for name in edited if not isinstance(row[name], Unknown)]
+        if certain and source.overlay.is_disturbed(table):
+            certain = [name for name in certain if not attribution.may_put_back(table, name)]
+            edited = certain or edited
+        if not certain:
             is_as_left &= not edited
         else:
             shown = ", ".join(name for name in edited if name in table.visible) or "a left-out column"

@@ -64,7 +64,7 @@ async def _report_edits(database: Database, catalog: Catalog, edits: Sequence[Ed
 
 async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[EditedRow]) -> Preview:
     overlay = call.planned.get("undone", Overlay()).copy()
-    planned_steps = call.planned.get("steps", ())
+    planned_effects = call.planned.get("side_effects", ())
     async with call.client.writing() as session:
         original = original_marker(session, call)
         catalog.queries.read_ahead(call.client, session, original.key)
@@ -73,14 +73,14 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
             return Preview(ChangeList(notes=(_ALREADY_UNDONE,)), state=original.key, facts=display.facts((), (), 0))
         source = RowSource(session, catalog, overlay, sees_hidden=True)
         saved = await _load(source, document)
-        reversal = await plan_reversal(source, saved, Attribution(original, planned_steps), edits)
+        reversal = await plan_reversal(source, saved, Attribution(original, planned_effects), edits)
         salt = await page_salt(session, reversal.changes)
         scope = await undo_scope(source, events_of(reversal.changes))
         UNDO_GUARD.require_approved(scope, call.memo)
         unseen_warning = await unseen_rows_warning(source, reversal.changes)
     effects = saved.side_effects or ()
     call.planned["undone"] = overlay
-    call.planned["steps"] = [*planned_steps, *attribution.steps_of(row for each in effects for row in each.rows)]
+    call.planned["side_effects"] = [*planned_effects, saved.side_effects]
     changes = reversal.changes
     _remember_secrets(source.dialect, changes)
     labels = await page_labels(call.client, catalog, changes)
@@ -142,7 +142,7 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
     source.catalog.queries.read_ahead(call.client, source.session, original.key)
     saved = await _load(source, await original.document())
     if not saved.migration.is_covered_by(str(call.approved)):
-        raise Rejected(CHANGED_SINCE, "Columns were renamed or dropped after the approval. Ask for the undo again.")
+        raise Rejected(CHANGED_SINCE, "Columns were changed or dropped after the approval. Ask for the undo again.")
     known_steps = Attribution(original)
     reversal = await plan_reversal(source, saved, known_steps)
     UNDO_GUARD.require_approved(await undo_scope(source, events_of(reversal.changes)), call.memo)

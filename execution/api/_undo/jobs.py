@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from execution.core._calls.undo import undoes
@@ -28,6 +28,10 @@ class Job:
     newest_ms: int
 
     @property
+    def oldest_ms(self) -> int:
+        return min((write.written_at_ms for write in self.calls), default=self.newest_ms)
+
+    @property
     def systems(self) -> set[str]:
         return {system_of(call.root.command_type, call.root.site) for call in self.calls.values()}
 
@@ -49,6 +53,20 @@ def jobs_in(conn: Connection, tenant: str, selection: Selection) -> Iterator[Job
             job = Job(plan.root, _calls_of_plan(conn, plan), written_at_ms)
         if not selection.systems or job.systems.intersection(selection.systems):
             yield job
+
+
+def overlapping(jobs: Iterable[Job]) -> Iterator[list[Job]]:
+    """Group the jobs whose writes alternate. Such a group can only be undone together."""
+    group: list[Job] = []
+    oldest_ms = 0
+    for job in jobs:
+        if group and job.newest_ms < oldest_ms:
+            yield group
+            group = []
+        oldest_ms = min(oldest_ms, job.oldest_ms) if group else job.oldest_ms
+        group.append(job)
+    if group:
+        yield group
 
 
 def _stands(conn: Connection, saga: SagaState) -> bool:

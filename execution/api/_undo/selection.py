@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from typing import Final
 
@@ -12,7 +12,7 @@ from capabilities.resources import AGENT_PREFIX
 from execution.admission._planner import load_previous
 from execution.admission.history import load_version_left_by
 from execution.api._undo.compiler import is_unguarded
-from execution.api._undo.jobs import Job, jobs_in
+from execution.api._undo.jobs import Job, jobs_in, overlapping
 from execution.api._undo.requests import UndoRequest, require_no_running_undo, undo_of_command
 from execution.catalog import Catalog
 from execution.core._calls.batches import runs_in_batches
@@ -26,6 +26,7 @@ from execution.store._commands import registry
 from execution.store._objects.agent_writes import unfinished_plans
 from execution.store.connection import Connection
 from execution.views._plans.groups import CallState, state_of_call
+from execution.views._plans.work_rounds import find_earlier_round
 from execution.views._waits.access_end import BOT_INFIX
 
 STAYS_MAX: Final = 1_000
@@ -55,6 +56,16 @@ class _Candidate:
     turn_ms: int
 
 
+@dataclass(frozen=True, slots=True)
+class _Part:
+    """Jobs that go into the same round."""
+
+    newest_ms: int
+    candidates: Sequence[_Candidate] = ()
+    stays: Sequence[Stay] = ()
+    hidden_count: int = 0
+
+
 def select_work(
     conn: Connection,
     catalog: Catalog,
@@ -67,21 +78,20 @@ def select_work(
 ) -> SelectedWork:
     """Choose the newest jobs that fit into one plan. Raises IntakeRefused while another such undo is running."""
     _require_none_running(conn, tenant, selection.agent)
-    judge = _Judge(conn, catalog, selection, now_ms, may_unpublish)
+    earlier_round, earlier_stays = find_earlier_round(conn, tenant, selection)
+    earlier = {stay.write: stay for stay in earlier_stays}
+    judge = _Judge(conn, catalog, selection, now_ms, may_unpublish, earlier)
     candidates: list[_Candidate] = []
     stays: list[Stay] = []
     hidden_count = 0
     rest_until_ms = None
-    for job in jobs_in(conn, tenant, selection):
-        if not may_undo(job.root):
-            hidden_count += len(job.calls)
-            continue
-        undoable, staying = judge.split(job)
-        if not _fits([*candidates, *undoable]) or len(stays) >= STAYS_MAX:
-            rest_until_ms = job.newest_ms + 1
+    for part in _parts(jobs_in(conn, tenant, selection), judge, may_undo):
+        if not _fits([*candidates, *part.candidates]) or len(stays) >= STAYS_MAX:
+            rest_until_ms = part.newest_ms + 1
             break
-        candidates += undoable
-        stays += staying
+        candidates += part.candidates
+        stays += (stay for stay in part.stays if stay.write not in earlier)
+        hidden_count += part.hidden_count
     candidates.sort(key=lambda each: -each.turn_ms)
     selected = Selected(
         selection=selection,
@@ -89,10 +99,29 @@ def select_work(
         stays=tuple(stays),
         hidden_count=hidden_count,
         rest_until_ms=rest_until_ms,
+        earlier_round=earlier_round,
+        earlier_stays=earlier_stays,
     )
     shown_name = selection.agent.removeprefix(AGENT_PREFIX).rpartition(BOT_INFIX)[2]
     title = f"Undo the work of {shown_name}"
     return SelectedWork(selected, UndoRequest(calls=_with_own_versions(candidates), title=title, selected=selected))
+
+
+def _parts(jobs: Iterable[Job], judge: _Judge, may_undo: Callable[[Command], bool]) -> Iterator[_Part]:
+    """A plan goes with the changes between its calls, unless they are too many for one round."""
+    for group in overlapping(jobs):
+        parts = [
+            _Part(job.newest_ms, *judge.split(job))
+            if may_undo(job.root)
+            else _Part(job.newest_ms, hidden_count=len(job.calls))
+            for job in group
+        ]
+        candidates = [each for part in parts for each in part.candidates]
+        if _fits(candidates):
+            stays = [each for part in parts for each in part.stays]
+            yield _Part(group[0].newest_ms, candidates, stays, sum(part.hidden_count for part in parts))
+        else:
+            yield from parts
 
 
 def _require_none_running(conn: Connection, tenant: str, agent: str) -> None:
@@ -124,6 +153,7 @@ class _Judge:
     selection: Selection
     now_ms: int
     may_unpublish: bool
+    earlier: Mapping[AgentWrite, Stay]
 
     def split(self, job: Job) -> tuple[list[_Candidate], list[Stay]]:
         """Return the job's undos and what stays of it. Apart from harmless calls, one of the two is empty."""
@@ -135,7 +165,7 @@ class _Judge:
         candidates = []
         stays = []
         for (write, saga), turn_ms in zip(job.calls.items(), turns, strict=True):
-            found = self._undo_or_stay(write, saga)
+            found = self.earlier.get(write) or self._undo_or_stay(write, saga)
             if isinstance(found, Stay):
                 stays.append(found)
             else:

@@ -82,6 +82,8 @@ class Progress:
     approval_id, signatures: the approval that started the group. A later rejection removes the signatures from its
     row, but they still cover the rollback.
     unready_at: the call that the group stopped waiting for. last_undo: the newest undo, if it is not the lowest.
+    refusals: by position, the codes of the refused calls that the undo of an agent's work has gone past. Where it has
+    left out a call, `calls` has an empty string.
     """
 
     calls: tuple[str, ...] = ()
@@ -95,14 +97,34 @@ class Progress:
     signatures: tuple[tuple[str, str], ...] = ()
     unready_at: int = 0
     last_undo: int = 0
+    refusals: Mapping[int, str] = field(default_factory=dict)
 
     def stored(self) -> str:
         """Return the text of the receipt."""
         data: dict[str, Any] = {**asdict(self), "undos": {str(position): each for position, each in self.undos.items()}}
-        for name in ("unready_at", "last_undo"):  # workers of earlier releases can read a receipt without them
+        data["refusals"] = {str(position): code for position, code in self.refusals.items()}
+        for name in ("unready_at", "last_undo", "refusals"):  # earlier releases can read a receipt without them
             if not data[name]:
                 del data[name]
         return canonical(receipt_json(Receipt(resource_id="calls", data=data)))
+
+    def with_call(self, position: int, command_id: str) -> Progress:
+        """Return the progress after that call was admitted."""
+        left_out = ("",) * (position - 1 - len(self.calls))
+        return replace(self, calls=(*self.calls, *left_out, command_id))
+
+    def with_refusal(self, position: int, code: str) -> Progress:
+        """Return the progress after that call has certainly written nothing."""
+        return replace(self, refusals={**self.refusals, position: code})
+
+    def command_at(self, position: int) -> str:
+        """Return the command of that call, or an empty string if it has none."""
+        return "".join(self.calls[position - 1 : position])
+
+    @property
+    def commands(self) -> tuple[str, ...]:
+        """The commands of the calls that were admitted."""
+        return tuple(filter(None, self.calls))
 
     def with_undo(self, position: int, command_id: str) -> Progress:
         """Return the progress after that undo was admitted."""
@@ -116,7 +138,7 @@ class Progress:
 
     @property
     def current(self) -> str:
-        """The command that was admitted last, or an empty string. All earlier ones have succeeded."""
+        """The command that was admitted last, or an empty string. All earlier ones have ended."""
         return self.undos[self.newest_undo] if self.undos else "".join(self.calls[-1:])
 
 
@@ -189,6 +211,7 @@ def progress_of(saga: SagaState) -> Progress:
     parsed: dict[str, Any] = {
         "calls": tuple(data["calls"]),
         "undos": {int(position): each for position, each in data["undos"].items()},
+        "refusals": {int(position): code for position, code in data.get("refusals", {}).items()},
         "signatures": tuple(map(tuple, data["signatures"])),
     }
     return Progress(**{**data, **parsed})
@@ -247,6 +270,7 @@ class GroupState:
     stopping: the group was cancelled, rejected or revoked, or a call could not start.
     in_review: an operator must first rule on a restore. lost_calls: calls may have run that the journal lacks.
     unready: it stopped waiting for a call to become ready. undo_order: all positions, or none for the reverse order.
+    staying: the calls that the undo of an agent's work goes past, because they or those that they need were refused.
     """
 
     reversibility: tuple[Reversibility, ...]
@@ -257,6 +281,7 @@ class GroupState:
     lost_calls: bool = False
     unready: bool = False
     undo_order: tuple[int, ...] = ()
+    staying: frozenset[int] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -310,8 +335,9 @@ def next_move(state: GroupState) -> Move:
         return Pause()
     if state.lost_calls:
         return End.PARTLY_DONE
-    if len(done) == len(state.calls) and not state.stopping:
-        return AdmitCall(len(done) + 1)
+    following = min(set(range(1, len(state.reversibility) + 1)).difference(done, state.staying), default=0)
+    if following > len(state.calls) and not state.stopping:
+        return AdmitCall(following)
     if Outcome.UNCERTAIN in state.calls or any(state.reversibility[each - 1] is Reversibility.FINAL for each in done):
         return End.PARTLY_DONE
     for position in [each for each in state.undo_order if each in done] or reversed(done):

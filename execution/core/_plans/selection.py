@@ -6,7 +6,7 @@ covers the rest. What stays is listed in two erasable documents: one from the pr
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any, Final
@@ -21,6 +21,10 @@ CANDIDATE: Final = "candidate"
 """In a signed step, the index of its call among the frozen calls."""
 PLAN_ENDS_AT: Final = "plan_ends_at"
 """In the signed step that begins to undo one of the agent's plans, the position of that plan's last undo."""
+NEEDS: Final = "needs"
+"""In a signed step, the positions of the undos without which it stays. Steps without it stop at the first refusal."""
+JOB: Final = "job"
+"""In a signed step, the position of the first undo of the same command or plan of the agent's."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -107,6 +111,7 @@ class Selected:
 
     candidates: the command that each frozen call undoes. hidden_count: those outside the person's roles.
     rest_until_ms: the end of the older part of the period, if that did not fit into the plan.
+    earlier_round, earlier_stays: the undo of which this is the rest, and what has stayed until then, without values.
     """
 
     selection: Selection
@@ -114,6 +119,8 @@ class Selected:
     stays: tuple[Stay, ...]
     hidden_count: int
     rest_until_ms: int | None
+    earlier_round: str = ""
+    earlier_stays: tuple[Stay, ...] = ()
 
     @staticmethod
     def of(stored: Mapping[str, Any]) -> Selected:
@@ -124,6 +131,8 @@ class Selected:
             stays=tuple(map(Stay.of, stored["stays"])),
             hidden_count=stored["hidden_count"],
             rest_until_ms=stored["rest_until_ms"],
+            earlier_round=stored.get("earlier_round", ""),
+            earlier_stays=tuple(map(Stay.of, stored.get("earlier_stays", ()))),
         )
 
 
@@ -141,17 +150,21 @@ class Sorting:
     """What a worker's reads added. `diffs` stand for the whole diffs of the commands that they name.
 
     requests: by command, what its undo sends, if that undo has a note.
+    later, others: the arguments of `list_stays`, with which the report follows a refusal during the run.
     """
 
     stays: tuple[Stay, ...] = ()
     diffs: tuple[MergedDiff, ...] = ()
     requests: Mapping[str, str] = field(default_factory=dict)
+    later: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    others: Sequence[str] = ()
 
     @staticmethod
     def of(stored: Mapping[str, Any]) -> Sorting:
         """Parse the result of `asdict`."""
         diffs = tuple(MergedDiff(each["name"], each["diff"], tuple(each["command_ids"])) for each in stored["diffs"])
-        return Sorting(tuple(map(Stay.of, stored["stays"])), diffs, stored.get("requests", {}))
+        stays = tuple(map(Stay.of, stored["stays"]))
+        return Sorting(stays, diffs, stored.get("requests", {}), stored.get("later", {}), stored.get("others", ()))
 
 
 def selection_digest(root: Command) -> str:

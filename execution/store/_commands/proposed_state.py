@@ -27,7 +27,7 @@ def load_proposed_state(conn: Connection, root_id: str) -> Readings | None:
     if not proposed:
         return None
     earlier_calls = progress_of(registry.load_saga(conn, link.group_id)).calls[: link.position - 1]
-    return after_writes(proposed, (load_saved_values(conn, each) for each in earlier_calls))
+    return after_writes(proposed, (load_saved_values(conn, each) for each in earlier_calls if each))
 
 
 def call_reading_name(position: int, name: str) -> str:

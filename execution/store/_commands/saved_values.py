@@ -126,7 +126,7 @@ def commands_being_undone(conn: Connection) -> set[str]:
         saga = registry.load_saga(conn, root_id)
         command_ids.add(undoes(saga.root))
         if is_group(saga.root):
-            command_ids.update(progress_of(saga).calls)
+            command_ids.update(progress_of(saga).commands)
             command_ids.update(undone_id(call["object_id"]) for call in listed_calls(saga.root))
     return set(filter(None, command_ids))
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from sqlalchemy import Connection, Select, case, func, or_, select
+from sqlalchemy import Connection, Select, and_, case, func, or_, select
 
 from execution.core._plans.groups import GROUP
 from execution.core._plans.selection import SELECTION, Selection
@@ -28,6 +28,21 @@ def writes_in_period(conn: Connection, tenant: str, selection: Selection) -> dic
         .where(C.created_at_ms < selection.until_ms, or_(UNFINISHED, C.completed_at_ms >= selection.since_ms))
         .having(_WRITTEN_AT.between(selection.since_ms, selection.until_ms - 1))
         .order_by(_WRITTEN_AT.desc(), C.command_id.desc())
+    )
+    return {row[0]: row[1] for row in conn.execute(query)}
+
+
+def writes_on_systems(
+    conn: Connection, tenant: str, systems: Collection[tuple[str, str]], since_ms: int, *, limit: int
+) -> dict[str, int]:
+    """Return when anyone's commands wrote to these kinds and places since then, oldest first and without undos."""
+    query = (
+        _write_times()
+        .where(C.tenant == tenant, or_(*(and_(C.object_kind == kind, C.site == site) for kind, site in systems)))
+        .where(or_(UNFINISHED, C.completed_at_ms >= since_ms), ~C.command_type.endswith(".UNDO"))
+        .having(since_ms <= _WRITTEN_AT)
+        .order_by(_WRITTEN_AT, C.command_id)
+        .limit(limit)
     )
     return {row[0]: row[1] for row in conn.execute(query)}
 

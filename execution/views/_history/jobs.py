@@ -105,7 +105,7 @@ class _JobSearch:
         return not self._kind or self._kind in kinds_of_plan(plan)
 
     def _has_call_with_words(self, plan: SagaState) -> bool:
-        for call_id in progress_of(plan).calls:
+        for call_id in progress_of(plan).commands:
             self.loaded += 1
             if (call := registry.find(self._conn, call_id)) and self._has_words(call):
                 return True

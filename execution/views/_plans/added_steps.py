@@ -99,6 +99,8 @@ def with_steps_of_calls(conn: Connection, view: CommandView, plan: SagaState, st
     steps = []
     is_running = False
     for position, command_id in enumerate(progress_of(plan).calls, start=1):
+        if not command_id:
+            continue
         call = registry.load_saga(conn, command_id)
         if frozen_step_names(call.root) and pivot_done(call):
             is_running = is_running or has_steps_to_run(call)

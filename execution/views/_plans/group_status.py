@@ -136,7 +136,7 @@ def with_group_status(
     if is_awaiting_restore_review(saga):
         view = view.with_outcome("is paused", _RESTORED, with_review_hint("An administrator must check"))
         return replace(view, state=State.NEEDS_REVIEW, next_action="tell_user")
-    if not progress.calls and not progress.refused_at and not may_have_lost_calls(saga):
+    if not (progress.calls or progress.refused_at or progress.refusals) and not may_have_lost_calls(saga):
         return _before_first_call(view, group)
     states = {call.state for call in group.calls}
     stands = states & {CallState.DONE, CallState.UNDO_FAILED} and saga.root.state is not State.FAILED
@@ -153,7 +153,7 @@ def with_group_status(
         has_connector = any(is_connector_call(call, catalog) for call in standing.values())
         view = _after_completion(view, group, group_effects(conn, catalog, standing), has_connector=has_connector)
         return _with_notices(conn, view, group, standing)
-    faulty = [call for call in group.calls if call.error_code]
+    faulty = [call for call in group.calls if call.error_code][:_NOTICES_MAX]
     messages = tuple(
         replace(message, step=f"call_{call.position}")
         for call in faulty
@@ -317,7 +317,7 @@ def _after_stop(view: CommandView, saga: SagaState, group: GroupView, problems: 
     by_state = calls_by_state(group)
     sentences = [
         _RESTORED if may_have_lost_calls(saga) else stopped,
-        f"Call {failed.position} failed and changed nothing." if failed else "",
+        _clause(by_state[CallState.FAILED], ("failed and changed nothing",) * 2) if failed else "",
         OffPage(_CAUSES.get(failed.error_code or "", "")) if failed else "",  # a page has it among the problems
         *(_clause(by_state[state], wording) for state, wording in _CLAUSES.items() if state in by_state),
         with_review_hint("An administrator must review it") if view.reviews else "",

@@ -196,7 +196,12 @@ def _with_wait(call: CallView, plan: SagaState, step: Mapping[str, Any], preview
 
 
 def _standing(conn: Connection, saga: SagaState, progress: Progress, position: int) -> dict[str, Any]:
-    """Only the newest command is loaded, because the plan admits none until the one before it has succeeded."""
+    """Only the newest command is loaded, because the plan admits none until the one before it has ended."""
+    if position in progress.refusals:
+        refused = {"state": CallState.FAILED, "error_code": progress.refusals[position]}
+        return refused | {"command_id": progress.command_at(position) or None}
+    if position < len(progress.calls) and not progress.command_at(position):
+        return {"state": CallState.NOT_RUN}
     if position > len(progress.calls):
         if position == progress.refused_at:
             return {"state": CallState.FAILED, "error_code": progress.refusal}

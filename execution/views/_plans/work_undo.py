@@ -6,32 +6,28 @@ It has values that other people wrote, so no agent gets it.
 from __future__ import annotations
 
 import shlex
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import Any, Final
+from typing import Final
 
 from capabilities.scope import WITHDRAW_ACTION
 from execution.catalog import Catalog
-from execution.core._calls.attachments import full_receipt, full_subject
+from execution.core._calls.attachments import full_receipt
 from execution.core._calls.changes import ChangeAction
 from execution.core._calls.shown_values import AS_SHOWN
 from execution.core._calls.signed_changes import signed_changes
-from execution.core._calls.undo import NOTHING_TO_UNDO
-from execution.core._plans.groups import preview_data, progress_of, shown_request
+from execution.core._plans.blocking import goes_past_refusals
+from execution.core._plans.groups import progress_of
 from execution.core._plans.selection import (
     CANDIDATE,
-    SORTING,
     AgentWrite,
     EditedValue,
-    Selected,
     Selection,
     Sorting,
     Stay,
     StayReason,
-    is_work_undo,
-    selection_digest,
 )
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.identity import ARTICLE
@@ -42,12 +38,14 @@ from execution.ports._site_parts import SEARCH_FIELD
 from execution.proposal import CallView
 from execution.store._access import authority
 from execution.store._commands import registry
-from execution.store._commands.groups import load_document, load_documents
+from execution.store._commands.groups import load_documents
 from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
 from execution.text._plurals import plural
 from execution.text.timestamps import format_timestamp
 from execution.views._plans.groups import CallState, load_group
+from execution.views._plans.work_leftovers import DifferentValue, leftovers_of
+from execution.views._plans.work_rounds import Round, earlier_stays, load_earlier_rounds, load_round
 from execution.views._plans.work_totals import Tally, Total
 from execution.views._results.change_lists import changes_of
 from execution.views._results.undone import is_undone_as_shown
@@ -73,9 +71,17 @@ BELONGS_TOGETHER: Final = (
     "What stays may belong with what is undone, as an invoice belongs with its order."
 )
 WORTH_A_CHECK: Final = "Undone, but worth a check"
+STILL_DIFFERENT: Final = "Undone, but still different"
+_DETAILS_MAX: Final = 8
 _NAMED_MAX: Final = 5
+_GOES_ON: Final = (
+    "If a system refuses an undo, or an object changes meanwhile, that change stays with the older ones that it "
+    "blocks, and the others are still undone."
+)
+_STOPS: Final = "If an object changes meanwhile, the undo stops there, and what it has put back stays back."
+_IS_FINAL: Final = "This undo cannot itself be undone."
 _GUESSED: Final = f"This undo puts back {AS_SHOWN}. Anything that its read left out or altered is not restored."
-_PROVISIONAL: Final = "Its result depends on the undos before it, so the run may stop or ask again there."
+_PROVISIONAL: Final = "Its result depends on the undos before it, so it may be refused or need another approval."
 
 
 class Stage(StrEnum):
@@ -127,10 +133,27 @@ class ObjectDiff:
 
 @dataclass(frozen=True, slots=True)
 class Risk:
-    """A warning about the undos of these commands."""
+    """A warning about the undos of these commands. `details` are the notes of single undos with the same cause."""
 
     text: str
     command_ids: tuple[str, ...]
+    details: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class DifferentChange:
+    """A command that was undone, with the first of the values that are not as before it."""
+
+    change: UndoneChange
+    values: Sequence[DifferentValue]
+
+
+@dataclass(frozen=True, slots=True)
+class Difference:
+    """What the undos of these commands have found to be still different, for one cause."""
+
+    text: str
+    changes: Sequence[DifferentChange]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -140,6 +163,8 @@ class WorkUndo:
     hidden_count: further commands, outside the roles of the viewer or of the person who asked.
     rest: what to undo next, if the period did not fit into one plan or the run has stopped.
     active_rules: the names of the rules that approved these changes and are still in force.
+    still_different, caveats: what the undos that have run have measured, and their other risks, such as a guessed
+    value. Like `stays`, they include those of the earlier rounds.
     """
 
     command_id: str
@@ -154,16 +179,14 @@ class WorkUndo:
     can_still_write: bool
     rest: Selection | None
     active_rules: tuple[str, ...] = ()
+    goes_past_refusals: bool = True
+    still_different: tuple[Difference, ...] = ()
+    caveats: Mapping[str, list[UndoneChange]] = field(default_factory=dict)
 
     @property
-    def caveats(self) -> dict[str, list[UndoneChange]]:
-        """The risks of the undos that have run, such as a guessed value, each with its changes."""
-        undone = {change.command_id: change for change in self.changes if change.state == CallState.DONE}
-        caveats = {}
-        for risk in self.risks:
-            if changes := [undone[command_id] for command_id in risk.command_ids if command_id in undone]:
-                caveats[risk.text] = changes
-        return caveats
+    def outlook(self) -> str:
+        """What the approver must know about the run."""
+        return f"{_GOES_ON if self.goes_past_refusals else _STOPS} {_IS_FINAL}"
 
     @property
     def undone_count(self) -> int:
@@ -176,6 +199,7 @@ class _Undo:
     original: SagaState
     call: CallView
     preview: Preview
+    requests: str
 
     @property
     def title(self) -> str:
@@ -194,50 +218,40 @@ def read_work_undo(
     conn: Connection, catalog: Catalog, plan: SagaState, may_see: Callable[[Command], bool]
 ) -> WorkUndo | None:
     """Return None for any other command, and if a document was erased, archived or altered."""
-    if not is_work_undo(plan.root):
+    own = load_round(conn, plan)
+    if own is None:
         return None
-    request = shown_request(plan)
-    # A later preview can find that everything stays, and then asks nobody.
-    is_asked = progress_of(plan).calls or plan.root.error_code != NOTHING_TO_UNDO
-    signed = full_subject(plan, request) if request and is_asked else preview_data(plan)
-    stored = load_document(conn, selection_digest(plan.root))
-    if stored is None or signed is None:
-        return None
-    sorting = Sorting()
-    if SORTING in signed:
-        document = load_document(conn, signed[SORTING])
-        if document is None:
-            return None
-        sorting = Sorting.of(document)
-    selected = Selected.of(stored)
-    covered = _load_undos(conn, plan, selected, signed.get("steps", ()))
+    selected = own.selected
+    sorting = own.sorting
+    rounds = load_earlier_rounds(conn, selected)
+    covered = _load_undos(conn, own)
     undos = [each for each in covered if may_see(each.original.root)]
     has_ended = plan.root.is_terminal
-    unreached = list(_unreached(selected, sorting, covered)) if has_ended else []
-    stays, hidden_count = describe_stays(conn, [*selected.stays, *sorting.stays, *unreached], may_see)
+    stays, hidden_count = describe_stays(conn, [*earlier_stays(selected, rounds), *own.stays, *own.unreached], may_see)
+    earlier = (each for other in rounds for each in _load_undos(conn, other) if may_see(each.original.root))
+    finished = [each for each in (*earlier, *undos) if each.call.state == CallState.DONE] if has_ended else []
+    still_different, caveats = _results(conn, catalog, finished)
     return WorkUndo(
         command_id=plan.root.command_id,
         selection=selected.selection,
-        stage=_stage(plan),
+        stage=_stage(own),
         stays=stays,
         risks=_risks(conn, catalog, undos),
         totals=_totals(each for each in undos if not has_ended or each.call.state == CallState.DONE),
         diffs=tuple(_diffs(undos, sorting)),
-        changes=tuple(_undone_change(each, sorting) for each in undos),
+        changes=tuple(map(_undone_change, undos)),
         hidden_count=selected.hidden_count + hidden_count + len(covered) - len(undos),
         can_still_write=can_still_write(conn, selected.selection.agent),
-        rest=selected.selection if unreached else older_rest(selected),
+        rest=own.rest,
+        goes_past_refusals=goes_past_refusals(own.steps),
+        still_different=still_different,
+        caveats=caveats,
     )
 
 
 def can_still_write(conn: Connection, agent: str) -> bool:
     """Whether the agent is not revoked. Revoking one token or decision leaves it any others that it has or gets."""
     return not authority.restricted_scopes(conn, (f"revoked:agent:{agent}",))
-
-
-def older_rest(selected: Selected) -> Selection | None:
-    """Return the part of the period that did not fit into the plan."""
-    return None if selected.rest_until_ms is None else replace(selected.selection, until_ms=selected.rest_until_ms)
 
 
 def rest_command(selection: Selection) -> str:
@@ -260,17 +274,37 @@ def describe_stays(
 ) -> tuple[tuple[StayingChange, ...], int]:
     """Return those that nothing else has undone since, by reason and newest first, and how many more are hidden."""
     order = list(StayReason)
+    ordered = sorted(stays, key=lambda each: (order.index(each.reason), -each.write.written_at_ms))
+    reasons = {stay.write.command_id: stay.reason for stay in ordered}
     shown = []
     hidden_count = 0
-    for stay in sorted(stays, key=lambda each: (order.index(each.reason), -each.write.written_at_ms)):
+    for stay in ordered:
         saga = registry.load_saga(conn, stay.write.command_id)
         if undone_by(conn, saga.root):
             continue
         if may_see(saga.root):
-            shown.append(_staying_change(stay, saga))
+            shown.append(_staying_change(_with_advice(conn, stay, reasons, may_see), saga))
         else:
             hidden_count += 1
     return tuple(shown), hidden_count
+
+
+def _with_advice(
+    conn: Connection, stay: Stay, listed: Mapping[str, StayReason], may_see: Callable[[Command], bool]
+) -> Stay:
+    """Name the later command that is in the way, if undoing that first would help."""
+    if stay.reason not in (StayReason.EDITED, StayReason.BLOCKED) or not stay.blocked_by:
+        return stay
+    later = registry.find(conn, stay.blocked_by)
+    if later is None or not may_see(later):
+        return replace(stay, blocked_by="")
+    if listed.get(later.command_id, StayReason.OWN_UNDO) is not StayReason.OWN_UNDO:
+        return stay
+    advice = (
+        f"The later command {later.command_id} by {later.principal} is in the way. If it is wrong too, undo it first "
+        f"with `remit undo {later.command_id}`, and then ask for this undo again."
+    )
+    return replace(stay, detail="\n".join(filter(None, (stay.detail, advice))))
 
 
 def _staying_change(stay: Stay, saga: SagaState) -> StayingChange:
@@ -303,22 +337,22 @@ def _describe_extent(saga: SagaState) -> str:
     return f"All {count:,} {noun} that this change wrote stay as they are: {names}."
 
 
-def _load_undos(
-    conn: Connection, plan: SagaState, selected: Selected, steps: Sequence[Mapping[str, Any]]
-) -> list[_Undo]:
+def _load_undos(conn: Connection, own: Round) -> list[_Undo]:
+    steps = own.steps
     if not steps:
         return []
     documents = load_documents(conn, [step["preview"] for step in steps])
     undos = []
-    for step, call in zip(steps, load_group(conn, plan).calls, strict=True):
-        write = selected.candidates[step[CANDIDATE]]
+    for step, call in zip(steps, load_group(conn, own.plan).calls, strict=True):
+        write = own.selected.candidates[step[CANDIDATE]]
         document = documents.get(step["preview"])
         preview = Preview.of(document) if document else Preview()
-        undos.append(_Undo(write, registry.load_saga(conn, write.command_id), call, preview))
+        requests = own.sorting.requests.get(write.command_id, "")
+        undos.append(_Undo(write, registry.load_saga(conn, write.command_id), call, preview, requests))
     return undos
 
 
-def _undone_change(undo: _Undo, sorting: Sorting) -> UndoneChange:
+def _undone_change(undo: _Undo) -> UndoneChange:
     return UndoneChange(
         command_id=undo.write.command_id,
         title=command_title(undo.original),
@@ -326,28 +360,15 @@ def _undone_change(undo: _Undo, sorting: Sorting) -> UndoneChange:
         state=undo.call.state,
         undo_id=undo.call.command_id,
         written_at_ms=undo.write.written_at_ms,
-        requests=sorting.requests.get(undo.write.command_id, ""),
+        requests=undo.requests,
     )
 
 
-def _unreached(selected: Selected, sorting: Sorting, undos: Sequence[_Undo]) -> Iterator[Stay]:
-    staying = {stay.write for stay in sorting.stays}
-    calls = {undo.write: undo.call for undo in undos}
-    for write in selected.candidates:
-        call = calls.get(write)
-        if write in staying or (call and call.state == CallState.DONE):
-            continue
-        if call and call.state == CallState.UNCERTAIN:
-            yield Stay(write, StayReason.UNKNOWN_OUTCOME, "Its undo may have taken effect. Check the object.")
-        elif call and call.error_code:
-            yield Stay(write, StayReason.NOT_REACHED, f"The undo stopped here with {call.error_code}.")
-        else:
-            yield Stay(write, StayReason.NOT_REACHED)
-
-
-def _stage(plan: SagaState) -> Stage:
+def _stage(own: Round) -> Stage:
+    plan = own.plan
     if plan.root.is_terminal:
-        return Stage.DONE if plan.root.ending == "completed" else Stage.STOPPED
+        went_past_refusals = bool(progress_of(plan).refusals) and not own.unreached
+        return Stage.DONE if plan.root.ending == "completed" or went_past_refusals else Stage.STOPPED
     request = plan.approval_pending_or_given()
     if progress_of(plan).calls or (request and request.state is ApprovalState.APPROVED):
         return Stage.RUNNING
@@ -355,20 +376,60 @@ def _stage(plan: SagaState) -> Stage:
 
 
 def _risks(conn: Connection, catalog: Catalog, undos: Iterable[_Undo]) -> tuple[Risk, ...]:
+    """The notes of an undo that sets off more than it lists, as through triggers, are details of that one risk."""
     commands: dict[str, list[str]] = defaultdict(list)
+    details: dict[str, Counter[str]] = defaultdict(Counter)
     for undo in undos:
         listed = changes_of(undo.call)
-        texts = [*undo.call.warnings, str(undo.call.arguments.get("note", "")), listed.unlisted, *listed.notes]
-        texts += [change.irreversible for change in listed.changes]
-        texts += [f"{each.caution[:1].upper()}{each.caution[1:]}." for each in listed.changes if each.caution]
-        is_said = any(AS_SHOWN in text for text in texts)
-        if not is_said and is_undone_as_shown(conn, catalog, [undo.write.command_id]):
-            texts.insert(0, _GUESSED)
+        texts = _warnings(conn, catalog, undo)
+        if listed.unlisted:
+            texts.append(listed.unlisted)
+            details[listed.unlisted].update(note for note in listed.notes if note not in listed.unlisted)
+        else:
+            texts += listed.notes
         if undo.call.may_ask_again:
             texts.append(_PROVISIONAL)
         for text in dict.fromkeys(filter(None, texts)):
             commands[text].append(undo.write.command_id)
-    return tuple(Risk(text, tuple(command_ids)) for text, command_ids in commands.items())
+    return tuple(Risk(text, tuple(ids), _most_common(details[text])) for text, ids in commands.items())
+
+
+def _most_common(notes: Counter[str]) -> tuple[str, ...]:
+    shown = [note for note, _ in notes.most_common(_DETAILS_MAX)]
+    if others := len(notes) - len(shown):
+        shown.append(f"There {'is' if others == 1 else 'are'} {others:,} more such {plural('note', others)}.")
+    return tuple(shown)
+
+
+def _warnings(conn: Connection, catalog: Catalog, undo: _Undo) -> list[str]:
+    listed = changes_of(undo.call)
+    texts = [*undo.call.warnings, str(undo.call.arguments.get("note", ""))]
+    texts += [change.irreversible for change in listed.changes]
+    texts += [f"{each.caution[:1].upper()}{each.caution[1:]}." for each in listed.changes if each.caution]
+    is_said = any(AS_SHOWN in text for text in (*texts, listed.unlisted, *listed.notes))
+    if not is_said and is_undone_as_shown(conn, catalog, [undo.write.command_id]):
+        texts.insert(0, _GUESSED)
+    return texts
+
+
+def _results(
+    conn: Connection, catalog: Catalog, undos: Iterable[_Undo]
+) -> tuple[tuple[Difference, ...], dict[str, list[UndoneChange]]]:
+    """Return what the finished undos have left different, and their caveats. A measurement replaces a forecast."""
+    differences: dict[str, list[DifferentChange]] = defaultdict(list)
+    caveats: dict[str, list[UndoneChange]] = defaultdict(list)
+    for undo in undos:
+        change = _undone_change(undo)
+        listed = changes_of(undo.call)
+        left = leftovers_of(conn, registry.load_saga(conn, undo.call.command_id or ""))
+        for text, values in left.differences.items():
+            differences[text].append(DifferentChange(change, values))
+        forecasts = [listed.unlisted] if listed.unlisted else listed.notes
+        is_measured = bool(left.notices) or listed.reach is not None
+        texts = [*_warnings(conn, catalog, undo), *left.notices, *(() if is_measured else forecasts)]
+        for text in dict.fromkeys(filter(None, texts)):
+            caveats[text].append(change)
+    return tuple(Difference(*each) for each in differences.items()), dict(caveats)
 
 
 def _totals(undos: Iterable[_Undo]) -> tuple[Total, ...]:

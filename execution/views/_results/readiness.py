@@ -163,7 +163,7 @@ def _is_reversed_by_plan(conn: Connection, call: SagaState) -> bool:
     if link is None or link.rollback or registry.find(conn, link.group_id) is None:
         return False
     later_ids = progress_of(registry.load_saga(conn, link.group_id)).calls[link.position :]
-    later = [registry.load_saga(conn, each) for each in later_ids]
+    later = [registry.load_saga(conn, each) for each in later_ids if each]
     target = _written_object(call)
     same = [each for each in later if each.root.ending == "completed" and _written_object(each) == target]
     return bool(same) and any(map(_deletes, (call, *same)))

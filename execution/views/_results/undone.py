@@ -42,7 +42,7 @@ def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catal
     undo_id = _undo_of_plan(conn, saga, catalog) if is_group(root) else _own_undo(conn, root, catalog)
     if undo_id is None:
         return view
-    is_as_shown = is_undone_as_shown(conn, catalog, progress_of(saga).calls if is_group(root) else [root.command_id])
+    is_as_shown = is_undone_as_shown(conn, catalog, progress_of(saga).commands if is_group(root) else [root.command_id])
     reversal = f"Remit later put back {AS_SHOWN}" if is_as_shown else "was undone later"
     calls = _calls_of(conn, registry.load_saga(conn, undo_id))
     if any(map(is_only_accepted, calls)):
@@ -64,7 +64,7 @@ def is_undone_as_shown(conn: Connection, catalog: Catalog, command_ids: Iterable
 
 
 def _calls_of(conn: Connection, undo: SagaState) -> list[SagaState]:
-    return [registry.load_saga(conn, each) for each in progress_of(undo).calls] if is_group(undo.root) else [undo]
+    return [registry.load_saga(conn, each) for each in progress_of(undo).commands] if is_group(undo.root) else [undo]
 
 
 def _own_undo(conn: Connection, root: Command, catalog: Catalog) -> str | None:
@@ -76,7 +76,7 @@ def _own_undo(conn: Connection, root: Command, catalog: Catalog) -> str | None:
 def _undo_of_plan(conn: Connection, plan: SagaState, catalog: Catalog) -> str | None:
     """Return the last undo, or its plan, once nothing is left of any call but harmless effects."""
     last = None
-    for root in (registry.find(conn, call_id) for call_id in reversed(progress_of(plan).calls)):
+    for root in (registry.find(conn, call_id) for call_id in reversed(progress_of(plan).commands)):
         if root is None or root.state is not State.SUCCESS:
             continue
         undo_id = undone_by(conn, root)

@@ -142,7 +142,7 @@ class CommandEntries:
         return self._relevance_of_text(saga)
 
     async def _relevance_of_plan(self, plan: SagaState) -> _Relevance | None:
-        calls = progress_of(plan).calls if plan.members else ()
+        calls = progress_of(plan).commands if plan.members else ()
         found = [each for call in calls if (each := await self._relevance(await self._load(call)))]
         if any(each.match is Match.CERTAIN for each in found):
             return _Relevance(Match.CERTAIN)

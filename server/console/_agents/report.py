@@ -63,7 +63,7 @@ def _risks(work: WorkUndo, shown: RequestScreen) -> list[Risk]:
     risks = []
     for risk in work.risks:
         calls = [undos[command_id] for command_id in risk.command_ids if command_id in undos]
-        risks.append(Risk(texts=[risk.text], calls=calls))
+        risks.append(Risk(texts=[risk.text, *risk.details], calls=calls))
     return risks + [risk for risk in risks_of(shown) if not risk.calls]
 
 
@@ -104,4 +104,4 @@ async def report_csv(visit: OperatorRequest) -> Response:
         raise CommandFailed(
             "not_found", "Only the undo of an agent's work has this report, and only once it has ended."
         )
-    return stays_as_csv(work.stays, work.caveats)
+    return stays_as_csv(work.stays, work.caveats, work.still_different, has_rest=work.rest is not None)

@@ -1,4 +1,7 @@
-"""Two agents and a person change a shop. An operator revokes one agent and undoes its work, while it keeps trying."""
+"""Two agents and a person change a shop. An operator revokes one agent and undoes its work, while it keeps trying.
+
+The database refuses the undos of some statements, and the person then puts those values back by hand.
+"""
 
 from __future__ import annotations
 
@@ -8,18 +11,21 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from random import Random
-from typing import Final
+from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from capabilities.revocation import RevocationKind, RevocationScope
 from execution.admin.operations import OperationRefused, Operations
 from execution.admission._groups import group_proposal
 from execution.admission.repeat import operator_proposer
+from execution.api._connectors.definition import Call
 from execution.api._undo.requests import UndoRequest, undo_request
 from execution.api._undo.selection import select_work
 from execution.api.calls import AnyContext
+from execution.api.model import Rejected
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import link_of
-from execution.core._plans.selection import Selection
+from execution.core._plans.selection import Selection, is_work_undo
 from execution.core.command import Review, SagaState
 from execution.core.events import canonical
 from execution.core.states import ReviewKind, Verdict
@@ -47,6 +53,7 @@ _KINDS: Final = ("add", "add", "set", "set", "insert", "delete")
 _PAUSES_S: Final = (0.0, 0.1, 1.0, 5.0, 20.0)
 _COMMITS_PER_JOB: Final = 25
 _THINK_S: Final = 2.0
+_REFUSED: Final = 0.2
 
 
 class AgentUndoWorld(ScheduledWorld):
@@ -66,6 +73,9 @@ class AgentUndoWorld(ScheduledWorld):
                 number += 1
                 statements.append(STATEMENTS[kind].format(number=number, row=rng.choice((1, 1, 2))))
             self.jobs.append((agent, statements))
+        # A generator of its own keeps the rest of a seed's schedule independent of this choice.
+        refusals = Random(repr([statements for _, statements in self.jobs]))  # noqa: S311 (a simulation)
+        self.irreversible = {sql for _, statements in self.jobs for sql in statements if refusals.random() < _REFUSED}
 
     @classmethod
     def schedule(cls, bench: SimulationDatabase, seed: int) -> IntentSchedule:
@@ -87,6 +97,7 @@ class AgentUndoSchedule(ConnectorSchedule):
         """The writes that have not been undone, by command and oldest first."""
         self._committed_ids: set[str] = set()
         self._signed_ids: set[str] = set()
+        self._shop.check_write = self._refuse_irreversible
         super().__init__(bench, world, seed, self._shop.connector())
         self._revocation = self._rng.choice(_REVOCATIONS)
         self._was_revoked = False
@@ -125,8 +136,25 @@ class AgentUndoSchedule(ConnectorSchedule):
         # The last undo is left in peace, so it must put back whatever nobody else has changed.
         self._edit_at.clear()
         self._end_faults()
-        await self._undo_work(store)
-        await self._until(self._is_finished)
+        while True:
+            standing = len(self._standing)
+            await self._undo_work(store)
+            await self._until(self._is_finished)
+            if len(self._standing) == standing or not self._has_split_plan():
+                break
+
+    def _has_split_plan(self) -> bool:
+        """A plan that is refused after a part of it was undone stops the run, so the operator asks for the rest."""
+        undone = {self._job_of(each) for each in self._committed_ids - self._standing.keys()}
+        return not undone.isdisjoint(self._standing_jobs())
+
+    def _refuse_irreversible(self, call: Call[Any, Any]) -> None:
+        if not self._is_work_undo(call.command_id) or call.args.statements[0].sql not in self._world.irreversible:
+            return
+        original = self._standing.get(undoes(self._sagas[call.command_id].root) or "")
+        if original is not None:
+            self._shop.put_back(original)
+        raise Rejected(ErrorCode.CONSTRAINT_VIOLATED, "A trigger forbids this.")
 
     async def _pause(self) -> None:
         await asyncio.sleep(self._rng.choice(_PAUSES_S))
@@ -213,6 +241,16 @@ class AgentUndoSchedule(ConnectorSchedule):
         link = link_of(self._sagas[command_id].root)
         return link.group_id if link else command_id
 
+    def _is_work_undo(self, command_id: str) -> bool:
+        return is_work_undo(self._sagas[self._job_of(command_id)].root)
+
+    def _is_blocked(self, command_id: str) -> bool:
+        """Whether another job has written one of the same cells since, and has not been undone."""
+        cells = self._standing[command_id].after.keys()
+        order = list(self._standing)
+        later = (each for each in order[order.index(command_id) :] if self._job_of(each) != self._job_of(command_id))
+        return any(not cells.isdisjoint(self._standing[each].after) for each in later)
+
     def _standing_jobs(self) -> dict[str, dict[Cell, object]]:
         """Return what each job of the revoked agent wrote, unless that was undone."""
         jobs: dict[str, dict[Cell, object]] = {}
@@ -244,6 +282,9 @@ class AgentUndoSchedule(ConnectorSchedule):
             self._standing[commit.command_id] = commit
             return
 
+        if original_id in self._standing and self._is_work_undo(commit.command_id):
+            what = f"{commit.sql} was undone although a later change stays"
+            self._check_invariant(Invariant.UNDO_KEEPS_CHANGES, not self._is_blocked(original_id), what)
         original = self._standing.pop(original_id, None)
         self._check_invariant(Invariant.NO_DUPLICATE, original is not None, f"{commit.sql} was undone twice")
         if original is None:
@@ -256,14 +297,17 @@ class AgentUndoSchedule(ConnectorSchedule):
             self._check_invariant(Invariant.NO_LOST_UPDATE, author == AGENT.principal, f"{author} lost {commit.sql}")
 
     def _check_repair(self) -> None:
-        """The revocation stopped no signed undo, and a job stays only if a later change is in its way."""
+        """The revocation stopped no signed undo, and a job stays only if it is refused or a change is in its way."""
         for undo_id in sorted(self._signed_ids.intersection(self._sagas)):
             was_stopped = self._sagas[undo_id].root.ending == "revoked"
             self._check_invariant(Invariant.CONSISTENT, not was_stopped, "the revocation stopped a person's undo")
         cells = self._shop.cells()
         for job_id, written in self._standing_jobs().items():
             is_changed = any(cells.get(cell) != value for cell, value in written.items())
-            may_stay = is_changed or self._was_changed_between_calls(job_id)
+            calls = [each for each in self._standing if self._job_of(each) == job_id]
+            is_refused = any(self._standing[each].sql in self._world.irreversible for each in calls)
+            is_blocked = any(map(self._is_blocked, calls))
+            may_stay = is_changed or is_refused or is_blocked or self._was_changed_between_calls(job_id)
             self._check_invariant(Invariant.CONSISTENT, may_stay, f"nobody touched {written}, but it was not undone")
 
     def _was_changed_between_calls(self, job_id: str) -> bool:

@@ -60,6 +60,8 @@ class Shop:
     def __init__(self, on_commit: Callable[[Commit], None]) -> None:
         self._file = MemoryFile(_SCHEMA)
         self._on_commit = on_commit
+        self.check_write: Callable[[Call[Any, Any]], None] = lambda call: None
+        """Runs before each write and undo, and can refuse it as a trigger would."""
         self.edits: list[tuple[Cell, int]] = []
         """The values that the other writer has stored. No two are equal."""
 
@@ -82,6 +84,14 @@ class Shop:
         self._file.execute(update.format(value))
         return partial(self._file.execute, f"{update.format(earlier)} AND {column} = {value}")
 
+    def put_back(self, commit: Commit) -> None:
+        """Reverse the updates of a commit as another writer, where they are still there."""
+        for (table, row), earlier in commit.before.items():
+            column, written = _COLUMNS[table], commit.after[table, row]
+            if earlier is not None and written is not None:
+                update = f"UPDATE {table} SET {column} = {earlier}"  # noqa: S608 (constants and numbers)
+                self._file.execute(f"{update} WHERE id = {row} AND {column} = {written}")
+
     def cells(self, after_sql: str = "") -> Cells:
         """Return the shop's data, or what a statement would make of it."""
         query = " UNION ALL ".join(f"SELECT '{table}', * FROM {table}" for table in _COLUMNS)  # noqa: S608 (constants)
@@ -90,6 +100,7 @@ class Shop:
             return {(table, row): value for table, row, value in connection.execute(query)}
 
     def _apply(self, apply: Callable[..., Awaitable[object]], call: Call[Any, Any]) -> Awaitable[object]:
+        self.check_write(call)
         return apply(replace(call, client=SimulatedDatabase(self._file, partial(self._store_write, call))))
 
     def _store(self, content: bytes) -> None:

@@ -26,3 +26,10 @@ def stamp(db, table):
         now = "strftime('%Y-%m-%d %H:%M:%f', 'now')"
         return trigger(db, "stamp", "AFTER UPDATE", table, f"UPDATE {table} SET last_update = {now} WHERE id = NEW.id")
     return trigger(db, "stamp", "BEFORE UPDATE", table, "NEW.last_update = CURRENT_TIMESTAMP")
+
+
+def refusing(db, name, event, table, condition, message):
+    if db.is_sqlite:
+        return trigger(db, name, event, table, f"SELECT RAISE(ABORT, '{message}') WHERE {condition}")
+    error = f"SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '{message}'" if db.is_mysql else f"RAISE '{message}'"
+    return trigger(db, name, event, table, f"IF {condition} THEN {error}; END IF")

@@ -11,11 +11,12 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from server.console.app import console_app
+from tests.adapters.database.triggers import refusing
 from tests.adapters.database.wrapping import change, wrapped
 from tests.server.console.visitor import Visitor, forms, text
 from tests.server.wrapping.profiled import FILES, write
 from tests.support.access.people import previewed
-from tests.support.agent_work import working
+from tests.support.agent_work import sql_call, working
 
 PAGE = "/agents/writer"
 NOTES = "CREATE TABLE note (id integer PRIMARY KEY, body text); INSERT INTO note VALUES (1, 'a'), (2, 'b'), (3, 'c');"
@@ -107,16 +108,18 @@ async def test_stopping_and_one_approval_put_back_what_nobody_else_touched(bot, 
 
 
 async def test_a_run_that_stops_offers_the_rest_and_still_keeps_what_was_left_out(bot, lite):
-    kept, _, _ = [await bot.sql(set_note(number, "wrong")) for number in (1, 2, 3)]
+    kept, _ = [await bot.sql(set_note(number, "wrong")) for number in (1, 2)]
+    await bot.plans(sql_call(set_note(3, "final")), sql_call("INSERT INTO note VALUES (4, 'new')"))
+    lite.sql(refusing(lite, "stays_final", "BEFORE UPDATE", "note", "OLD.body = 'final'", "It is final"))
     await bot.propose("shop_sql", change(set_note(1, "still waiting"), 1))
     olivia = await logged_in(bot)
     undo, approval = await proposed_undo(bot, olivia, await olivia.get(PAGE), **{f"keep-{kept}": "on"})
     assert "can still write" in text(approval)
-    lite.sql(set_note(3, "mine"))
+    assert "This undo cannot itself be undone." in text(approval)
     report = await report_after_approval(bot, olivia, undo, approval)
-    assert "because the undo stopped" in text(report)
+    assert re.search("Refused by its system .* It is final .* because the undo stopped", text(report))
     await report_after_approval(bot, olivia, *await proposed_undo(bot, olivia, report))
-    assert bodies(lite) == ["wrong", "b", "mine"]
+    assert bodies(lite) == ["wrong", "b", "final"]
 
 
 async def test_the_page_gives_the_reasons_if_nothing_can_be_undone(bot):

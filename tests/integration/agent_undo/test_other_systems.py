@@ -44,6 +44,21 @@ async def test_versions_and_edits_of_one_article_are_undone_before_its_withdrawa
     assert (await stored(room, other))["title"]["raw"] == "Mine"
 
 
+async def test_an_article_that_is_edited_after_the_page_stays_and_no_undo_is_rolled_back(room):
+    operator = Operator(WrapDesk(room.desk.home), room.at)
+    first, second = [await room.write(title="Old", excerpt="Short", content="<p>Text</p>") for _ in range(2)]
+    await applied(room, await edit(room, first["id"], excerpt="Wrong"))
+    _, edited = await applied(room, await edit(room, first["id"], title="Wrong"))
+    await applied(room, await edit(room, second["id"], title="Wrong"))
+    work = await operator.proposes()
+    await room.write(f"posts/{first['id']}", title="Mine")
+    result = await operator.approves(work)
+    assert (result["stage"], reasons(result)) == ("done", {edited["command_id"]: "edited"})
+    after = await stored(room, first)
+    assert (after["title"]["raw"], after["excerpt"]["raw"]) == ("Mine", "Short")
+    assert (await stored(room, second))["title"]["raw"] == "Old"
+
+
 async def test_sent_steps_block_nothing_and_the_withdrawal_has_its_own(tmp_path):
     async with chain_at(tmp_path) as chain:
         await chain.restart(chain.mastodon(), chain.indexnow())

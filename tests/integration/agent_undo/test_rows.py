@@ -120,24 +120,22 @@ async def test_a_trigger_does_not_hide_an_edit_until_its_turn(desk, lite):
     assert (reasons(result), prices(lite)) == ({edited: "edited"}, [10, 777, 30, 40])
 
 
-async def test_an_edit_after_the_preview_stops_the_run_and_the_rest_has_a_command(bot, lite):
-    oldest, edited, _ = [await bot.sql(set_price(item, 1)) for item in (1, 2, 3)]
+async def test_an_edit_after_the_preview_stays_and_the_others_are_undone(bot, lite):
+    _, edited, _ = [await bot.sql(set_price(item, 1)) for item in (1, 2, 3)]
     work = await bot.operator.proposes()
     lite.sql(set_price(2, 777))
-    stopped = await bot.operator.approves(work)
-    assert (reasons(stopped), prices(lite)) == ({oldest: "not_reached", edited: "not_reached"}, [1, 777, 30, 40])
-    assert stopped["rest"] in await bot.operator.reads("status", stopped)
-    rest = await bot.operator.approves(await bot.operator.proposes_rest(stopped))
-    assert rest["selection"] == stopped["selection"]
-    assert (reasons(rest), prices(lite)) == ({edited: "edited"}, [10, 777, 30, 40])
+    result = await bot.operator.approves(work)
+    assert (reasons(result), prices(lite), result["rest"]) == ({edited: "edited"}, [10, 777, 30, 40], None)
 
 
-async def test_such_an_edit_stops_the_run_before_a_plan_and_not_within_it(bot, lite):
-    await bot.plans(sql_call(set_price(1, 1)), sql_call(set_price(2, 1)))
-    await bot.sql(set_price(3, 1))
+@pytest.mark.parametrize("has_others", [False, True])
+async def test_such_an_edit_leaves_a_plan_whole(bot, lite, has_others):
+    if has_others:
+        await bot.sql(set_price(3, 1))
+    edited, other = await bot.plans(sql_call(set_price(1, 1)), sql_call(set_price(2, 1)))
     work = await bot.operator.proposes()
     lite.sql(set_price(1, 777))
-    assert (await bot.operator.approves(work))["stage"] == "stopped"
+    assert reasons(await bot.operator.approves(work)) == {edited: "edited", other: "with_plan"}
     assert prices(lite) == [777, 1, 30, 40]
 
 

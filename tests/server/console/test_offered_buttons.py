@@ -109,7 +109,8 @@ async def test_an_approver_is_told_who_can_withdraw(room):
     assert "unpublish it in WordPress" in page
 
 
-async def test_the_rest_of_an_undo_is_offered_only_while_some_of_it_can_be_undone(lite, tmp_path):
+async def test_the_rest_of_an_undo_is_offered_only_while_some_of_it_can_be_undone(lite, tmp_path, monkeypatch):
+    monkeypatch.setattr("execution.api._undo.selection.CALLS_MAX", 1)
     lite.sql("CREATE TABLE item (id integer PRIMARY KEY, price integer); INSERT INTO item VALUES (1, 10), (2, 20);")
     desk = WrapDesk(tmp_path / "home")
     await wrapped(desk, lite)
@@ -117,7 +118,6 @@ async def test_the_rest_of_an_undo_is_offered_only_while_some_of_it_can_be_undon
         for item in (1, 2):
             await bot.sql(f"UPDATE item SET price = 1 WHERE id = {item}")
         work = await bot.operator.proposes()
-        lite.sql("UPDATE item SET price = 777 WHERE id = 2")
         assert (await bot.operator.approves(work))["rest"]
     async with operating(desk) as operator:
         assert 'id="undo-rest"' in (await operator.command(work)).text

@@ -23,6 +23,7 @@ from execution.core.transitions import Trigger
 from execution.engine import (
     _added_step_approval,
     _group_approval,
+    _groups,
     _own_changes,
     _turns,
     after_restore,
@@ -32,6 +33,7 @@ from execution.engine import (
 from execution.engine._outdated_steps import article_state, fence, requests
 from execution.engine._stale_reads import check as read_check
 from execution.engine._stale_reads import search
+from execution.engine._work_undo.later_writes import WrittenFields
 from execution.policy._signed_undos import SignedUndo
 from execution.sagas.publishing._steps.added_steps import ArticleSteps
 from execution.simulation.intents._added_steps import AddedStepWorld
@@ -255,6 +257,18 @@ def undoes_an_agents_work_again(patch):
     patch.setattr(undo_compiler, "_can_be_continued", lambda conn, original, undo: undo.is_terminal)
 
 
+def stops_at_a_refused_undo(patch):
+    patch.setattr(_groups, "_certain_refusal", lambda call: None)
+
+
+def undoes_what_a_refused_undo_blocks(patch):
+    patch.setattr(_groups, "staying_positions", lambda steps, refused: frozenset(refused))
+
+
+def undoes_below_a_change_that_stays(patch):
+    patch.setattr(WrittenFields, "later_writes", lambda written: {})
+
+
 def undoes_another_agents_work(patch):
     writes = jobs.writes_in_period
 
@@ -330,6 +344,9 @@ INTENT_MUTANTS = [
     (cancels_a_persons_undo_with_the_agent, AgentUndoWorld, Invariant.CONSISTENT),
     (undoes_over_an_edited_row, AgentUndoWorld, Invariant.UNDO_KEEPS_CHANGES),
     (undoes_an_agents_work_again, AgentUndoWorld, Invariant.NO_DUPLICATE),
+    (stops_at_a_refused_undo, AgentUndoWorld, Invariant.CONSISTENT),
+    (undoes_what_a_refused_undo_blocks, AgentUndoWorld, Invariant.UNDO_KEEPS_CHANGES),
+    (undoes_below_a_change_that_stays, AgentUndoWorld, Invariant.UNDO_KEEPS_CHANGES),
     (undoes_another_agents_work, AgentUndoWorld, Invariant.NO_LOST_UPDATE),
     (deletes_notes_that_it_did_not_claim, OutcomeWorld, Invariant.OUTCOMES_HEARD),
     (trusts_the_row_of_a_call, FileWorld, Invariant.PLAN_IS_SIGNED),
