@@ -30,6 +30,7 @@ class LaterWrites:
 
     def __init__(self) -> None:
         self._times: defaultdict[str, dict[str | None, WriteTime]] = defaultdict(dict)
+        self._overwritten: set[tuple[str, str | None, WriteTime]] = set()
 
     def add(self, values: Iterable[WrittenValue], at: WriteTime) -> None:
         """Record one command's writes."""
@@ -37,12 +38,17 @@ class LaterWrites:
             times = self._times[value.object.rstrip("/")]
             for name in value.fields or [None]:
                 times[name] = max(at, times.get(name, at))
+                if value.state in ("changed", "gone"):
+                    self._overwritten.add((value.object.rstrip("/"), name, at))
 
     def explains(self, value: WrittenValue, at: WriteTime) -> bool:
         """Whether a command after that time wrote one of the value's fields, its object, or a folder above it."""
         if not value.object:
             return False
-        later = self._written_after(value.object.rstrip("/"), at)
+        name = value.object.rstrip("/")
+        later = self._written_after(name, at)
+        if value.state == "earlier":  # a write whose own value is gone has not put that one back
+            later = {field for field in later if (name, field, self._times[name][field]) not in self._overwritten}
         if None in later or later.intersection(value.fields) or (later and not value.fields):
             return True
         folders = PurePosixPath(value.object).parents

@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
 from execution.audit._later_writes import LaterWrites, WriteTime, system_of, write_time
 from execution.audit._results import CommandResult, Standing
+from execution.audit._reverts import Reverts, Transitions, transitions_of
 from execution.audit.effects import SILENT_MAX, EffectAudit
 from execution.audit.report import COMMANDS_MAX
 from execution.core._calls.attachments import is_erased
@@ -41,6 +42,7 @@ class _Comparison:
     written_at: WriteTime
     result: CommandResult
     differences: Sequence[WrittenValue] = ()
+    transitions: Transitions = field(default_factory=dict)
 
 
 class ValueAudit:
@@ -51,6 +53,7 @@ class ValueAudit:
         self._store = effects.store
         self._compared: dict[str, _Comparison] = {}
         self._writes: defaultdict[tuple[str, str], LaterWrites] = defaultdict(LaterWrites)
+        self._reverts: defaultdict[tuple[str, str], Reverts] = defaultdict(Reverts)
         self._failures: Counter[tuple[str, str]] = Counter()
 
     async def results(self, root_ids: Sequence[str]) -> tuple[CommandResult, ...]:
@@ -79,6 +82,9 @@ class ValueAudit:
         root = saga.root
         result = CommandResult(command_id=root_id, title=command_title(saga), result=Standing.NO_EFFECT)
         comparison = _Comparison(root=root, written_at=write_time(saga), result=result)
+        if root.state is State.SUCCESS:
+            comparison = replace(comparison, transitions=await self._store.read(partial(transitions_of, saga=saga)))
+            self._reverts[system_of(root)].add(comparison.transitions, comparison.written_at)
         if await self._store.read(partial(undone_by, root=root)):
             comparison = _with_result(comparison, Standing.SUPERSEDED)
         elif self._has_lasting_effect(saga):
@@ -171,6 +177,9 @@ class ValueAudit:
     def _judge(self, comparison: _Comparison) -> CommandResult:
         writes = self._writes[system_of(comparison.root)]
         unexplained = [each for each in comparison.differences if not writes.explains(each, comparison.written_at)]
+        explained = [each for each in comparison.differences if each not in unexplained]
+        reverts = self._reverts[system_of(comparison.root)]
+        unexplained += reverts.among(explained, comparison.transitions, comparison.written_at)
         is_partly_there = comparison.result.result is Standing.STILL_THERE
         has_finding = self._effects.standings.get(comparison.root.command_id) in _DIFFERENT
         if not unexplained and not (is_partly_there and has_finding):

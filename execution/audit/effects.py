@@ -15,6 +15,7 @@ from execution.audit._losses import record_presence
 from execution.audit._results import Standing
 from execution.audit.report import AuditFinding, AuditScope, FindingKind
 from execution.catalog import Catalog
+from execution.core._calls.losses import is_lost
 from execution.core._calls.undo import undoes
 from execution.core._decisions.restored_steps import LOOKUP_NEEDS_RESULT
 from execution.core._reviews.auditing import (
@@ -36,7 +37,7 @@ from execution.ports import Ports
 from execution.store._commands import registry
 from execution.store._maintenance import archives
 from execution.store._objects.targets import replaced_by
-from execution.store._objects.undone import undos_of
+from execution.store._objects.undone import undone_by, undos_of
 from execution.store.connection import Connection
 from execution.store.writer import Store
 
@@ -79,6 +80,12 @@ def describe_object(saga: SagaState) -> str:
     """Describe a saga's object for display."""
     root = saga.root
     return f"{root.object_id} v{root.object_version} on {root.site}"
+
+
+def _was_made_again(lost: SagaState, conn: Connection) -> bool:
+    """All undos of one command have the same key, so the record of a later one would pass for this one's."""
+    original = registry.find(conn, undoes(lost.root) or "")
+    return original is not None and undone_by(conn, original) not in (None, lost.root.command_id)
 
 
 def _is_lasting(definition: SagaDefinition[Ports], subject: AuditSubject) -> bool:
@@ -191,6 +198,8 @@ class EffectAudit:
 
     async def _find_lost_record(self, saga: SagaState) -> EffectDiscrepancy | None:
         """Neither an undo nor a later write explains a missing record, so the command is judged by itself."""
+        if is_lost(saga) and await self.store.read(partial(_was_made_again, saga)):
+            return None
         definition = self.catalog.definition(saga.root.command_type, saga.root.definition_version)
         for subject in audit_subjects(saga, [saga]):
             if self.silent.get(subject.row.target_system, 0) >= SILENT_MAX:

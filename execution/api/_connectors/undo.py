@@ -33,13 +33,14 @@ from execution.api._undo.compiler import (
     undo_refusal,
 )
 from execution.api._undo.guard import context_of
-from execution.api.model import Check, Intent, Rejected
+from execution.api.model import Check, Intent
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.api.user_code import UserCodeError
 from execution.catalog import CatalogEntry, UndoOutlook
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.undo import CHANGED_SINCE, NOTHING_TO_UNDO, SAVED_DAYS, UNDOES
 from execution.core._calls.written_values import NOT_KEPT, WrittenValue, cannot_compare
+from execution.core._decisions.outage import is_outage
 from execution.core.command import Command, SagaState, StepContext
 from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, FailureClass, Receipt, Unprepared, require_value
@@ -142,7 +143,9 @@ class _UndoBinding(ConnectorBinding):
             values = await self._call_user_code("check", read, call)
         except UserCodeError:
             return CannotTell(code=ErrorCode.LOOKUP_RAISED)
-        except Rejected as error:
+        except Unprepared as error:
+            if error.failure is FailureClass.TRANSIENT or is_outage(error.code):
+                raise
             if read is None and error.code == CHANGED_SINCE:
                 return [WrittenValue(object="", state="changed")]
             return cannot_compare(excerpt(error.message or error.code, secrets))

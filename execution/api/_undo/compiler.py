@@ -52,7 +52,7 @@ from execution.ports import Ports
 from execution.proposal import IntakeRefused, Proposal
 from execution.store._commands.registry import load_saga
 from execution.store._commands.saved_values import load_saved_values
-from execution.store._objects.undone import is_whole_undo, undone_by, undos_of
+from execution.store._objects.undone import is_lost_undo, is_whole_undo, undone_by, undos_of
 from execution.store.connection import Connection
 from execution.views._results.read_back import is_only_accepted
 from execution.views.titles import command_title
@@ -335,6 +335,8 @@ def undo_proposal(conn: Connection, original: SagaState, intent: str, freeze: Ca
 
 
 def _can_be_continued(conn: Connection, original: SagaState, undo: Command) -> bool:
+    if is_whole_undo(undo) and is_lost_undo(conn, undo):
+        return True
     if is_whole_undo(undo) and runs_in_batches(original):
         return has_left_some_for_later(load_saga(conn, undo.command_id))
     return has_stopped_early(undo)

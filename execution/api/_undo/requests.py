@@ -42,7 +42,7 @@ from execution.store._commands import registry
 from execution.store._commands.saved_values import saved_at_ms
 from execution.store._maintenance.archives import archive_file_of
 from execution.store._objects import history as object_history
-from execution.store._objects.undone import is_whole_undo, undone_by, undos_of
+from execution.store._objects.undone import is_standing_undo, undone_by, undos_of
 from execution.store.connection import Connection
 from execution.text._phrases import with_agent_advice
 from execution.views.titles import command_title
@@ -111,7 +111,7 @@ def _require_saved_values(conn: Connection, saga: SagaState, now_ms: int) -> Non
     saved_ms = saved_at_ms(conn, [root.command_id])
     if saved_ms is None or root.state is not State.SUCCESS:
         return
-    if any(not undo.is_terminal or is_whole_undo(undo) for undo in undos_of(conn, root)):
+    if any(not undo.is_terminal or is_standing_undo(conn, undo) for undo in undos_of(conn, root)):
         return  # the request is a duplicate of that undo
     if saved_ms + SAVED_MS <= now_ms:
         raise _refusal(NOT_UNDOABLE, f"Remit keeps the earlier values for {SAVED_DAYS} days, which have passed.")

@@ -7,13 +7,14 @@ from typing import Any, Final
 
 from sqlalchemy import Connection, Select, bindparam, select
 
-from execution.core._calls.batches import has_stopped_early
+from execution.core._calls.batches import has_stopped_early, runs_in_batches
+from execution.core._calls.losses import LOST, is_lost
 from execution.core._calls.undo import undo_object_id, undoes
 from execution.core.command import Command
 from execution.core.identity import ARTICLE, workflow_id
 from execution.core.states import State
 from execution.store import schema
-from execution.store._commands.registry import ROOTS, C
+from execution.store._commands.registry import ROOTS, C, load_saga
 from execution.store._objects.targets import has_target
 from execution.store._sql.rows import COMMAND
 from execution.store._sql.statements import CompiledQuery
@@ -25,6 +26,9 @@ _UNDOS: Final = CompiledQuery(
     .where(C.object_version > bindparam("version_"), C.params.like(bindparam("pattern_")))
     .order_by(C.object_version, C.created_at_ms),
     *("tenant_", "workflow_", "version_", "pattern_"),
+)
+_LOST_STEPS: Final = CompiledQuery(
+    select(C.command_id).where(C.root_id == bindparam("root_"), C.error_code == bindparam("code_")), "root_", "code_"
 )
 
 
@@ -41,7 +45,20 @@ def undone_by(conn: Connection, root: Command) -> str | None:
     """Return the ID of the command that has undone this one."""
     if root.state is not State.SUCCESS:
         return None
-    return next((each.command_id for each in undos_of(conn, root) if is_whole_undo(each)), None)
+    return next((each.command_id for each in undos_of(conn, root) if is_standing_undo(conn, each)), None)
+
+
+def is_standing_undo(conn: Connection, undo: Command) -> bool:
+    """Whether an undo has succeeded, and no audit has found that its system has lost it since."""
+    return is_whole_undo(undo) and not is_lost_undo(conn, undo)
+
+
+def is_lost_undo(conn: Connection, undo: Command) -> bool:
+    """Whether the system has no record of the undo any more. Of one in batches, the earlier ones may have survived."""
+    if not _LOST_STEPS.rows(conn, undo.command_id, LOST):
+        return False
+    saga = load_saga(conn, undo.command_id)
+    return is_lost(saga) and not runs_in_batches(saga)
 
 
 def is_whole_undo(undo: Command) -> bool:
