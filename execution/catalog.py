@@ -53,6 +53,8 @@ class PreviousVersion:
     command_id: str | None = None
     plan: Mapping[str, Any] = field(default_factory=dict)
     steps: tuple[str, ...] = ()
+    corrected_title: str = ""
+    """The title that an editor gave it in place of the plan's. It is loaded with the `steps`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

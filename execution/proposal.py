@@ -567,6 +567,8 @@ class CommandView:
     """The added steps that do not deliver everything, each with a code that says why."""
     post_finding: str | None = None
     """The code of what an added step has found in the post on the site, such as `article_hidden`."""
+    editor_changes: tuple[str, ...] = ()
+    """The fields of an article that an editor changed in its waiting draft."""
     waiting_step: str | None = None
     """The command of the added step that it is waiting for."""
     own_state: str | None = None

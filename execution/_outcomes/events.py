@@ -69,6 +69,7 @@ class EventData:
     links: dict[str, str] = field(default_factory=dict)
     undoes: str | None = None
     incomplete_steps: dict[str, str] = field(default_factory=dict)
+    editor_changes: list[str] = field(default_factory=list)
     occurred_at_ms: int
 
 
@@ -130,6 +131,7 @@ def build_event(
         url=_article_url(conn, view, saga),
         links={step.name: step.url for step in view.nested_sagas if step.url},
         incomplete_steps=dict(view.incomplete_steps),
+        editor_changes=list(view.editor_changes),
         undoes=undone_command(conn, saga.root),
         occurred_at_ms=occurred_at_ms,
     )

@@ -13,6 +13,7 @@ from itertools import chain
 from typing import Any
 
 from execution.catalog import PreviousVersion
+from execution.core._editor_changes import corrected_title
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.kinds import kind_of
 from execution.core.outcomes import VERSION_SET_BY
@@ -155,6 +156,6 @@ def _previous_version(conn: Connection, pivots: Iterator[Command]) -> PreviousVe
 
 
 def _with_finished_steps(conn: Connection, previous: PreviousVersion) -> PreviousVersion:
-    members = registry.load_saga(conn, previous.command_id or "").members
-    done = tuple(row.command_type for row in members if row.state is State.SUCCESS and row.compensates is None)
-    return replace(previous, steps=done)
+    saga = registry.load_saga(conn, previous.command_id or "")
+    done = tuple(row.command_type for row in saga.members if row.state is State.SUCCESS and row.compensates is None)
+    return replace(previous, steps=done, corrected_title=corrected_title(saga))

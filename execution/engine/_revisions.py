@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any
 
 from execution.core._decisions.apply import action_of, gate_of, void_approvals
+from execution.core._editor_changes import REVISED
 from execution.core.command import SagaState, StepContext, parse_params
 from execution.core.definition import ApprovalGate, SagaDefinition
 from execution.core.next_action import Next
@@ -20,9 +21,6 @@ from execution.engine.performer import Performer
 from execution.ports import Ports
 from execution.store._commands import registry
 from execution.store.writer import Store
-
-REVISED: Final = "draft_edited"
-"""The reason recorded when an approval is voided."""
 
 
 async def read_revision(
@@ -62,18 +60,32 @@ async def void_if_revised(drive: LeasedSaga, command_id: str) -> Next | None:
     return await drive.commit(void_approval)
 
 
-async def renew_if_revised(store: Store, observer: Observer, definition: SagaDefinition[Ports], root_id: str) -> None:
-    """Void the outdated request of a waiting saga and wake it, so that it makes a new one. Raises Stale."""
+def has_revisions(definition: SagaDefinition[Ports]) -> bool:
+    """Whether people can change what the saga has prepared for its approval."""
+    return any(isinstance(part, ApprovalGate) and part.revision is not None for part in definition.parts)
+
+
+async def renew_if_revised(
+    store: Store, observer: Observer, definition: SagaDefinition[Ports], root_id: str, *, waits: bool = False
+) -> bool:
+    """Void the outdated request of a waiting saga and wake it, so that it makes a new one. Raises Stale.
+
+    Return False if the object could not be read now. With `waits`, wait for the system's permit, or raise SystemPaused.
+    """
     saga = await store.read(lambda conn: registry.load_saga(conn, root_id))
     gate = next(part for part in definition.parts if isinstance(part, ApprovalGate))
     row = saga.find_part(gate.guards)
     if row is None or gate.revision is None or saga.root.ending or saga.approval_pending_or_given() is None:
-        return
+        return True
+    if saga.root.lease_owner is not None:
+        return False
     plan = parse_params(saga.root.params)["plan"]
     context = step_context(saga, definition, row.command_id, installation=observer.installation, plan=plan)
     system = action_of(definition, saga, row).throttled_as(row.site)
-    if saga.root.lease_owner is not None or not observer.pace.try_acquire(system):
-        return
+    if waits:
+        await observer.pace.wait(system, tenant=f"reads of {row.tenant}", urgent=False)
+    elif not observer.pace.try_acquire(system):
+        return False
     try:
         found = await read_revision(observer.performer, saga, gate, context)
     finally:
@@ -85,3 +97,4 @@ async def renew_if_revised(store: Store, observer: Observer, definition: SagaDef
         draft.set(root_id, next_check_at_ms=draft.now_ms)
         draft.add_wakeup()
         await store.commit(draft.unit())
+    return not isinstance(found, CannotTell)

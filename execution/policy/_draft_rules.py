@@ -17,6 +17,8 @@ PUBLISH: Final = "publish"
 """The subject of a rule for drafts."""
 DRAFTS_ONLY: Final = "it saves a new draft, uploads no picture, creates no term and notifies nobody"
 _DEFINITION: Final = "SEO_ARTICLE_PUBLISH"
+_SAVES_DRAFTS_LIKE: Final = {5: 4}
+"""Versions of the saga that save a new, unedited draft exactly as an earlier version does."""
 _FOR_A_PERSON: Final = {
     "revision": "an editor has changed the draft",
     "visibility_change": "someone has published the draft",
@@ -28,6 +30,11 @@ _FOR_A_PERSON: Final = {
 def rule_subject(root: Command) -> str:
     """Return the name under which rules cover the command."""
     return PUBLISH if root.command_type == _DEFINITION else intent_name(root)
+
+
+def signed_version(command_type: str, version: int) -> int:
+    """Return the version that a rule must name to cover this version of a saga."""
+    return _SAVES_DRAFTS_LIKE.get(version, version) if command_type == _DEFINITION else version
 
 
 def saves_draft(root: Command) -> bool:

@@ -21,7 +21,7 @@ from execution.core.command import SagaState
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE
 from execution.policy import signed_acts
-from execution.policy._draft_rules import PUBLISH, draft_mismatch, draft_needs_person, rule_subject
+from execution.policy._draft_rules import PUBLISH, draft_mismatch, draft_needs_person, rule_subject, signed_version
 from execution.policy._permissions import SIGNED_ACCESS, approver_refusal
 from execution.policy._rule_facts import FactLimit, fact_mismatch, parse_limits, preview_needs_person
 from execution.policy._rule_folders import is_under
@@ -211,7 +211,8 @@ class ApprovalRule:
             return "it does not cover the same values under a new request ID (--request-ids)"
         if code := approver_refusal(approvers, self.act.by, root):
             return f"its signer cannot approve {_BARRED.get(code, 'this intent or place')}"
-        if (root.definition_version, subject["policy_hash"]) != (terms.definition, terms.places[root.site]):
+        version = signed_version(root.command_type, root.definition_version)
+        if (version, subject["policy_hash"]) != (terms.definition, terms.places[root.site]):
             return REASONS[RuleState.OUTDATED]
         if (
             why := _site_mismatch(terms, saga, subject)

@@ -1,10 +1,12 @@
-"""Notes about drafts that were left in WordPress because someone had worked on them."""
+"""Notes about drafts that were left in WordPress because someone had worked on them or published them."""
 
 from __future__ import annotations
 
 from typing import Final
 
-from execution.core.command import Command, SagaState, parse_receipt
+from _remit.error_codes import ErrorCode
+from execution.core._editor_changes import latest_revision
+from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.kinds import DRAFT_KEPT
 from execution.core.states import State
 from execution.store._commands import registry
@@ -23,6 +25,31 @@ def kept_draft_note(saga: SagaState) -> str:
                 f"{parse_receipt(row.receipt).resource_id}."
             )
     return ""
+
+
+def public_draft_url(saga: SagaState) -> str:
+    """Return the URL of the saga's draft if someone has published it in WordPress, and Remit has not seen it go."""
+    draft = saga.find_part("CREATE_WORDPRESS_DRAFT")
+    removals = [row for row in saga.members if row.command_type.startswith("TRASH_")]
+    if draft is None or not draft.receipt or any(row.state is State.SUCCESS for row in removals):
+        return ""
+    if url := latest_revision(saga).get("public_at"):
+        return str(url)
+    return parse_receipt(draft.receipt).reference if any(row.error_code == ErrorCode.LIVE for row in removals) else ""
+
+
+def public_duplicate(saga: SagaState) -> str:
+    """Return a sentence about the draft of a change to an existing post, if someone has published that draft."""
+    url = public_draft_url(saga)
+    if not url or parse_params(saga.root.params)["plan"]["mode"] == "first":
+        return ""
+    found = saga.find_part("FIND_EXISTING_POST")
+    if found is not None and found.receipt and parse_receipt(found.receipt).data.get("status") == "gone":
+        return ""  # the draft takes the place of a deleted post
+    return (
+        f"Someone published the draft in WordPress, so a duplicate of the article is public at {url}. "
+        "Remit does not remove it: set its status back to Draft in WordPress."
+    )
 
 
 def earlier_kept_drafts(conn: Connection, root: Command) -> tuple[str, ...]:

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.core._calls.undo import UNDOES
+from execution.core._editor_changes import corrected_fields, corrected_title, latest_revision
 from execution.core._host_obstacles import FIREWALL, HOST_ADVICE, UNSTORABLE
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.definition import AGENT_ADVICE
@@ -24,7 +25,8 @@ from execution.store._commands import journal
 from execution.store.connection import Connection
 from execution.text._article_advice import NOT_A_DRAFT
 from execution.text._phrases import ForAgent, join_phrases, phrase, with_agent_advice, with_review_hint
-from execution.views._kept_drafts import kept_draft_note
+from execution.text._plurals import list_first
+from execution.views._kept_drafts import kept_draft_note, public_duplicate
 from execution.views.presenter import Findings, Presenter
 from execution.views.titles import SPOKEN_CHARS_MAX, shorten_title, undone_noun
 
@@ -133,6 +135,7 @@ _FAILURES: Final = {
 }
 
 
+_CORRECTED_NAMED_MAX: Final = 6
 CACHE_UNKNOWN: Final = "cache state unknown"
 _GAPS: Final = {
     "PURGE_CLOUDFLARE_CACHE": CACHE_UNKNOWN,
@@ -159,7 +162,8 @@ class ArticlePresenter(Presenter):
     def titled_name(self) -> str:
         """An agent chooses the ID of its own article, but that of an existing post is only a number."""
         plan = _frozen_plan(self.saga)
-        title = shorten_title(str(plan.get("title") or ""), SPOKEN_CHARS_MAX).replace('"', "'")
+        title = corrected_title(self.saga) or str(plan.get("title") or "")
+        title = shorten_title(title, SPOKEN_CHARS_MAX).replace('"', "'")
         if not title or not re.fullmatch(r"post-[\d-]+", self.saga.root.object_id):
             return self.name()
         if plan.get(UNDOES):
@@ -206,7 +210,11 @@ class ArticlePresenter(Presenter):
     def special_message(self, past: str) -> StatusMessage | None:
         root = self.saga.root
         rows = self.saga.members
-        if root.phase is Phase.PRE_PIVOT and "public_at" in _shown_to_approver(self.saga, "revision"):
+        if (
+            root.phase is Phase.PRE_PIVOT
+            and "public_at" in latest_revision(self.saga)
+            and not public_duplicate(self.saga)
+        ):
             waits = "Approval moves it to the proposed URL."
             review = with_review_hint("An administrator must review this") if root.human_review_required else ""
             after = review or ("" if root.ending else waits)
@@ -219,6 +227,8 @@ class ArticlePresenter(Presenter):
             advice = ForAgent("To change it, propose the next version.")
             return StatusMessage("was not repeated, because its post still exists", (advice,))
         if any(row.compensates and row.state is State.FAILED and row.error_code == PUBLIC for row in rows):
+            if duplicate := public_duplicate(self.saga):
+                return StatusMessage(f"was not {past}", (duplicate,))
             return StatusMessage(f"was not {past} by this command, but someone else made the article public")
         return None
 
@@ -265,8 +275,13 @@ def non_public_status(saga: SagaState) -> str:
 
 def _approver_notes(saga: SagaState) -> tuple[str, ...]:
     """Return what the approver is told about visibility and about an editor's changes."""
-    revised = ("It includes changes that an editor made to the draft.",) if _shown_to_approver(saga, "revision") else ()
-    return (*_shown_to_approver(saga, "visibility_change"), *_shown_to_approver(saga, "visibility"), *revised)
+    notes = [*_shown_to_approver(saga, "visibility_change"), *_shown_to_approver(saga, "visibility")]
+    if corrected := corrected_fields(latest_revision(saga)):
+        names = list_first([name.replace("_", " ") for name in corrected], _CORRECTED_NAMED_MAX)
+        notes.append(f"It includes changes that an editor made to the draft: {names}.")
+    if not saga.root.is_terminal and (duplicate := public_duplicate(saga)):
+        notes.append(duplicate)
+    return tuple(notes)
 
 
 def step_caveats(saga: SagaState) -> tuple[str, ...]:

@@ -23,6 +23,7 @@ from execution.core._calls.batches import has_skipped_some, has_stopped_early, r
 from execution.core._calls.losses import DIVERGED
 from execution.core._calls.requests import reason_of, request_id_of
 from execution.core._decisions.outage import is_outage
+from execution.core._editor_changes import corrected_fields, corrected_title, latest_revision
 from execution.core._person import person_of
 from execution.core._plans.groups import Outcome, is_group, outcome_of
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
@@ -454,7 +455,8 @@ def build_status(
         warnings=tuple(warning for warning in (*presenter.warnings(), *failures) if warning not in problems),
         page_verified=presenter.page_verified() if summary.live else None,
         verified=_is_verified(saga, summary),
-        title=_planned_title(root),
+        title=corrected_title(saga) or _planned_title(root),
+        editor_changes=corrected_fields(latest_revision(saga)),
         object_label=object_label(root),
         short_title=command_title(saga),
         name=presenter.name(),

@@ -10,6 +10,7 @@ from execution.core._calls.attachments import full_params, full_receipt
 from execution.core._calls.check_fields import TITLE_FIELD as TITLE_FIELD
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.tools import wrapped_tool_name
+from execution.core._editor_changes import corrected_title
 from execution.core.command import SagaState, parse_receipt
 from execution.core.identity import ARTICLE
 from execution.core.states import CommandKind
@@ -37,7 +38,7 @@ def command_title(saga: SagaState) -> str:
     """Return one short line that names the change. After an erasure, it names only the kind of change."""
     root = saga.root
     plan = full_params(saga).get("plan", {}) if root.params else {}
-    title = shorten_title(str(_title_from_check(saga) or plan.get("title") or ""))
+    title = shorten_title(str(corrected_title(saga) or _title_from_check(saga) or plan.get("title") or ""))
     if root.object_kind == ARTICLE:
         verb = article_verb(saga)
         return f'{verb} "{title}"' if title else f"{verb} {root.object_id}"

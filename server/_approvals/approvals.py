@@ -19,6 +19,7 @@ from execution.admin.operations import OperationRefused, _pending_approval
 from execution.core._calls.attachments import full_subject
 from execution.core._calls.order import held_after
 from execution.core._calls.requests import SAME_VALUES_AS, VALUES_KEYS
+from execution.core._calls.undo import undoes
 from execution.core._plans.groups import is_group
 from execution.core._plans.selection import SELECTION, SORTING
 from execution.core._principals import PERSON
@@ -43,7 +44,7 @@ from execution.store._objects.same_values import unknown_with_same_values
 from execution.store._reads.rechecks import find_recheck
 from execution.store.connection import Connection
 from execution.text._phrases import Timestamp, phrase
-from execution.views._kept_drafts import earlier_kept_drafts
+from execution.views._kept_drafts import earlier_kept_drafts, public_duplicate
 from execution.views._plans.groups import load_group
 from execution.views._results.tool_calls import undeclared_arguments
 from execution.views.deadline import approve_by_ms
@@ -56,7 +57,9 @@ from server._approvals.plan_screen import PlanApprovalScreen
 from server._approvals.recent_calls import RECENT_CALLS_MAX, RECENT_MS, each_with_recent_calls, with_recent_calls
 from server._approvals.related_requests import same_values_caution
 from server._approvals.request import (
+    DUPLICATE_HEADING,
     FOR_MACHINES,
+    REVERTED_HEADING,
     SHOWN_SEPARATELY,
     ApprovalScreen,
     CustomApprovalScreen,
@@ -64,7 +67,7 @@ from server._approvals.request import (
     RequestScreen,
     field_label,
 )
-from server._approvals.run_time import check_run_time
+from server._approvals.run_time import check_run_time, kept_run_time_ms
 from server._approvals.search_cautions import search_cautions
 from server._permissions.operators import _check_key_approves, approvers_of, check_role
 from server.agent_api.results import format_time
@@ -190,6 +193,7 @@ def _with_advice(
         unauthorized=read_authorization_problem(at, conn, saga),
         notes=approval_notes(conn, saga, at.clock.now_ms(), at.config, unfinished),
         held_after=held_after(saga),
+        kept_run_time_ms=kept_run_time_ms(saga, at.clock.now_ms()),
         undeclared=undeclared_arguments(saga, at.catalog),
     )
     if SAME_VALUES_AS in screen.subject:
@@ -200,9 +204,29 @@ def _with_advice(
         from server._approvals.step_cautions import step_cautions  # most sites have no added steps
 
         screen = replace(screen, unsigned_cautions=step_cautions(conn, at.catalog, screen))
+    if "tags" in screen.subject and (cautions := _correction_cautions(at, conn, screen)):
+        screen = replace(screen, unsigned_cautions={**screen.unsigned_cautions, **cautions})
     if cautions := search_cautions(conn, at.catalog, screen):
         screen = replace(screen, unsigned_cautions={**screen.unsigned_cautions, **cautions})
     return screen
+
+
+def _correction_cautions(at: Installation, conn: Connection, screen: RequestScreen) -> dict[str, list[str]]:
+    """Return the risks that follow from people's changes to an article's draft or to its earlier versions."""
+    saga = screen.saga
+    has_earlier = saga.root.object_version > 1 and not undoes(saga.root)
+    if not has_earlier and "revision" not in screen.subject:
+        return {}
+    from server._approvals.editor_changes import outdated_structured_data, read_editor_changes  # they import the saga
+    from server._approvals.reverted_changes import reverted_changes
+
+    changes = read_editor_changes(at, conn, saga)
+    cautions = {
+        DUPLICATE_HEADING: list(filter(None, [public_duplicate(saga)])),
+        REVERTED_HEADING: reverted_changes(at, conn, screen) if has_earlier else [],
+        "The structured data lacks the editor's changes": outdated_structured_data(changes, screen.proposed),
+    }
+    return {heading: texts for heading, texts in cautions.items() if texts}
 
 
 def _concerns_copies(at: Installation, screen: RequestScreen) -> bool:

@@ -14,6 +14,7 @@ from execution.core._calls.risks import NEW_RISK
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._decisions.restored_steps import NOTHING_CHANGED, asks_whether_it_ran
 from execution.core._decisions.stale_approvals import OUTDATED, STALE, WAIVED, is_untouched
+from execution.core._editor_changes import REVISED
 from execution.core._person import responsible_person
 from execution.core._plans.groups import NOT_REPRODUCIBLE, NOT_REPRODUCIBLE_MESSAGE
 from execution.core._plans.selection import is_work_undo
@@ -30,7 +31,7 @@ from execution.text._phrases import Quotation, phrase
 from execution.views._waits.same_object import notes_for_approver
 from execution.views.titles import command_title
 from server._approvals.related_requests import request_notes
-from server._approvals.run_time import run_time_notes
+from server._approvals.run_time import earlier_time_notes, run_time_notes
 from server.configuration._sso.memberships import Standing, read_memberships, standing_of
 from server.configuration.loader import Config
 from server.exits import CommandFailed
@@ -42,6 +43,7 @@ _ASKED_AGAIN: Final = {
     OUTDATED: "That approval was for an earlier preview, so it no longer counts.",
     WAIVED: "That approval was for an earlier preview, so it no longer counts.",
     NEW_RISK: "A new warning came up after that approval, so Remit asks again.",
+    REVISED: "The draft was changed in WordPress since then.",
     "withdrawn": "That approval was withdrawn.",
     ErrorCode.ARTICLE_CHANGED: "The article has changed since then.",
     "policy": "The configuration has changed since then.",
@@ -68,7 +70,7 @@ def approval_notes(
     notes = _why_held(conn, saga) or _why_previewed_again(saga) or _why_asked_again(saga)
     root = saga.root
     notes += _finished_batches(saga)
-    notes += run_time_notes(saga)
+    notes += run_time_notes(saga) or earlier_time_notes(saga, now_ms)
     if config is not None:
         notes += _proposer_without_access(config, root, now_ms)
     notes += _open_reviews(saga) or _restored_plan(saga)

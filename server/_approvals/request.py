@@ -17,6 +17,7 @@ from execution.core._calls.shown_values import is_on_request
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import undoes
 from execution.core._decisions.schedules import RENEWS_UNTIL
+from execution.core._editor_changes import SCHEDULE
 from execution.core._plans.groups import Reversibility
 from execution.core._plans.same_finding import has_only_own_fields
 from execution.core.command import Approval, SagaState
@@ -173,6 +174,7 @@ _NAMES: Final = {
 _NOT_KEPT: Final = {
     "slug": "The draft's slug was changed, but the post gets the proposed one.",
     "status": "The draft's status was changed, but the post gets the proposed one.",
+    SCHEDULE: "The draft was given a future date, which is not used. Choose the time of publication in Remit.",
     "protected": "The draft's password was changed. It applies to that draft's post only.",
 }
 LOSS_HEADING: Final = "May be lost for good"
@@ -184,7 +186,11 @@ _TAKE_OVER_HEADING: Final = "Overwrites content that Remit did not create"
 LOST_TEXT_HEADING: Final = "Removes much of a text"
 MAYBE_SENT_HEADING: Final = _CAUTIONS["earlier_copies"]
 OUTDATED_STEP_HEADING: Final = "Sends an outdated version of the article"
+DUPLICATE_HEADING: Final = "A duplicate is public"
+REVERTED_HEADING: Final = "Reverts or drops a person's correction"
 GRAVE_HEADINGS: Final = (
+    DUPLICATE_HEADING,
+    REVERTED_HEADING,
     MAYBE_SENT_HEADING,
     OUTDATED_STEP_HEADING,
     LOSS_HEADING,
@@ -246,6 +252,8 @@ class RequestScreen:
     """Names another request that has the same values."""
     unsigned_cautions: Mapping[str, list[str]] = field(default_factory=dict)
     """Warnings by heading that follow from other commands, such as an edit that has outdated an added step."""
+    kept_run_time_ms: int | None = None
+    """The time that was chosen for an earlier request. An approval keeps it, unless the approver says otherwise."""
     can_be_undone: bool = False
     """Set by `with_undo_outlook`."""
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import Final
 
 from _remit.error_codes import ErrorCode
-from execution.core._decisions.run_later import missed_run_time_ms
+from execution.core._decisions.run_later import earlier_run_time_ms, missed_run_time_ms
 from execution.core._run_time import run_time_ms
 from execution.core.command import SagaState
 from execution.core.follow_up import is_step_run
+from execution.text._phrases import Timestamp, phrase
 from execution.text.timestamps import InvalidTimestamp, format_timestamp, parse_instant
 from server._approvals.request import RequestScreen
 from server.exits import CommandFailed, ExitCode
@@ -26,6 +27,13 @@ def parse_run_time(installation: Installation, screen: RequestScreen, text: str)
         raise _refusal(str(error)) from None
     check_run_time(installation, screen, run_at_ms)
     return run_at_ms
+
+
+def run_time_to_sign(installation: Installation, screen: RequestScreen, text: str | None) -> int | None:
+    """Like `parse_run_time`. Without a text, a time that was chosen before is kept, and `now` drops it."""
+    if text is None:
+        return screen.kept_run_time_ms
+    return None if text == "now" else parse_run_time(installation, screen, text)
 
 
 def check_run_time(installation: Installation, screen: RequestScreen, run_at_ms: int) -> None:
@@ -55,6 +63,23 @@ def run_time_notes(saga: SagaState) -> list[str]:
     if missed_ms := missed_run_time_ms(saga):
         return [f"This was approved for {format_timestamp(missed_ms)}, but Remit could not start it then."]
     return []
+
+
+def kept_run_time_ms(saga: SagaState, now_ms: int) -> int | None:
+    """Return the time that was chosen before the request was renewed, if it is still ahead."""
+    chosen_ms = earlier_run_time_ms(saga)
+    return chosen_ms if chosen_ms is not None and chosen_ms > now_ms else None
+
+
+def earlier_time_notes(saga: SagaState, now_ms: int) -> list[str]:
+    """Say what has become of a time that was chosen before the request was renewed."""
+    chosen_ms = earlier_run_time_ms(saga) if saga.approvals else None
+    if chosen_ms is None:
+        return []
+    time = Timestamp(format_timestamp(chosen_ms))
+    if chosen_ms > now_ms:
+        return [phrase("The time that was chosen before is {time}. Approving keeps it.", time=time)]
+    return [phrase("The time that was chosen before, {time}, has passed. Approving runs it at once.", time=time)]
 
 
 def _refusal(cause: str) -> CommandFailed:

@@ -15,6 +15,7 @@ from execution.core.states import AttemptCause, AttemptSettlement, CommandKind, 
 from execution.proposal import CommandView
 from execution.text._phrases import for_people, join_phrases, phrase, timestamp
 from execution.text._plurals import list_first
+from execution.views._kept_drafts import public_draft_url, public_duplicate
 from execution.views._plans.groups import CallState
 from execution.views._step_titles import reviewed_title
 from execution.views.follow_ups import uncompensated_steps
@@ -150,11 +151,16 @@ def _describe_main_change(case: ReviewCase, view: CommandView) -> str:
         return f"The journal lists {done} of {len(view.group.calls)} calls as done."
     if view.object_kind != ARTICLE:
         return ""
+    if duplicate := public_duplicate(case.saga):
+        made = "The change to the article itself was made." if pivot_done(case.saga) else ""
+        return f"{duplicate} {made}".strip()
     is_own_review = view.command_id == case.review.root_id
     if is_own_review and case.review.cause != STEP_FAILED:
         pivots = [row for row in case.saga.members if row.effect_class is EffectClass.PIVOT]
         is_done = pivot_done(case.saga)
         if not is_done and not any(case.saga.attempts_of(row.command_id) for row in pivots):
+            if url := public_draft_url(case.saga):
+                return f"Someone published the draft in WordPress, so it is public at {url}."
             return "Remit has not changed what readers see."
         if case.row.effect_class is EffectClass.PIVOT:
             return ""

@@ -172,7 +172,7 @@ def _find_or_plan_run(
     at: Installation, root: Command, names: Collection[str], conn: Connection
 ) -> AcceptedProposal | _NewRun:
     """Return the run that already does this, or else a new one. Raises CommandFailed."""
-    live = load_previous_version(conn, root.tenant, article_workflow(root))
+    live = load_previous_version(conn, root.tenant, article_workflow(root), whole=True)
     if not (live.live and live.command_id and live.post_id):
         raise CommandFailed("not_live", f"The article {root.object_id} is not public.", "Publish it first.")
     if write := unsettled_write(conn, root):
@@ -196,12 +196,13 @@ def _find_or_plan_run(
     incarnation = current_incarnation(at.store, at.identity.incarnation)
     earlier = load_earlier_steps(conn, root, [step.name for step in steps], incarnation)
     _require_settled(earlier)
+    title = live.corrected_title or live.plan["title"]
     params = RunParams(
         site=root.site,
         article_id=root.object_id,
         version=live.version,
         post_id=live.post_id,
-        title=f"Run {', '.join(step.name for step in steps)} for {quoted_title(live.plan['title'])}",
+        title=f"Run {', '.join(step.name for step in steps)} for {quoted_title(title)}",
         follows=live.command_id,
         added_steps={"steps": [asdict(step) for step in steps], "skipped": []},
         intents=_describe_intents(at, steps),

@@ -8,7 +8,7 @@ from typing import Any
 from _remit.error_codes import ErrorCode
 from capabilities.details import GrantAction
 from capabilities.issuer import RiskClass
-from execution.policy._draft_rules import PUBLISH
+from execution.policy._draft_rules import PUBLISH, signed_version
 from execution.policy.approval_rules import RuleTerms
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
@@ -43,7 +43,7 @@ def draft_terms(at: Installation, intent_name: str, places: Sequence[str], limit
     return RuleTerms(
         installation=at.identity.installation,
         tenant=at.tenant,
-        definition=at.catalog.intents[GrantAction.PUBLISH.action].definition.version,
+        definition=_saga_version(at),
         places={site: _site_policy(at, site) for site in places or at.config.settings.site},
         **limits,
     )
@@ -53,7 +53,12 @@ def are_sites_unchanged(at: Installation, terms: RuleTerms) -> bool:
     """Whether the saga and the sites' settings are as they were when the rule was signed."""
     intent = at.catalog.intents[GrantAction.PUBLISH.action]
     current = {site: intent.policy({"site": site}) for site in terms.places}
-    return intent.definition.version == terms.definition and current == terms.places
+    return _saga_version(at) == terms.definition and current == terms.places
+
+
+def _saga_version(at: Installation) -> int:
+    definition = at.catalog.intents[GrantAction.PUBLISH.action].definition
+    return signed_version(definition.name, definition.version)
 
 
 def _site_policy(at: Installation, site: str) -> str:

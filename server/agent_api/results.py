@@ -179,6 +179,7 @@ class CommandStatus(ResultWithMedia):
     nested_sagas: list[Step] | None = None
     calls: dict[str, str] | None = Field(default=None, description="a plan's call numbers by state")
     warnings: list[str] | None = Field(default=None, description="where readers get something other than you sent")
+    editor_changes: list[str] | None = Field(default=None, description="keep these: read for_edit before a new version")
     state: str
     phase: str | None = None
     done: bool
@@ -470,6 +471,7 @@ def full_status(view: CommandView) -> CommandStatus:
             *(step.name for step in view.steps if step.effect_class == EffectClass.PIVOT),
             *(child.name for child in view.nested_sagas),
         ),
+        editor_changes=list(view.editor_changes) or None,
         nested_sagas=[_nested_result(child) for child in view.nested_sagas] or None,
         calls=calls_by_state(view.group) if view.group else None,
         page_verified=view.page_verified,

@@ -20,6 +20,7 @@ from execution.core._principals import PERSON
 from execution.core._reviews.orphan import BY_HAND, OPTIONS
 from execution.core.command import Review, SagaState
 from execution.core.definition import AGENT_ADVICE
+from execution.core.identity import ARTICLE
 from execution.proposal import CommandView
 from execution.store._access import authority
 from execution.store._approvals import orphans
@@ -35,6 +36,7 @@ from server._access.freezes import describe_scope, restrictions_blocking
 from server._access.signing import recent_acts_json
 from server._approvals import approvals
 from server._approvals.diff import GONE, edited_fields, read_text
+from server._approvals.draft_check import check_draft, is_being_renewed
 from server._approvals.live_article import live_article
 from server._approvals.new_preview import can_unguard_changes, new_preview_obstacle
 from server._approvals.notes import approval_notes
@@ -57,6 +59,7 @@ from server.configuration.roles import OperatorRole, OperatorVerb
 from server.console import signing
 from server.console._agents import report
 from server.console._approvals.article import article_layout
+from server.console._approvals.correcting import CHECK_DRAFT, draft_editing
 from server.console._approvals.emergency import list_emergencies
 from server.console._approvals.overlap import overtaken
 from server.console._approvals.own_proposals import is_own, obstacle_to_withdrawal
@@ -147,7 +150,7 @@ async def _search_results(visit: OperatorRequest, *, latest_only: bool) -> dict[
 
 async def command_page(visit: OperatorRequest) -> Response:
     """Show a command's state, steps and events."""
-    view = await find_status(visit.at, visit.request.path_params["command_id"])
+    view, _ = await _status_with_current_draft(visit)
     saga = await visit.at.status.saga(view.command_id)
     assert saga is not None, "the command was found just now"
     if "timeline" not in visit.request.query_params and (work := await report.work_undo_of(visit, saga)):
@@ -162,6 +165,7 @@ async def command_page(visit: OperatorRequest) -> Response:
         calls=await calls_shown(shown) if visit.active else [],
         changes=await _diffs_of_edit(visit, shown) if shown and visit.active else {},
         cancellation=await visit.at.store.read(lambda conn: describe_cancellation(conn, saga.root)),
+        editing=draft_editing(visit, shown),
         in_plan=link_of(saga.root),
         undoes=undoes(saga.root),
         undo_obstacle=await undo_offer(visit, saga.root),
@@ -193,7 +197,7 @@ async def _open_reviews(visit: OperatorRequest, view: CommandView) -> list[Revie
 
 async def approval_page(visit: OperatorRequest) -> Response:
     """Show a proposal with forms to approve or reject it, or its command if no approval is pending."""
-    view = await find_status(visit.at, visit.request.path_params["command_id"])
+    view, is_draft_checked = await _status_with_current_draft(visit)
     try:
         shown = await approvals.load_pending_approval(visit.at, view.command_id)
     except CommandFailed:
@@ -216,6 +220,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
         "shown": shown,
         "view": view,
         "outdated": outdated,
+        "is_draft_checked": is_draft_checked,
         "can_unguard": outdated and can_unguard_changes(shown),
         "preview_obstacle": await new_preview_obstacle(visit.at, shown) if outdated else None,
         "failed": await _failed_decisions(visit, inbox),
@@ -227,7 +232,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
     calls = await calls_shown(shown)
     changes = await asyncio.to_thread(_diffs_against_live, shown)
     statement, revision = (
-        approvals.statement_to_sign(shown, visit.operator),
+        approvals.statement_to_sign(shown, visit.operator, run_at_ms=shown.kept_run_time_ms),
         await compare_with_rejected(visit.at, shown),
     )
     if work := await report.work_undo_of(visit, shown.saga):
@@ -261,11 +266,24 @@ async def approval_page(visit: OperatorRequest) -> Response:
         technical=approvals.FOR_MACHINES,
         statement=statement.decode(),
         message=signing.approval_message(statement),
+        message_without_time=signing.approval_message(approvals.statement_to_sign(shown, visit.operator)),
+        editing=draft_editing(visit, shown),
+        corrections=await _diffs_of_corrections(visit, shown),
         may=_allowed_actions(visit),
         approvers=_offered_approvers(visit, shown.saga),
         is_own=is_own(visit, shown.saga.root),
         can_withdraw=obstacle_to_withdrawal(visit, shown.saga) is None,
     )
+
+
+async def _status_with_current_draft(visit: OperatorRequest) -> tuple[CommandView, bool]:
+    """Return the status once an article's request matches its draft, and whether the draft could be read."""
+    view = await find_status(visit.at, visit.request.path_params["command_id"])
+    is_wanted = visit.active or CHECK_DRAFT in visit.request.query_params
+    if view.object_kind != ARTICLE or view.done or not is_wanted:
+        return view, True
+    is_checked = await check_draft(visit.at, await saga_of(visit.at, view.command_id), PERSON + visit.operator)
+    return await find_status(visit.at, view.command_id), is_checked
 
 
 async def _decision_news(visit: OperatorRequest, command_id: str) -> Response:
@@ -274,7 +292,14 @@ async def _decision_news(visit: OperatorRequest, command_id: str) -> Response:
     saga = await saga_of(visit.at, command_id)
     cancellation = await visit.at.store.read(lambda conn: describe_cancellation(conn, saga.root))
     decided_by = saga.approvals[-1].decided_by if saga.approvals else None
-    return render_page("approval_decided.html", visit, view=view, cancellation=cancellation, decided_by=decided_by)
+    return render_page(
+        "approval_decided.html",
+        visit,
+        view=view,
+        cancellation=cancellation,
+        decided_by=decided_by,
+        is_being_renewed=is_being_renewed(saga),
+    )
 
 
 def _offered_approvers(visit: OperatorRequest, saga: SagaState) -> tuple[str, ...]:
@@ -327,6 +352,29 @@ def _diffs_against_live(shown: approvals.RequestScreen) -> dict[str, list[DiffPa
         fields[approvals.field_label(name)] = word_diff(*texts)
     others = {label: diff for label, diff in fields.items() if not label.startswith("structured data")}
     return others | _content_diffs(shown.live.content, _with_picture_names(shown))
+
+
+async def _diffs_of_corrections(visit: OperatorRequest, shown: approvals.RequestScreen) -> dict[str, list[DiffPassage]]:
+    """Compare each field that an editor changed in the draft with the proposal."""
+    if "revision" not in shown.subject:
+        return {}
+    from server._approvals.editor_changes import read_editor_changes  # it imports the publishing saga
+
+    changes = await visit.at.store.read(lambda conn: read_editor_changes(visit.at, conn, shown.saga))
+    diffs: dict[str, list[DiffPassage]] = {}
+    for name, change in changes.items():
+        sides = [_sorted_names(each) if isinstance(each, list) else each for each in (change.before, change.after)]
+        if name == "content":
+            diffs |= await asyncio.to_thread(_content_diffs, *sides)
+        elif name == "featured_image":
+            diffs["cover"] = word_diff("the earlier picture" if change.before else "", change.after)
+        else:
+            diffs[approvals.field_label(name)] = word_diff(*sides)
+    return {label: diff for label, diff in diffs.items() if diff}
+
+
+def _sorted_names(terms: list[str]) -> str:
+    return ", ".join(sorted(terms, key=str.casefold))
 
 
 def _with_picture_names(shown: approvals.RequestScreen) -> str:

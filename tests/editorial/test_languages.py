@@ -3,7 +3,7 @@
 import pytest
 
 from tests.e2e.real import fresh_name
-from tests.editorial.steps import edit_of, new_article, problem_of, published
+from tests.editorial.steps import applied, edit_of, new_article, problem_of, published, stored
 from tests.reads.conftest import newsroom
 from tests.support.services import TESTBEDS
 from tests.support.wordpress.hosting import ALLOWED, RECIPES, hosted_with
@@ -65,3 +65,14 @@ async def test_a_tag_whose_name_another_language_has_is_created_for_the_posts_la
     assert german["slug"] == f"{english['slug']}-de"
     assert german["id"] in post["tags"]
     assert len(post["tags"]) == 2
+
+
+async def test_the_draft_of_an_edit_gets_the_terms_of_the_post_without_copying_them(bilingual):
+    room, name = bilingual, fresh_name()
+    tag = await room.write("tags", name=name, lang="de")
+    post = await room.write(title=name, content="Pflaumen", lang="de", tags=[tag["id"]])
+    proposed = await room.propose(**await edit_of(room, post), content="Birnen")
+    draft = (await room.remit(f"approve {proposed['command_id']} --show"))["subject"]["baseline"]["post_id"]
+    assert (await stored(room, {"id": draft}))["tags"] == [tag["id"]]
+    assert (await room.person.get(f"tags?lang=en&search={name}")).json() == []
+    await applied(room, proposed)

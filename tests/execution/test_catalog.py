@@ -7,32 +7,32 @@ import pytest
 from execution.catalog import Catalog
 from execution.core.definition import UnsafeDefinition
 from execution.sagas.publishing.params import PublishParams
-from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V4, publish_intent
+from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V5, publish_intent
 from execution.simulation.next_release import next_definition, next_release
 from tests.execution.sagas.world import SETTINGS, planned
 
-NAME = SEO_ARTICLE_PUBLISH_V4.name
+NAME = SEO_ARTICLE_PUBLISH_V5.name
 
 
 def test_catalog_offers_the_newest_version_and_keeps_the_previous_one() -> None:
     catalog = next_release(publish_intent(SETTINGS))
-    assert catalog.known_definitions == {(NAME, 4), (NAME, 5), ("REMIT-PLAN", 1)}
-    assert catalog.intents["propose_publish"].definition.version == 5
-    old = catalog.definition(NAME, 4)
-    assert old.parts == SEO_ARTICLE_PUBLISH_V4.parts
+    assert catalog.known_definitions == {(NAME, 5), (NAME, 6), ("REMIT-PLAN", 1)}
+    assert catalog.intents["propose_publish"].definition.version == 6
+    old = catalog.definition(NAME, 5)
+    assert old.parts == SEO_ARTICLE_PUBLISH_V5.parts
 
 
 def test_changed_definition_without_a_new_version_is_rejected() -> None:
     today = publish_intent(SETTINGS)
-    careless = replace(next_definition(today.definition), version=4)
+    careless = replace(next_definition(today.definition), version=5)
     with pytest.raises(UnsafeDefinition, match="version of its own"):
         Catalog([replace(today, definition=careless, older=(today.definition,))])
 
 
 def test_unknown_definition_version_is_recognized_but_not_executable() -> None:
     catalog = Catalog([publish_intent(SETTINGS)])
-    assert catalog.find(NAME, 5) is None
-    assert (catalog.find_or_newest(NAME, 4), catalog.find_or_newest(NAME, 5)) == (catalog.find(NAME, 4),) * 2
+    assert catalog.find(NAME, 6) is None
+    assert (catalog.find_or_newest(NAME, 5), catalog.find_or_newest(NAME, 6)) == (catalog.find(NAME, 5),) * 2
     assert catalog.find_or_newest("ANOTHER", 1) is None
 
 

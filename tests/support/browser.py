@@ -71,6 +71,29 @@ class Browser:
         """Wait until the element exists."""
         self._found(selector)
 
+    def press_keys(self, text: str) -> None:
+        """Type wherever the focus is, over the selection."""
+        keys = [{"type": kind, "value": key} for key in text for kind in ("keyDown", "keyUp")]
+        self._ask("POST", "/actions", {"actions": [{"type": "key", "id": "keyboard", "actions": keys}]})
+
+    def tabs(self) -> list[str]:
+        return list(self._ask("GET", "/window/handles"))
+
+    def switch_to(self, tab: str) -> None:
+        self._ask("POST", "/window", {"handle": tab})
+
+    def close_tab(self) -> None:
+        self._ask("DELETE", "/window")
+
+    @contextlib.contextmanager
+    def inside(self, frame: str) -> Iterator[None]:
+        """Act on the page in the frame with this selector."""
+        self._ask("POST", "/frame", {"id": {ELEMENT: self._found(frame)}})
+        try:
+            yield
+        finally:
+            self._ask("POST", "/frame", {"id": None})
+
     def cookie(self, name: str) -> str:
         return str(self._ask("GET", f"/cookie/{name}")["value"])
 

@@ -1,7 +1,9 @@
-"""Finds out whether a waiting proposal's diff is still current. The check before the write does not rely on it."""
+"""Finds out whether a waiting proposal's diff or draft is current. The check before the write does not rely on it."""
 
 from __future__ import annotations
 
+import asyncio
+from contextlib import suppress
 from dataclasses import replace
 
 from execution.api._reads.write_checks import run_write_check
@@ -13,19 +15,24 @@ from execution.core._decisions.apply import throttle_name
 from execution.core._plans.groups import is_group, progress_of
 from execution.core._plans.same_finding import same_finding
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
-from execution.core.definition import CheckGate
+from execution.core.definition import CheckGate, SagaDefinition
 from execution.core.outcomes import CannotTell, Receipt
 from execution.core.states import CommandKind
 from execution.engine._group_preview import OTHER_DIFF, CallRefusal, find_change
+from execution.engine._revisions import has_revisions, renew_if_revised
 from execution.engine.leased_saga import WorkerContext
-from execution.engine.observer import step_context
+from execution.engine.observer import Observer, step_context
 from execution.engine.throttle import SystemPaused
+from execution.ports import Ports
 from execution.store._commands import registry
 from execution.store._reads.reads import ReadRecord
 from execution.store._reads.rechecks import CHANGED, UNCHANGED, changed_call, rechecked_command
 from execution.store._reads.write_checks import commands_to_check
+from execution.store.errors import Stale
 
 _UNKNOWN = {"error_code": "read_failed", "result": "{}"}
+_DRAFT_TRIES = 3
+_DRAFT_RETRY_S = 0.3
 
 
 async def run_recheck(env: WorkerContext, request: ReadRecord) -> dict[str, str]:
@@ -36,6 +43,9 @@ async def run_recheck(env: WorkerContext, request: ReadRecord) -> dict[str, str]
     saga = await env.store.read(lambda conn: registry.find(conn, command_id) and registry.load_saga(conn, command_id))
     if not isinstance(saga, SagaState) or saga.root.is_terminal or saga.root.ending is not None:
         return _UNKNOWN
+    definition = env.catalog.find(saga.root.command_type, saga.root.definition_version)
+    if definition is not None and has_revisions(definition):
+        return await _recheck_draft(env, definition, command_id)
     if runs_in_batches(saga):  # its approval sets limits, and does not depend on the present values
         return _UNKNOWN
     if saga.approval_pending_or_given() is None:  # its preview is being replaced, and the result would mark the new one
@@ -47,6 +57,17 @@ async def run_recheck(env: WorkerContext, request: ReadRecord) -> dict[str, str]
     except SystemPaused:
         return _UNKNOWN
     return {"result": CHANGED} if any(results) else _UNKNOWN if None in results else {"result": UNCHANGED}
+
+
+async def _recheck_draft(env: WorkerContext, definition: SagaDefinition[Ports], root_id: str) -> dict[str, str]:
+    """A changed draft gets a new request, so the result never marks a request as outdated."""
+    observer = Observer(performer=env.performer, clock=env.clock, pace=env.pace, installation=env.installation)
+    for _ in range(_DRAFT_TRIES):
+        with suppress(Stale, SystemPaused):  # it was signed just now, or the site is down
+            if await renew_if_revised(env.store, observer, definition, root_id, waits=True):
+                return {"result": UNCHANGED}
+        await asyncio.sleep(_DRAFT_RETRY_S)
+    return _UNKNOWN
 
 
 async def _recheck_plan(env: WorkerContext, saga: SagaState) -> dict[str, str]:

@@ -11,7 +11,7 @@ from typing import Any, Final
 from execution.core._decisions.apply import end_wait_for_run_time, void_approvals
 from execution.core._plans.groups import APPROVAL_SUFFIX
 from execution.core._run_time import run_time_ms
-from execution.core.command import Approval, SagaState
+from execution.core.command import Approval, SagaState, parse_params
 from execution.core.definition import SagaDefinition
 from execution.core.next_action import Wait
 from execution.core.states import AttemptSettlement, Blocker
@@ -67,3 +67,18 @@ def missed_run_time_ms(saga: SagaState) -> int | None:
     if len(saga.approvals) < 2 or saga.approvals[-2].reason != _MISSED:
         return None
     return run_time_ms(saga.approvals[-2])
+
+
+def earlier_run_time_ms(saga: SagaState) -> int | None:
+    """Return the time that was chosen for an earlier request, which a change and not a person has since voided."""
+    *earlier, current = saga.approvals
+    if run_time_ms(current) is not None:
+        return None
+    for approval in reversed(earlier):
+        if approval.reason in (_MISSED, "withdrawn"):
+            return None
+        if chosen_ms := run_time_ms(approval):
+            return chosen_ms
+        if len(approval.given) >= parse_params(approval.subject).get("approvals", 1):
+            return None  # everybody approved it without a time
+    return None

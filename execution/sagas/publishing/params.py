@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any, Final
 
+from execution.core._editor_changes import SCHEDULE
 from execution.core.command import StepContext
 from execution.core.frozen import fast_init
 from execution.core.identity import BusinessKey, marker
@@ -355,7 +356,8 @@ async def _with_editor_changes(ports: Ports, context: StepContext, article: Arti
     if "tags" in values:
         own["tags"] = (*values.pop("tags"), *(tag for tag in new_tags(context) if tag in article.tags))
     only = None if article.only is None else (*article.only, *own)
-    return replace(article, **own, fields={**article.fields, **values}, only=only)
+    publish_now = article.publish_now or SCHEDULE in context.revision["changed"]
+    return replace(article, **own, fields={**article.fields, **values}, only=only, publish_now=publish_now)
 
 
 def new_tags(context: StepContext) -> tuple[str, ...]:

@@ -5,9 +5,10 @@ archive branch are deleted. The pivot publishes the approved content. After it, 
 cache, register monitoring, complete the record, trash the staged draft, and last send the notifications, which cannot
 be recalled. A step is left out if its system is not configured or the proposal does not need it.
 
-Version 3 adds edits and drafts. New proposals use version 4, which adds footnotes, undo and the parts of a site that
-are not posts. Earlier versions finish the commands that started on them. The shared steps tell them apart by
-`PublishParams.exact` (from version 2) and `PublishParams.shared` (from version 3).
+Version 3 adds edits and drafts. Version 4 adds footnotes, undo and the parts of a site that are not posts. New
+proposals use version 5, which archives and announces an editor's corrections, and gives the draft of an edit the post's
+terms and featured image. Earlier versions finish the commands that started on them. The shared steps tell them apart
+by `PublishParams.exact` (from version 2) and `PublishParams.shared` (from version 3).
 """
 
 from __future__ import annotations
@@ -19,11 +20,12 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.catalog import CatalogEntry
-from execution.core.definition import SagaDefinition
+from execution.core.definition import Part, SagaDefinition, StepDefinition
 from execution.core.outcomes import BASE_CHANGED
 from execution.ports import Ports
 from execution.sagas.follow_ups import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
 from execution.sagas.publishing._edits.calls import EDITS_IN_GROUPS
+from execution.sagas.publishing._edits.editable_draft import prepare_editable_draft
 from execution.sagas.publishing._edits.steps import for_version_4
 from execution.sagas.publishing._gates.edit_checks import MARKUP_STRIPPED, NOTHING_TO_CHANGE
 from execution.sagas.publishing._gates.fields import CHECK_POST_FIELDS, FIELD_REFUSED
@@ -40,6 +42,7 @@ from execution.sagas.publishing._site.search.field_effects import warnings_for_p
 from execution.sagas.publishing._site.take_over import check_take_over
 from execution.sagas.publishing._site.target import FIND_EXISTING_POST
 from execution.sagas.publishing._steps.cache_purge import PURGE_STEPS
+from execution.sagas.publishing._steps.corrected_archive import ARCHIVE_CORRECTED_VERSION, OPEN_CORRECTION_PULL_REQUEST
 from execution.sagas.publishing._steps.draft_revision import draft_revision
 from execution.sagas.publishing._steps.featured_image import UPLOAD_FEATURED_IMAGE
 from execution.sagas.publishing._steps.git_archive import ARCHIVE_CONTENT_VERSION, OPEN_ARCHIVE_PULL_REQUEST
@@ -48,7 +51,7 @@ from execution.sagas.publishing._steps.mail import SEND_NOTIFICATION
 from execution.sagas.publishing._steps.monitoring import REGISTER_MONITORING
 from execution.sagas.publishing._steps.records import RECORD_PUBLICATION, STAGE_PUBLICATION_RECORD
 from execution.sagas.publishing._steps.terms import CHECK_TERMS, TAG_STEPS
-from execution.sagas.publishing._steps.webhook import SEND_WEBHOOK
+from execution.sagas.publishing._steps.webhook import SEND_WEBHOOK, SEND_WEBHOOK_WITH_CORRECTIONS
 from execution.sagas.publishing._steps.wordpress import (
     CREATE_WORDPRESS_DRAFT,
     PUBLISH_WORDPRESS_POST,
@@ -145,6 +148,23 @@ SEO_ARTICLE_PUBLISH_V4: Final[SagaDefinition[Ports]] = replace(
 )
 
 
+def _for_version_5(part: Part[Ports]) -> tuple[Part[Ports], ...]:
+    if isinstance(part, StepDefinition) and part.name == CREATE_WORDPRESS_DRAFT.name:
+        return (replace(part, action=replace(part.action, forward=prepare_editable_draft)),)
+    if part is SEND_NOTIFICATION:
+        return (ARCHIVE_CORRECTED_VERSION, OPEN_CORRECTION_PULL_REQUEST, part)
+    if part is SEND_WEBHOOK:
+        return (SEND_WEBHOOK_WITH_CORRECTIONS,)
+    return (part,)
+
+
+SEO_ARTICLE_PUBLISH_V5: Final[SagaDefinition[Ports]] = replace(
+    SEO_ARTICLE_PUBLISH_V4,
+    version=5,
+    parts=tuple(part for earlier in SEO_ARTICLE_PUBLISH_V4.parts for part in _for_version_5(earlier)),
+)
+
+
 def publish_intent(settings: PublishSettings) -> CatalogEntry:
     """Return the `propose_publish` intent for this configuration."""
     *older, current = (
@@ -159,6 +179,7 @@ def publish_intent(settings: PublishSettings) -> CatalogEntry:
             SEO_ARTICLE_PUBLISH_V2,
             SEO_ARTICLE_PUBLISH_V3,
             SEO_ARTICLE_PUBLISH_V4,
+            SEO_ARTICLE_PUBLISH_V5,
         )
     )
     return CatalogEntry(

@@ -225,7 +225,7 @@ def _params_from_publication(
         site=proposal.site,
         article_id=proposal.object_id,
         version=previous.version,
-        title=published.title,
+        title=previous.corrected_title or published.title,
         slug=previous.slug or published.slug,
         url=url,
         post_id=previous.post_id,

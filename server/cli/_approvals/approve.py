@@ -50,7 +50,11 @@ _AllowSimilarOption = Annotated[
 ]
 _RunAtOption = Annotated[
     str | None,
-    typer.Option("--at", metavar="TIME", help="Run the change at this time, such as 2027-03-01T22:00+01:00."),
+    typer.Option(
+        "--at",
+        metavar="TIME",
+        help="Run the change at this time, such as 2027-03-01T22:00+01:00. `now` drops a time that was chosen before.",
+    ),
 ]
 _PreviewAgainOption = Annotated[
     bool, typer.Option("--preview-again", help="Replace an outdated preview with a new one, and show that.")
@@ -216,7 +220,7 @@ def _approve_one(
 ) -> None:
     from server._approvals import approvals
     from server._approvals.recheck import is_outdated, with_current_notes
-    from server._approvals.run_time import parse_run_time
+    from server._approvals.run_time import run_time_to_sign
     from server._rules.rules import store_rule
     from server.cli._approvals.approve_similar import render_offer, similar_rule
     from server.cli._approvals.outcome import show_outcomes
@@ -225,7 +229,7 @@ def _approve_one(
     async def run_approve_one(at: Installation) -> None:
         output = Output(as_json)
         shown = await approvals.load_pending_approval(at, command)
-        run_at_ms = None if run_at is None else parse_run_time(at, shown, run_at)
+        run_at_ms = run_time_to_sign(at, shown, run_at)
         similar = await similar_rule(at, shown) if allow_similar else None
         if show or content_hash is None:
             shown = await with_current_notes(at, shown)
@@ -259,7 +263,7 @@ def _approve_one(
         rule = await store_rule(at, act) if act else None
         blocked = await approvals.remaining_blockers(at, shown)
         _show_approved(output, command, PERSON + key.name, decided, blocked, home, rule)
-        if decided.is_complete and not (blocked or run_at or as_json) and on_terminal():
+        if decided.is_complete and not (blocked or run_at_ms or as_json) and on_terminal():
             await show_outcomes(at, [shown.approval.root_id], output, home)
 
     with_installation(home, run_approve_one)

@@ -185,7 +185,8 @@ async def _load_item(at: Installation, command_id: str) -> BulkApprovalItem:
         return BulkApprovalItem(shown=shown, apart="needs_others")
     if await is_outdated(at, shown):
         return BulkApprovalItem(shown=shown, apart="out_of_date")
-    return BulkApprovalItem(shown=shown, apart="needs_own_look" if shown.needs_individual_approval() else None)
+    is_apart = shown.needs_individual_approval() or shown.kept_run_time_ms is not None
+    return BulkApprovalItem(shown=shown, apart="needs_own_look" if is_apart else None)
 
 
 def _hold_after_outdated(items: Sequence[BulkApprovalItem]) -> list[BulkApprovalItem]:

@@ -173,8 +173,8 @@ def _exclusion_reason(visit: OperatorRequest, request: _ListedRequest, change: C
         return f"A plan of {len(shown.group.calls)} call{'s' * (len(shown.group.calls) != 1)}."
     if request.is_outdated:
         return "It is out of date, so nothing would be written."
-    if shown.high_risk:
-        return "It is high-risk."
+    if shown.high_risk or shown.kept_run_time_ms:
+        return "It is high-risk." if shown.high_risk else "It was approved for a later time before."
     if shown.unauthorized:
         return "It also needs reauthorization."
     if change and (cautions := shown.cautions()):

@@ -21,7 +21,7 @@ from execution.engine.orchestrator import run_saga
 from execution.proposal import CommandView
 from execution.sagas.publishing._gates.gates import APPROVAL
 from execution.sagas.publishing._steps.mail import NOTIFY
-from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V4
+from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V5
 from execution.store._access import authority
 from execution.views.summary import CANCELLED, NOT_RUN
 from server._setup.init_home import create_home
@@ -370,11 +370,11 @@ async def test_a_check_that_kills_its_worker_again_and_again_is_quarantined(worl
         raise Killed
 
     parts = tuple(
-        replace(part, check=kills) if isinstance(part, CheckGate) else part for part in SEO_ARTICLE_PUBLISH_V4.parts
+        replace(part, check=kills) if isinstance(part, CheckGate) else part for part in SEO_ARTICLE_PUBLISH_V5.parts
     )
     env = world.first.worker.env
-    intent = env.catalog.intents[SEO_ARTICLE_PUBLISH_V4.intent]
-    poisoned = Catalog([replace(intent, definition=replace(SEO_ARTICLE_PUBLISH_V4, parts=parts))])
+    intent = env.catalog.intents[SEO_ARTICLE_PUBLISH_V5.intent]
+    poisoned = Catalog([replace(intent, definition=replace(SEO_ARTICLE_PUBLISH_V5, parts=parts))])
     world.first.worker.env = replace(env, catalog=poisoned)
     command_id = await world.accepted()
     for _ in range(world.settings.claims_max + 2):

@@ -83,6 +83,8 @@ async def test_a_plan_has_every_step_that_is_configured_and_asked_for(desk: Desk
         ("PURGE_CLOUDFLARE_CACHE", "RETRYABLE", None),
         ("REGISTER_MONITORING", "RETRYABLE", None),
         ("RECORD_PUBLICATION", "RETRYABLE", None),
+        ("ARCHIVE_CORRECTED_VERSION", "RETRYABLE", None),
+        ("OPEN_CORRECTION_PULL_REQUEST", "RETRYABLE", None),
         ("SEND_NOTIFICATION", "IRREVERSIBLE", None),
         ("SEND_WEBHOOK", "IRREVERSIBLE", None),
     ]

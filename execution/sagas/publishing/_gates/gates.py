@@ -25,7 +25,7 @@ from execution.sagas.publishing._gates.edit_checks import check_base, findings_c
 from execution.sagas.publishing._gates.fields import check_draft_language, shown_settings
 from execution.sagas.publishing._gates.pictures import pictures_to_approve
 from execution.sagas.publishing._gates.search_preview import with_search_preview
-from execution.sagas.publishing._gates.unchanged import unchanged_parts
+from execution.sagas.publishing._gates.unchanged import unchanged_parts, with_corrected_cover
 from execution.sagas.publishing._site.altered_fields import unstored_finding
 from execution.sagas.publishing._site.consequences import consequences_of_write
 from execution.sagas.publishing._site.deleted_posts import found_no_trace
@@ -269,6 +269,7 @@ async def approval_subject(ports: Ports, context: StepContext) -> Mapping[str, A
         if isinstance(more, CannotTell):
             return more
         shown |= {"site_warnings": [*more, *shown.get("site_warnings", ())]} if more else {}
+        shown |= await with_corrected_cover(ports, context, shown)
         shown |= await unchanged_parts(ports, context, post, shown.get("pictures", ()))
         shown["difference"] = [name for name in seen.difference if name != "status" or not context.revision]
         changed = post["version"] != target.expected_version

@@ -45,6 +45,18 @@ async def unchanged_parts(
     return {name: value for name, value in found.items() if value}
 
 
+async def with_corrected_cover(ports: Ports, context: StepContext, shown: Mapping[str, Any]) -> dict[str, Any]:
+    """If an editor has replaced or removed the featured image, return the subject's `pictures` with their choice."""
+    values = context.revision.get("values", {})
+    if "featured_media" not in values:
+        return {}
+    pictures = [each for each in shown.get("pictures", ()) if each["use"] != "featured"]
+    if values["featured_media"]:
+        cover = await _featured_image(ports, context, str(values["featured_media"]))
+        pictures.insert(0, cover | {"use": "featured"})
+    return {"pictures": pictures}
+
+
 async def _featured_image(ports: Ports, context: StepContext, media_id: str) -> dict[str, Any]:
     """A picture that cannot be copied does not hold up the approval. The page then only names it."""
     label = library_label(media_id)

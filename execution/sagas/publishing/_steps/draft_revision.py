@@ -3,9 +3,9 @@
 The changes are recorded as the `revision` of a new approval request, and `article_of` applies them to the frozen
 article. The approver therefore sees and signs the editor's version, and an approval given before the change is void.
 
-If the editor publishes the draft of a new article, the approval gives the post the proposed slug. A review opens if
-they delete or schedule the draft, make it private, or publish the preview of an update. The Git archive keeps the text
-as the agent proposed it.
+If the editor publishes the draft of a new article, the approval gives the post the proposed slug. The published preview
+of an update is a duplicate, which the request names. A review opens if they delete or schedule the draft, or make it
+private.
 """
 
 from __future__ import annotations
@@ -18,9 +18,10 @@ from html import unescape
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
+from execution.core._editor_changes import SCHEDULE
 from execution.core.command import StepContext
-from execution.core.outcomes import CannotTell
-from execution.ports import Ports
+from execution.core.outcomes import CannotTell, Present
+from execution.ports import Ports, WordPress
 from execution.ports._categories import PRIMARY_CATEGORY
 from execution.ports._post_fields import VISIBILITY, changed_fields
 from execution.ports._search import DEFAULTS
@@ -29,8 +30,8 @@ from execution.sagas.publishing._site.search.guard import REPORTED, current_valu
 from execution.sagas.publishing._site.target import NEW_POST, rebased_version, resolved_params, site_of
 from execution.sagas.publishing.params import DRAFT, PublishParams, artifact_ref, new_tags, status_of
 
-_NOT_COPIED: Final = frozenset({"status", "protected", "slug", "content", "tags", *REPORTED})
-"""The status and slug stay as proposed. The content is stored by hash, and tags by name."""
+_NOT_COPIED: Final = frozenset({"status", "protected", "slug", "content", "tags", SCHEDULE, *REPORTED})
+"""The status, slug and time stay as proposed. The content is stored by hash, and tags by name."""
 
 
 async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any] | CannotTell:
@@ -44,7 +45,7 @@ async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any
     values = await site.field_values(post_id=draft.resource_id)
     if isinstance(values, CannotTell):
         return context.revision if values.code == ErrorCode.GONE else values
-    if values["status"] not in ("draft", "pending", status_of(context) if params.mode in NEW_POST else "draft"):
+    if values["status"] not in ("draft", "pending", status_of(context) if params.mode in NEW_POST else "publish"):
         return context.revision
     search_stamps = recorded_stamps(context, DRAFT)
     values = {**values, **await current_values(site, draft.resource_id, search_stamps)}
@@ -55,6 +56,10 @@ async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any
         *REPORTED,
     } - values.keys()  # a plugin was deactivated, which is no editor's change
     changed = tuple(name for name in changed_fields(values, stamps) if name not in unreadable)
+    is_dated = "date_gmt" not in stamps and await _has_future_date(site, context, values)
+    if isinstance(is_dated, CannotTell):
+        return is_dated
+    changed += (SCHEDULE,) if is_dated else ()
     if not changed:
         return {}
     post = await site.article(post_id=draft.resource_id)
@@ -81,6 +86,16 @@ async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any
     if values["status"] == "publish":
         revision["public_at"] = values["url"]
     return _without_idle_save(revision, context.revision)
+
+
+async def _has_future_date(site: WordPress, context: StepContext, values: Mapping[str, Any]) -> bool | CannotTell:
+    """Whether WordPress would schedule the new post instead of publishing it. An edit never sends its draft's date."""
+    draft = context.receipts[DRAFT]
+    is_published = resolved_params(context).mode in NEW_POST and status_of(context) == "publish"
+    if not is_published or values["date_gmt"] <= str(draft.data.get("modified_gmt")):
+        return False
+    seen = await site.read(post_id=draft.resource_id)
+    return seen if isinstance(seen, CannotTell) else isinstance(seen, Present) and "scheduled_at" in seen.receipt.data
 
 
 def _without_idle_save(revision: dict[str, Any], known: Mapping[str, Any]) -> dict[str, Any]:
@@ -120,4 +135,7 @@ def revised_subject(subject: Mapping[str, Any]) -> dict[str, Any]:
     others = {name: value for name, value in values.items() if name not in shown and name not in DEFAULTS}
     if others or "settings" in subject:  # `settings` describes the proposed fields as the site resolved them
         shown["fields"] = others
+    if "edits" in subject:
+        written = (name for name in revision.get("changed", ()) if name not in (*VISIBILITY, *REPORTED))
+        shown["edits"] = list(dict.fromkeys((*subject["edits"], *written)))
     return {**subject, **shown}

@@ -53,7 +53,7 @@ _PULLS: Final = LookupContract(
 )
 
 
-def _require_repository(ports: Ports) -> Repository:
+def require_repository(ports: Ports) -> Repository:
     return require_value(ports.repository, "repository_not_configured")
 
 
@@ -88,12 +88,12 @@ async def content_version(ports: Ports, context: StepContext) -> ContentVersion:
         files=(
             ArchivedFile(path=f"{place}/source.{_SUFFIXES[params.content_format]}", content=source.decode()),
             ArchivedFile(path=f"{place}/content.html", content=await content_of(ports.artifacts, params)),
-            ArchivedFile(path=f"{place}/metadata.json", content=canonical(_archived_article_metadata(context))),
+            ArchivedFile(path=f"{place}/metadata.json", content=canonical(archived_metadata(context))),
         ),
     )
 
 
-def _archived_article_metadata(context: StepContext) -> dict[str, Any]:
+def archived_metadata(context: StepContext) -> dict[str, Any]:
     kept = {name: context.params[name] for name in _METADATA}
     return {**kept, "proposal_hash": PublishParams.of(context.params).proposal_hash, "command_id": context.root_id}
 
@@ -108,28 +108,28 @@ def _expected_commit(context: StepContext) -> str:
 
 
 async def _prepare_archive(ports: Ports, context: StepContext) -> Prepared:
-    return await _require_repository(ports).archive(await content_version(ports, context))
+    return await require_repository(ports).archive(await content_version(ports, context))
 
 
 async def _find_archived(ports: Ports, context: StepContext) -> LookupResult:
     known = context.receipts.get(ARCHIVE)
     version = await content_version(ports, context)
-    return await _require_repository(ports).observe_archived(version, known_commit=known.version if known else None)
+    return await require_repository(ports).observe_archived(version, known_commit=known.version if known else None)
 
 
 async def _verify_archived(ports: Ports, context: StepContext, receipt: Receipt) -> LookupResult:
     version = await content_version(ports, context)
-    return await _require_repository(ports).observe_archived(version, known_commit=receipt.version)
+    return await require_repository(ports).observe_archived(version, known_commit=receipt.version)
 
 
 async def _prepare_branch_deletion(ports: Ports, context: StepContext) -> Prepared:
-    return _require_repository(ports).delete_branch(branch=_archive_receipt(context).resource_id)
+    return require_repository(ports).delete_branch(branch=_archive_receipt(context).resource_id)
 
 
 async def _find_deleted(ports: Ports, context: StepContext) -> LookupResult:
     branch, commit = _archive_receipt(context).resource_id, _expected_commit(context)
     return accept_missing_with_receipt(
-        await _require_repository(ports).observe_deleted(branch=branch, commit=commit), context, DELETE
+        await require_repository(ports).observe_deleted(branch=branch, commit=commit), context, DELETE
     )
 
 
@@ -160,20 +160,20 @@ def _pull_request_receipt(context: StepContext) -> Receipt:
 
 
 async def _prepare_pull_request(ports: Ports, context: StepContext) -> Prepared:
-    return _require_repository(ports).open_pull_request(build_pull_request(context))
+    return require_repository(ports).open_pull_request(build_pull_request(context))
 
 
 async def _find_pull_request(ports: Ports, context: StepContext) -> LookupResult:
-    return await _require_repository(ports).observe_pull_request(build_pull_request(context))
+    return await require_repository(ports).observe_pull_request(build_pull_request(context))
 
 
 async def _prepare_pull_request_closure(ports: Ports, context: StepContext) -> Prepared:
-    return _require_repository(ports).close_pull_request(number=_pull_request_receipt(context).resource_id)
+    return require_repository(ports).close_pull_request(number=_pull_request_receipt(context).resource_id)
 
 
 async def _find_closed(ports: Ports, context: StepContext) -> LookupResult:
     expected = context.expected_version or _pull_request_receipt(context).version
-    return await _require_repository(ports).observe_closed(
+    return await require_repository(ports).observe_closed(
         number=_pull_request_receipt(context).resource_id, commit=expected
     )
 

@@ -42,7 +42,7 @@ def library_of(ports: Ports, context: StepContext) -> MediaLibrary:
     return require_value(ports.media.get(context.site), "site_not_configured")
 
 
-class _NoRequest:
+class NoRequest:
     """The engine prepares a request before its lookup, which then finds that there is nothing to send."""
 
     request_digest = ""
@@ -145,7 +145,7 @@ class ImageUpload:
 
     async def _prepare_upload(self, ports: Ports, context: StepContext) -> Prepared:
         if self._reuses_existing_image(context):
-            return _NoRequest()
+            return NoRequest()
         image = self._image_to_upload(context)
         content = await ports.artifacts.get(artifact_ref(image.sha256))
         return library_of(ports, context).upload(marker=context.marker, image=image, content=content)
@@ -156,7 +156,7 @@ class ImageUpload:
 
     async def _prepare_deletion(self, ports: Ports, context: StepContext) -> Prepared:
         if self._reuses_existing_image(context):
-            return _NoRequest()
+            return NoRequest()
         image = self._upload_receipt(context)
         expected = context.expected_version or image.version
         return library_of(ports, context).delete(media_id=image.resource_id, expected_version=expected)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Final
 
+from execution.core._editor_changes import corrected_fields
 from execution.core.command import StepContext
 from execution.core.definition import StepDefinition
 from execution.ports import Ports, WebhookEvent
@@ -34,9 +36,19 @@ def publication_event(context: StepContext) -> WebhookEvent:
     )
 
 
+def _event_with_corrections(context: StepContext) -> WebhookEvent:
+    event = publication_event(context)
+    corrected = corrected_fields(context.revision)
+    return replace(event, data={**event.data, "editor_changes": ",".join(corrected)}) if corrected else event
+
+
 SEND_WEBHOOK: Final[StepDefinition[Ports]] = webhook_step(
     name=SEND,
     operation="notify",
     event=publication_event,
     summary="notify the approved webhook that the article is live",
 )
+SEND_WEBHOOK_WITH_CORRECTIONS: Final[StepDefinition[Ports]] = webhook_step(
+    name=SEND, operation="notify", event=_event_with_corrections, summary=SEND_WEBHOOK.summary
+)
+"""From saga version 5. A command of an earlier version must repeat the bytes of its first attempt."""

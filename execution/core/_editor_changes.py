@@ -1,0 +1,44 @@
+"""What an editor changed in an article's waiting draft, as its approval request records it."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from html import unescape
+from typing import Any, Final
+
+from execution.core.command import SagaState
+from execution.core.identity import ARTICLE
+
+REVISED: Final = "draft_edited"
+"""The reason recorded when such a change voids an approval."""
+SCHEDULE: Final = "schedule"
+"""Among a revision's changed fields: the draft was given a future date, which the publication discards."""
+_NOT_CORRECTIONS: Final = ("status", "slug", "protected", SCHEDULE)
+"""A draft's own visibility. Publishing it in WordPress changes these, and corrects nothing."""
+_PROPOSAL_NAMES: Final = {"featured_media": "featured_image"}
+
+
+def latest_revision(saga: SagaState) -> Mapping[str, Any]:
+    """Return the `revision` of an article's latest approval request. It is empty if nobody changed the draft."""
+    if saga.root.object_kind != ARTICLE or not saga.approvals:
+        return {}
+    subject = saga.approvals[-1].subject
+    if '"revision"' not in subject:  # lists call this for every row, and few articles have one
+        return {}
+    try:
+        return dict(json.loads(subject).get("revision", {}))
+    except (ValueError, AttributeError, TypeError):  # a status must stay readable if the stored request was altered
+        return {}
+
+
+def corrected_fields(revision: Mapping[str, Any]) -> tuple[str, ...]:
+    """Name the fields that the editor changed, as a proposal names them."""
+    changed = (name for name in revision.get("changed", ()) if name not in _NOT_CORRECTIONS)
+    return tuple(_PROPOSAL_NAMES.get(name, name) for name in changed)
+
+
+def corrected_title(saga: SagaState) -> str:
+    """Return the title that an editor gave the article, or an empty string."""
+    title = latest_revision(saga).get("values", {}).get("title", "")
+    return " ".join(unescape(title).split())

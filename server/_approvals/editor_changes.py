@@ -1,0 +1,107 @@
+"""Compares an editor's version of a waiting draft with what the agent proposed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from execution.core._editor_changes import corrected_fields, latest_revision
+from execution.core.command import SagaState, parse_params
+from execution.engine.gates import approval_subject
+from execution.engine.observer import step_context
+from execution.sagas.publishing._content.picture_markup import with_pictures
+from execution.sagas.publishing._steps.draft_revision import revised_subject
+from execution.store.connection import Connection
+from execution.text._json_ld.documents import all_nodes, documents_in, short_name, values_of, without_plain_scripts
+from execution.text._json_ld.page_text import readable
+from execution.text.notices import quote_excerpt
+from server._approvals.diff import GONE
+from server._approvals.html_text import readable_lines
+from server._approvals.live_article import read_referenced_text
+from server.installation import Installation
+
+TEXT_FIELDS: Final = ("title", "content", "excerpt", "meta_description")
+TERM_FIELDS: Final = ("tags", "categories")
+COVER: Final = "featured_image"
+_STALE_DATA_MAX: Final = 5
+
+
+@dataclass(frozen=True, slots=True)
+class ValueChange:
+    """A field before and after a person's change. Terms are lists of names, and the content is HTML."""
+
+    before: Any
+    after: Any
+
+
+def read_editor_changes(at: Installation, conn: Connection, saga: SagaState) -> dict[str, ValueChange]:
+    """Return the texts, terms and featured image that an editor changed, by their names in a proposal."""
+    names = corrected_fields(latest_revision(saga))
+    if not names:
+        return {}
+    signed = approval_subject(saga.approvals[-1])
+    revised = revised_subject(signed)
+    proposed = {**signed, **_values_kept_by_edit(signed)}
+    changes: dict[str, ValueChange] = {}
+    for name in (*TEXT_FIELDS, *TERM_FIELDS, COVER):
+        if name in names and name != "content":
+            changes[name] = ValueChange(proposed.get(name) or "", revised.get(name) or "")
+        elif name in names:
+            after = read_referenced_text(conn, revised["content_ref"])
+            before = content_as_saved(at, conn, saga, signed["content_ref"])
+            changes |= {} if GONE in (before, after) else {name: ValueChange(before, after)}
+    return changes
+
+
+def _values_kept_by_edit(subject: Mapping[str, Any]) -> dict[str, Any]:
+    """The draft of an edit began with the live values of the fields that the edit does not write."""
+    if "edits" not in subject:
+        return {}
+    written = {name.replace("featured_media", COVER) for name in subject["edits"]}
+    return {name: value for name, value in subject.get("replaces", {}).items() if name not in written}
+
+
+def content_as_saved(at: Installation, conn: Connection, saga: SagaState, reference: str) -> str:
+    """Return a command's content with the URLs of its uploaded pictures, as its draft has it."""
+    html = read_referenced_text(conn, reference)
+    root = saga.root
+    definition = at.catalog.find(root.command_type, root.definition_version)
+    if definition is None or definition.pivot is None or (pivot := saga.find_part(definition.pivot.name)) is None:
+        return html
+    plan = parse_params(root.params)["plan"]
+    context = step_context(saga, definition, pivot.command_id, installation=at.identity.installation, plan=plan)
+    return with_pictures(html, context)
+
+
+def plain_text_of(name: str, value: str) -> str:
+    """Return one of the `TEXT_FIELDS` as readers get it."""
+    return "\n".join(readable_lines(without_plain_scripts(value))) if name == "content" else value
+
+
+def outdated_structured_data(changes: Mapping[str, ValueChange], html: str) -> list[str]:
+    """Name the values of the content's JSON-LD that repeat what the editor has changed. Remit rewrites none."""
+    texts = {name: changes[name] for name in TEXT_FIELDS if name in changes}
+    values = dict.fromkeys(_text_values(html))
+    if not texts or not values:
+        return []
+    before = " ".join(_comparable(plain_text_of(name, each.before)) for name, each in texts.items())
+    after = " ".join(_comparable(plain_text_of(name, each.after)) for name, each in texts.items())
+    warnings = []
+    for key, value in values:
+        text = _comparable(value)
+        is_old_headline = key == "headline" and "title" in texts and text != _comparable(texts["title"].after)
+        if is_old_headline or (text in before and text not in after):
+            warnings.append(f"Its {key} is still {quote_excerpt(value)}.")
+    return warnings[:_STALE_DATA_MAX]
+
+
+def _text_values(html: str) -> Iterator[tuple[str, str]]:
+    for _, node in all_nodes(documents_in(html)):
+        for key, values in node.items():
+            texts = (readable(each) for each in values_of(values) if isinstance(each, str))
+            yield from ((short_name(key), text) for text in texts if text and not key.startswith("@"))
+
+
+def _comparable(text: str) -> str:
+    return " ".join(text.split())
