@@ -223,7 +223,12 @@ class WordPressStructure:
 
     async def _read_languages(self) -> tuple[Language, ...] | CannotTell:
         found = await self._get_and_parse("/wp-json/pll/v1/languages", {}, _parse_languages)
-        return () if isinstance(found, CannotTell) and found.code in NOT_OFFERED else found
+        languages = () if isinstance(found, CannotTell) and found.code in NOT_OFFERED else found
+        self.read.cache.put(Keep.FOR_SITE, "has no languages", languages == ())
+        return languages
+
+    def had_no_languages(self) -> bool:
+        return bool(self.read.cache.get(Keep.FOR_SITE, "has no languages"))
 
     async def unsupported_translator(self) -> str | CannotTell:
         found = await self._get_and_parse("/wp-json/", {"_fields": "namespaces"}, _translation_plugin)

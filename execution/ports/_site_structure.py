@@ -106,6 +106,10 @@ class SiteStructure(Protocol):
         """Return the languages that a new post can be given. There are none without Polylang."""
         ...
 
+    def had_no_languages(self) -> bool:
+        """Whether a recent call of `languages` found none. This sends no request."""
+        ...
+
     async def unsupported_translator(self) -> str | CannotTell:
         """Name an active plugin whose post languages Remit cannot set, or return an empty string."""
         ...

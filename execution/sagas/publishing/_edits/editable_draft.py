@@ -43,7 +43,7 @@ async def prepare_editable_draft(ports: Ports, context: StepContext) -> Prepared
 
 async def _in_language_of(post: LivePost, site: WordPress, params: PublishParams) -> WordPress:
     """Polylang would copy the post's terms into the language of a draft that has another one."""
-    if site.structure is None:
+    if site.structure is None or site.structure.had_no_languages():
         return site
     known = {"url": post.url, "categories": post.category_ids}
     language = await choose_language(site, site.structure, replace(params, fields=None), known, None)
