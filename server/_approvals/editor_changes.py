@@ -7,18 +7,15 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from execution.core._editor_changes import corrected_fields, latest_revision
-from execution.core.command import SagaState, parse_params
+from execution.core.command import SagaState
 from execution.engine.gates import approval_subject
-from execution.engine.observer import step_context
-from execution.sagas.publishing._content.picture_markup import with_pictures
-from execution.sagas.publishing._steps.draft_revision import revised_subject
 from execution.store.connection import Connection
 from execution.text._json_ld.documents import all_nodes, documents_in, short_name, values_of, without_plain_scripts
 from execution.text._json_ld.page_text import readable
 from execution.text.notices import quote_excerpt
 from server._approvals.diff import GONE
 from server._approvals.html_text import readable_lines
-from server._approvals.live_article import read_referenced_text
+from server._approvals.live_article import content_as_saved, read_referenced_text, with_revision
 from server.installation import Installation
 
 TEXT_FIELDS: Final = ("title", "content", "excerpt", "meta_description")
@@ -41,7 +38,7 @@ def read_editor_changes(at: Installation, conn: Connection, saga: SagaState) -> 
     if not names:
         return {}
     signed = approval_subject(saga.approvals[-1])
-    revised = revised_subject(signed)
+    revised = with_revision(signed)
     proposed = {**signed, **_values_kept_by_edit(signed)}
     changes: dict[str, ValueChange] = {}
     for name in (*TEXT_FIELDS, *TERM_FIELDS, COVER):
@@ -60,18 +57,6 @@ def _values_kept_by_edit(subject: Mapping[str, Any]) -> dict[str, Any]:
         return {}
     written = {name.replace("featured_media", COVER) for name in subject["edits"]}
     return {name: value for name, value in subject.get("replaces", {}).items() if name not in written}
-
-
-def content_as_saved(at: Installation, conn: Connection, saga: SagaState, reference: str) -> str:
-    """Return a command's content with the URLs of its uploaded pictures, as its draft has it."""
-    html = read_referenced_text(conn, reference)
-    root = saga.root
-    definition = at.catalog.find(root.command_type, root.definition_version)
-    if definition is None or definition.pivot is None or (pivot := saga.find_part(definition.pivot.name)) is None:
-        return html
-    plan = parse_params(root.params)["plan"]
-    context = step_context(saga, definition, pivot.command_id, installation=at.identity.installation, plan=plan)
-    return with_pictures(html, context)
 
 
 def plain_text_of(name: str, value: str) -> str:

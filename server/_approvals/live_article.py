@@ -6,10 +6,11 @@ import json
 from collections.abc import Mapping
 from typing import Any, Final
 
-from execution.core.command import Command, SagaState
+from execution.core.command import Command, SagaState, parse_params
 from execution.core.identity import ARTICLE
 from execution.core.states import Verdict
 from execution.engine.gates import approval_subject
+from execution.engine.observer import step_context
 from execution.store._batches.lockstep import read_each
 from execution.store._commands import registry
 from execution.store.connection import Connection
@@ -67,6 +68,28 @@ def with_revision(subject: dict[str, Any]) -> dict[str, Any]:
     from execution.sagas.publishing._steps.draft_revision import revised_subject
 
     return revised_subject(subject)
+
+
+def content_as_saved(at: Installation, conn: Connection, saga: SagaState, reference: str) -> str:
+    """Return a command's content with the URLs of its uploaded pictures, as its draft has it."""
+    from execution.sagas.publishing._content.picture_markup import with_pictures
+
+    html = read_referenced_text(conn, reference)
+    root = saga.root
+    definition = at.catalog.find(root.command_type, root.definition_version)
+    if definition is None or definition.pivot is None or (pivot := saga.find_part(definition.pivot.name)) is None:
+        return html
+    plan = parse_params(root.params)["plan"]
+    context = step_context(saga, definition, pivot.command_id, installation=at.identity.installation, plan=plan)
+    return with_pictures(html, context)
+
+
+def cover_label(subject: Mapping[str, Any]) -> str:
+    """Name a subject's featured image by its ID in the media library, as an editor's choice is named."""
+    from execution.sagas.publishing._content.pictures import library_label
+
+    image = subject.get("image")
+    return (library_label(image["media_id"]) if image else subject.get("featured_image")) or ""
 
 
 def _approved_fields(saga: SagaState) -> dict[str, Any]:

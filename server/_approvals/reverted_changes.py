@@ -11,7 +11,6 @@ from typing import Any, Final
 from execution.core._decisions.stale_gates import pivot_done
 from execution.core.command import SagaState
 from execution.engine.gates import approval_subject
-from execution.sagas.publishing._content.pictures import library_label
 from execution.store._batches.lockstep import read_each
 from execution.store._commands import registry
 from execution.store._objects import history as object_history
@@ -22,11 +21,10 @@ from server._approvals.editor_changes import (
     COVER,
     TERM_FIELDS,
     ValueChange,
-    content_as_saved,
     plain_text_of,
     read_editor_changes,
 )
-from server._approvals.live_article import with_revision
+from server._approvals.live_article import content_as_saved, cover_label, with_revision
 from server._approvals.request import RequestScreen, field_label
 from server.installation import Installation
 
@@ -97,9 +95,7 @@ def reverted_changes(at: Installation, conn: Connection, screen: RequestScreen) 
 
 def _written_values(screen: RequestScreen) -> dict[str, Any]:
     subject = screen.subject
-    values = {**subject, "content": screen.proposed}
-    if image := subject.get("image"):
-        values[COVER] = library_label(image["media_id"])
+    values = {**subject, "content": screen.proposed, COVER: cover_label(subject)}
     if "edits" not in subject:
         return values
     written = {"content", *(name.replace("featured_media", COVER) for name in subject["edits"])}

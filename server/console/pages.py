@@ -358,7 +358,7 @@ async def _diffs_of_corrections(visit: OperatorRequest, shown: approvals.Request
     """Compare each field that an editor changed in the draft with the proposal."""
     if "revision" not in shown.subject:
         return {}
-    from server._approvals.editor_changes import read_editor_changes  # it imports the publishing saga
+    from server._approvals.editor_changes import read_editor_changes  # few requests need it
 
     changes = await visit.at.store.read(lambda conn: read_editor_changes(visit.at, conn, shown.saga))
     diffs: dict[str, list[DiffPassage]] = {}
