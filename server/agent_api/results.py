@@ -179,7 +179,7 @@ class CommandStatus(ResultWithMedia):
     nested_sagas: list[Step] | None = None
     calls: dict[str, str] | None = Field(default=None, description="a plan's call numbers by state")
     warnings: list[str] | None = Field(default=None, description="where readers get something other than you sent")
-    editor_changes: list[str] | None = Field(default=None, description="keep these: read for_edit before a new version")
+    editor_changes: SkipJsonSchema[list[str] | None] = None
     state: str
     phase: str | None = None
     done: bool
