@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from execution.admission.new_saga import ARTIFACT
@@ -15,9 +16,10 @@ from execution.core.outcomes import CannotTell
 from execution.ports.artifacts import WritableArtifacts
 from execution.ports.media import DownloadFailed
 from execution.proposal import IntakeRefused
-from execution.text._copies.markup import absolute_url, plain_markup, without_optional_end_tags
+from execution.text._copies.markup import PlainMarkup, absolute_url, plain_markup, without_optional_end_tags
 from execution.text._copies.metadata import without_metadata
 from execution.text._copies.pictures import UnusablePicture, convert_picture, picture_problem
+from execution.text._copies.shortening import shorten
 from execution.text._copies.sources import hosted_url, length_with_urls, picture_sources, stored_sources, text_length
 from execution.text._images import image_type
 from execution.text._plurals import list_first, plural
@@ -28,6 +30,15 @@ if TYPE_CHECKING:
 ReadPicture = Callable[[str], Awaitable[bytes | DownloadFailed]]
 _NAMED_MAX: Final = 8
 _NO_METADATA: Final = "Its pictures have no metadata, such as the camera, the location or a copyright notice."
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Form:
+    is_lean: bool
+    lists_addresses: bool
+
+
+_FORMS: Final = tuple(_Form(is_lean=lean, lists_addresses=lists) for lists in (True, False) for lean in (False, True))
 
 
 class CopyMaker:
@@ -57,28 +68,24 @@ class CopyMaker:
             elif limit.kind == "picture" and value == self._article["picture"]:
                 pictures[name] = await self._fit_featured_image(name, value, limit)
             elif limit.kind == "text" and limit.chars_max and text_length(value) > limit.chars_max:
-                texts[name] = _shorten(value, limit.chars_max)
+                texts[name] = shorten(value, limit.chars_max)
                 self.losses.append(f"The {name} is shortened from {text_length(value)} characters to: {texts[name]}")
         return StepCopy(texts=texts, pictures=pictures, html=html, inline=inline, changes=self._changes)
 
     async def _fit_html(self, html: str, limit: ArgumentLimits) -> str:
         pictures = await self._fit_inline_pictures(html, limit)
-        markup = await asyncio.to_thread(plain_markup, html, self._article["url"], pictures, is_lean=False)
-        lean = await asyncio.to_thread(plain_markup, html, self._article["url"], pictures, is_lean=True)
-        for fitted in (markup.html, lean.html, without_optional_end_tags(lean.html)):
-            length = length_with_urls(fitted, URL_CHARS)
-            if limit.chars_max is None or length <= limit.chars_max:
-                break
-        else:
-            raise _too_long(length, limit)
-
-        styling = (
-            "the least styling, so that it fits" if fitted != markup.html else "plain styling instead of the site's"
-        )
+        fitted, markup, form = await asyncio.to_thread(_fitting_markup, html, self._article["url"], pictures, limit)
+        length = length_with_urls(fitted, URL_CHARS)
+        styling = "the least styling, so that it fits" if form.is_lean else "plain styling instead of the site's"
         self._changes.append(f"The copy has {styling}. Its HTML has up to {length:,} characters.")
         if markup.unlinked:
             links = f"{markup.unlinked} {plural('link', markup.unlinked)}"
             self._changes.append(f"It has plain text for {links} that would work only on the article's own page.")
+        removed = f"The system removes {len(markup.addresses)} {plural('link', len(markup.addresses))} to other sites"
+        if markup.addresses and form.lists_addresses:
+            self._changes.append(f"{removed}, so the copy ends with their addresses as numbered notes.")
+        elif markup.addresses:
+            self.losses.append(f"{removed}, and their addresses do not fit its limit. Readers get only their text.")
         if markup.missing:
             self.losses.append(f"The copy lacks what only the site can show: {list_first(markup.missing, _NAMED_MAX)}.")
         return fitted
@@ -132,11 +139,19 @@ class CopyMaker:
         return ARTIFACT + await artifacts.put(content, media_type=media_type, now_ms=self._env.clock.now_ms())
 
 
-def _shorten(text: str, chars_max: int) -> str:
-    start = text[: chars_max - 1]
-    while text_length(start) >= chars_max:
-        start = start[:-1]
-    return f"{start.rstrip()}…"
+def _fitting_markup(
+    html: str, url: str, pictures: Mapping[str, str], limit: ArgumentLimits
+) -> tuple[str, PlainMarkup, _Form]:
+    """Return the first form of the copy that fits. Styling goes before addresses do. Raises IntakeRefused."""
+    for form in _FORMS:
+        markup = plain_markup(
+            html, url, pictures, is_lean=form.is_lean, link_hosts=limit.link_hosts, lists_addresses=form.lists_addresses
+        )
+        for fitted in (markup.html, without_optional_end_tags(markup.html)) if form.is_lean else (markup.html,):
+            length = length_with_urls(fitted, URL_CHARS)
+            if limit.chars_max is None or length <= limit.chars_max:
+                return fitted, markup, form
+    raise _too_long(length, limit)
 
 
 def _too_long(length: int, limit: ArgumentLimits) -> IntakeRefused:

@@ -5,18 +5,23 @@ import contextlib
 import html
 import io
 import re
+from urllib.parse import quote
 
 import pytest
 from PIL import Image
 
+from execution.sagas.publishing._content.content import render
 from execution.text._copies import pictures
 from execution.text._copies.markup import plain_markup
+from execution.text._copies.shortening import shorten
 from server.console.app import console_app
 from tests.e2e.real import WorkerProcess
 from tests.e2e.world import Home
 from tests.editorial.steps import swap
 from tests.server.console.visitor import Visitor
 from tests.support.added_steps import states
+from tests.support.availability import require_services
+from tests.support.browser import browser, missing_browser
 from tests.support.pictures import data_url, png, png_of_rows
 from tests.support.sampling import sampled
 from tests.support.step_runs import asking_step, finish, new_run
@@ -50,7 +55,8 @@ async def check_article(chain, article):
     assert states(done) == ARRIVED, done
     post = (await chain.room.person.get(f"posts/{post_id}?context=edit")).json()["content"]["raw"]
     copy = account.published.pop()
-    assert characters(copy["content"]) == characters(post)
+    without_notes = re.sub(r"<sup>\[2\]</sup>|<hr><p>\[2\] \S+/about/</p>", "", copy["content"])
+    assert characters(without_notes) == characters(post)
     assert len(set(account.pictures_in(copy))) == len(article.pictures)
     assert article.title.startswith(copy["title"].removesuffix("…"))
     return post, copy
@@ -105,6 +111,71 @@ async def test_the_approver_sees_the_files_that_wechat_gets(chain):
     assert "no such copy" in (await visitor.get(frame[:-64] + other[-64:])).text
     assert states(await chain.run(proposed)) == ARRIVED
     assert seen == list(chain.account.pictures.values())
+
+
+LINKS = (
+    "见[文档](https://a.example/docs?x=1&y=2)[^1]、[同一页](https://a.example/docs?x=1&y=2)、https://b.example/ 和"
+    "[旧文](https://mp.weixin.qq.com/s/old)。\n\nhttps://c.example/page\n\n`[embed]x[/embed]`\n\n[^1]: 注"
+)
+
+
+async def test_readers_get_the_addresses_of_the_links_that_wechat_removes(chain):
+    proposed = await propose(chain, Article("链接", LINKS))
+    assert all("addresses as numbered notes" in screen for screen in await chain.screens(proposed))
+    assert (await chain.shown(proposed))["subject"]["added_steps"]["steps"][0]["losses"] == []
+    await chain.run(proposed)
+    (copy,) = chain.account.published
+    shown = characters(copy["content"])
+    assert shown.startswith("见文档[2][1]、同一页[2]、https://b.example/和旧文。https://c.example/page[embed]x[/embed]")
+    assert shown.endswith("[2]https://a.example/docs?x=1&y=2")
+    assert re.findall('href="([^"]+)', copy["content"]) == ["https://mp.weixin.qq.com/s/old"]
+
+
+async def test_a_copy_goes_without_the_addresses_that_do_not_fit(chain):
+    proposed = await propose(chain, Article("链接", f"[文档](https://a.example/{'x' * 200})" + "茶" * 19_900))
+    assert all("addresses do not fit" in screen for screen in await chain.screens(proposed))
+    await chain.run(proposed)
+    assert [characters(copy["content"]) for copy in chain.account.published] == ["文档" + "茶" * 19_900]
+
+
+@pytest.mark.parametrize(
+    ("title", "shortened"),
+    [
+        (
+            "在生产环境里让智能体安全地写入数据并且完成可靠事务\uff1aCommand 模式与 Saga 的实践",
+            "在生产环境里让智能体安全地写入数据并且完成可靠事务…",
+        ),
+        (
+            "在生产环境里让智能体安全地写入数据之后\uff0c怎样完成一次真正可靠的分布式事务",
+            "在生产环境里让智能体安全地写入数据之后…",
+        ),
+        ("Reliable transactions for distributed systems", "Reliable transactions for…"),
+        ("What changed in PostgreSQL 17.10.2 for us", "What changed in PostgreSQL…"),
+        ("x" * 40, "x" * 31 + "…"),
+        ("👩\u200d🌾" * 9, "👩\u200d🌾" * 6 + "…"),
+    ],
+)
+def test_a_title_is_cut_at_a_word_or_a_punctuation_mark(title, shortened):
+    assert shorten(title, 32) == shortened
+
+
+@pytest.mark.services
+def test_a_copy_is_no_wider_than_a_phone(tmp_path):
+    require_services(missing=missing_browser())
+    word = "max_prepared_transactions_per_connection_pool_member"
+    source = (
+        f"## {word}\n\n见 https://a.example/{word} 和[文档](https://b.example/{word})。\n\n- > `{word}`\n\n"
+        f"```\nset {word}=1\n```\n\n{'|connection' * 8}|\n{'|-' * 8}|\n{'|三十秒' * 8}|\n\n![宽](wide.png)"
+    )
+    stored = render(source.encode(), "markdown").html
+    sources = {"wide.png": data_url(picture("png", size=(1200, 200)))}
+    with browser(tmp_path) as window:
+        window.resize(360, 900)
+        for is_lean in (False, True):
+            copy = plain_markup(stored, "https://blog.example/a/", sources, is_lean=is_lean, link_hosts=[])
+            page = f'<!doctype html><meta name="viewport" content="width=device-width">{copy.html}'
+            window.open(f"data:text/html;charset=utf-8,{quote(page)}")
+            assert window.run("return document.documentElement.scrollWidth") == 360
 
 
 async def test_a_picture_on_another_host_is_not_fetched_and_is_named_as_lost(chain):

@@ -17,6 +17,7 @@ class ArgumentLimits:
     """What a system accepts as one argument. For HTML, `formats` and `bytes_max` apply to each of its pictures.
 
     setting: the setting that raises `chars_max`. hosts: the system's own, whose pictures need no upload.
+    link_hosts: the only hosts whose links the system keeps; None if it keeps all.
     """
 
     kind: Literal["text", "html", "picture"]
@@ -25,6 +26,7 @@ class ArgumentLimits:
     formats: Sequence[str] = ()
     bytes_max: int | None = None
     hosts: Sequence[str] = ()
+    link_hosts: Sequence[str] | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from html import escape
 from typing import Final
 from urllib.parse import urldefrag, urljoin
 
+from execution.text._as_written.scripts import CJK_LETTERS
+from execution.text._copies.addresses import AddressNotes
 from execution.text._copies.sources import source_of
 from execution.text.html_tokens import BLOCK_LEVEL, VOID, HtmlTag, decode_entities, tokenize_with_source
 
 SCROLLING_SECTION: Final = '<section style="overflow-x:auto">'
 """Lets a wide table scroll on a phone."""
+_WRAPPING_SECTION: Final = '<section style="overflow-wrap:break-word">'
+_LONG_WORD: Final = re.compile(rf"[^ \t\r\n{CJK_LETTERS}]{{20}}")
+"""A URL or a name in code can be wider than a phone. Only a copy with such a word spends room on wrapping it."""
 _KEPT_NAMES: Final = (
     "b blockquote br caption code dd dl dt h1 h2 h3 h4 h5 h6 hr i li mark ol p pre q rp rt ruby s small sub sup "
     "table td th tr u ul"
@@ -54,23 +59,41 @@ _OPTIONAL_END_TAG: Final = re.compile(
     r"|</(?:li|td|th|tr)>(?=</?(?:li|ul|ol|td|th|tr|table)[ >])"
 )
 _SPACES: Final = " \t\r\n\f"
+_EMBED: Final = re.compile(r"\[embed\b[^\[\]]*+\]([^\[\]]*+)\[/embed\]")
 _BLOCK_NAME: Final = re.compile(r"<!--\s+wp:([a-z0-9/_-]{1,80})")
 _SHORTCODE: Final = re.compile(r"\[(?:/([a-z][\w-]{0,40})\]|([a-z][\w-]{0,40}) [a-z_]{1,40}=)", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlainMarkup:
-    """`missing` names what only the site can show. `unlinked` counts the links that became plain text."""
+    """`missing` names what only the site can show. `unlinked` counts the links that became plain text.
+
+    addresses: the targets of the links that the system removes, unless their text shows them.
+    """
 
     html: str
     missing: list[str]
     unlinked: int
+    addresses: list[str]
 
 
-def plain_markup(html: str, url: str, pictures: Mapping[str, str], *, is_lean: bool) -> PlainMarkup:
-    """Rewrite the article at `url`. A picture without a new source in `pictures` is replaced by its alt text."""
+def plain_markup(
+    html: str,
+    url: str,
+    pictures: Mapping[str, str],
+    *,
+    is_lean: bool,
+    link_hosts: Sequence[str] | None = None,
+    lists_addresses: bool = True,
+) -> PlainMarkup:
+    """Rewrite the article at `url`. A picture without a new source in `pictures` is replaced by its alt text.
+
+    If the system keeps only links to `link_hosts`, the others become text, with numbered notes if `lists_addresses`.
+    """
+    notes = AddressNotes(html, link_hosts, is_listed=lists_addresses)
+    styles = _LEAN_STYLES if is_lean else _FULL_STYLES
     # WordPress turns the line breaks of a text without blocks into markup only when it shows the post.
-    writer = _Writer(url, pictures, _LEAN_STYLES if is_lean else _FULL_STYLES, breaks_lines="<!-- wp:" not in html)
+    writer = _Writer(url, pictures, styles, notes, breaks_lines="<!-- wp:" not in html)
     is_readable = True
     for piece, written in tokenize_with_source(html):
         if isinstance(piece, HtmlTag):
@@ -97,10 +120,22 @@ def absolute_url(base: str, target: str) -> str:
 
 
 class _Writer:
-    def __init__(self, url: str, pictures: Mapping[str, str], styles: Mapping[str, str], *, breaks_lines: bool) -> None:
+    def __init__(
+        self,
+        url: str,
+        pictures: Mapping[str, str],
+        styles: Mapping[str, str],
+        notes: AddressNotes,
+        *,
+        breaks_lines: bool,
+    ) -> None:
         self._url = url
         self._pictures = pictures
         self._styles = styles
+        self._notes = notes
+        self._removed_link = ""
+        self._link_text: list[str] = []
+        self._has_long_word = False
         self._breaks_lines = breaks_lines
         self._parts: list[str] = []
         self._pending_text: list[str] = []
@@ -110,9 +145,14 @@ class _Writer:
         self._open: set[str] = set()
 
     def finish(self) -> PlainMarkup:
-        self._write("", ends_line=True)
+        self._add_link("")
+        listing = self._notes.listing()
+        self._write(listing, ends_line=True)
+        html = "".join(self._parts)
+        if self._has_long_word or listing:
+            html = f"{_WRAPPING_SECTION}{html}</section>"
         missing = list(dict.fromkeys(self._missing))
-        return PlainMarkup(html="".join(self._parts), missing=missing, unlinked=self._unlinked)
+        return PlainMarkup(html=html, missing=missing, unlinked=self._unlinked, addresses=list(self._notes.numbers))
 
     def note_comment(self, comment: str) -> None:
         """A block without content is made by the site each time that it shows the post."""
@@ -122,8 +162,12 @@ class _Writer:
 
     def add_text(self, written: str) -> None:
         if self._open.isdisjoint({"pre", "code"}):
+            written = _EMBED.sub(r"\1", written)
             self._missing += [f"the shortcode [{end or start}]" for end, start in _SHORTCODE.findall(written)]
-        self._pending_text.append(decode_entities(written))
+        text = decode_entities(written)
+        self._pending_text.append(text)
+        if self._removed_link:
+            self._link_text.append(text)
 
     def add_tag(self, tag: HtmlTag) -> None:
         name = _RENAMED.get(tag.name, tag.name)
@@ -168,12 +212,19 @@ class _Writer:
         if "a" in self._open:
             self._write("</a>")
             self._open.remove("a")
+        if self._removed_link and (mark := self._notes.mark_for(self._removed_link, "".join(self._link_text))):
+            self._write(mark)
+        self._removed_link = ""
+        self._link_text = []
         if not target:
             return
         url = absolute_url(self._url, target)
         is_on_page = "#" in target and urldefrag(url).url == self._url
         if is_on_page or not url.lower().startswith(("http://", "https://", "mailto:", "tel:")):
             self._unlinked += 1
+            return
+        if not self._notes.keeps_link(url):
+            self._removed_link = url
             return
         self._write(self._start_tag("a", {"href": url}))
         self._open.add("a")
@@ -189,6 +240,7 @@ class _Writer:
         text = escape("".join(self._pending_text), quote=False)
         if "pre" not in self._open:
             text = self._without_spare_spaces(text, ends_line=ends_line)
+        self._has_long_word = self._has_long_word or _LONG_WORD.search(text) is not None
         self._parts += [text, tag]
         self._pending_text = []
         self._starts_line = ends_line

@@ -24,6 +24,7 @@ def argument_limits(declaration: Declaration, scope: Scope) -> dict[str, Argumen
             formats=table.formats,
             bytes_max=_number(f"limits.{name}.bytes_max", table.bytes_max, scope),
             hosts=declaration.picture_hosts,
+            link_hosts=table.link_hosts,
         )
     return limits
 

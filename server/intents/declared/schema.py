@@ -460,6 +460,8 @@ class LimitsTable(DeclarationTable):
     """The formats of a picture, or of each one in the HTML. Remit converts only to `jpeg` and `png`."""
     bytes_max: int | str | None = None
     """The greatest size of such a picture."""
+    link_hosts: list[str] | None = None
+    """The only hosts whose links the system keeps in HTML. An article's copy lists the addresses of other links."""
 
 
 class ChangesTable(DeclarationTable):

@@ -156,6 +156,7 @@ class WeChat(Vendor):
             return error(45166, "invalid content")
         content = _OUTSIDE_PICTURE.sub("", article["content"])  # [get]
         content = re.sub(r"(?s)<script\b.*?</script>", "", content)  # [get]
+        content = re.sub(r'(?s)<a href="(?!https?://mp\.weixin\.qq\.com/)[^>]*>(.*?)</a>', r"\1", content)  # [reported]
         content = re.sub(r"(<img\b[^>]*?\s)src=", r"\1data-src=", content)  # [reported]
         return {"media_id": self.add_draft(**article | {"content": content})}
 
