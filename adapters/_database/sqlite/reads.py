@@ -43,9 +43,19 @@ class SqliteReader(Reader):
         """Run or explain a query."""
         if not is_masked:  # the first attempt was screened, and screening would replace the masks' authorizer
             await require_screened(session, sql)
-        notes = await quoted_name_warnings(session, tokenize(sql, "sqlite")) if '"' in sql else []
+        notes = await _quoted_name_notes(session, sql)
         result = await bounded_result(_rows(session, explain.of(sql) if explain else sql), self.settings)
         return with_notes(result, notes)
+
+
+async def _quoted_name_notes(session: Session, sql: str) -> list[str]:
+    if '"' not in sql:
+        return []
+    try:
+        text = tokenize(f"{sql}\n-- */", "sqlite")  # SQLite lets a comment stay open at the end
+    except Rejected:  # running it gives SQLite's own message
+        return []
+    return await quoted_name_warnings(session, text)
 
 
 async def _rows(session: Session, sql: str) -> AsyncGenerator[Row, None]:

@@ -42,6 +42,6 @@ async def test_a_write_warns_of_each_quoted_name_that_is_no_column(shop, sql, na
 
 async def test_a_read_has_a_note(shop):
     async with connected(shop) as agent:
-        misspelt = await agent.read("shop_sql", sql='SELECT id FROM customer WHERE "e_mail" IS NOT NULL')
+        misspelt = await agent.read("shop_sql", sql='SELECT id FROM customer WHERE "e_mail" IS NOT NULL /* open')
         correct = await agent.read("shop_sql", sql='SELECT "email" AS "e" FROM customer ORDER BY "e"')
     assert ("is not a column" in str(misspelt), "is not a column" in str(correct)) == (True, False)
