@@ -138,6 +138,14 @@ class ClockSkewError(CredentialError):
         return f"clock_skew: issuer clock {self.token_time_s}, our clock {self.our_time_s}"
 
 
+class ExpiredTokenError(CredentialError):
+    """The token's signature is valid, so its ID can be used to say how to replace it. It authorizes nothing."""
+
+    def __init__(self, token_id: str) -> None:
+        self.token_id = token_id
+        super().__init__(CredentialCode.EXPIRED, field="exp")
+
+
 class ScopeError(CapabilityError):
     """The credential is valid but does not cover the request (RFC 6750 `insufficient_scope`)."""
 

@@ -18,12 +18,11 @@ from functools import lru_cache
 from typing import Final, NoReturn
 
 from capabilities import strict_json
-from capabilities._expiry import ExpiredTokenError
 from capabilities._grouped_details import group_details
 from capabilities._place_lists import expand_place_lists, with_place_lists
 from capabilities._reads import read_details, split_reads
 from capabilities.details import DETAILS_MAX, SCHEDULE_S_MAX, AuthorizationDetail, Details, GrantAction, parse_details
-from capabilities.errors import ClockSkewError, CredentialCode, CredentialError
+from capabilities.errors import ClockSkewError, CredentialCode, CredentialError, ExpiredTokenError
 from capabilities.identifiers import IdPrefix, is_id, is_principal
 from capabilities.jwks import KeyLookup
 from capabilities.jws import TOKEN_CHARS_MAX, authenticate

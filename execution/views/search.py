@@ -13,8 +13,15 @@ from execution.store._commands import registry
 from execution.store._commands.attachments import readable_params
 from execution.store._commands.registry import PageCursor
 from execution.store._objects import history as object_history
-from execution.store._objects.letter_i import with_plain_i
-from execution.store._objects.search import OPEN, SearchCandidate, candidates, exact_matches, fold_text, text_of_command
+from execution.store._objects.search import (
+    OPEN,
+    SearchCandidate,
+    candidates,
+    exact_matches,
+    fold_text,
+    text_of_command,
+    with_plain_i,
+)
 from execution.store.connection import Connection
 from execution.views.summary import summarize_saga
 

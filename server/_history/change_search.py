@@ -19,8 +19,8 @@ from execution.proposal import CommandView
 from execution.store._access import authority
 from execution.store._commands import registry, requests
 from execution.store._objects import name_index
-from execution.store._objects.letter_i import with_plain_i
 from execution.store._objects.name_index import NEWEST, RootRow, Write
+from execution.store._objects.search import with_plain_i
 from execution.store.connection import Connection
 from execution.text._plurals import plural
 from execution.views._history.changed_objects import (

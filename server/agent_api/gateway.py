@@ -18,10 +18,9 @@ from typing import Any, Final, Protocol
 
 from _remit.error_codes import ErrorCode
 from capabilities._access_limits import NO_LIMITS, AccessLimits
-from capabilities._expiry import ExpiredTokenError
 from capabilities.credential import tokens_in
 from capabilities.details import DETAILS_MAX, AuthorizationDetail, GrantAction, IntentName
-from capabilities.errors import CredentialError, KeyFileError, ScopeCode, ScopeError
+from capabilities.errors import CredentialError, ExpiredTokenError, KeyFileError, ScopeCode, ScopeError
 from capabilities.revocation import RevocationScope, scopes_of, token_scope
 from capabilities.scope import find_detail, may_query, permits, query_scopes
 from capabilities.token import Capability, Claims, TokenVerifier

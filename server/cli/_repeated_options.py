@@ -5,31 +5,19 @@ The parser keeps the last value, so `remit undo --agent a --agent b` would silen
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from typer.core import TyperOption
 
 from _remit.error_codes import ErrorCode
-from server.cli.index import SECTIONS, current_name
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
     from server.cli._typer_internals import Command, Context
 
-_STRICT_COMMANDS: Final = frozenset(
-    {
-        *SECTIONS["Approve and repair"],
-        *SECTIONS["Manage access"],
-        *("token", "login", "up", "service", "wrap", "unwrap", "restore", "confirm-move"),
-    }
-)
-_READING_SUBCOMMANDS: Final = frozenset({"ls", "show", "status", "inspect", "header"})
-
 
 def refuse_repeated_options(command: Command, ctx: Context, arguments: list[str]) -> None:
     """Check arguments that the command has parsed. Raises CommandFailed, without the values, which may be secret."""
-    if ctx.resilient_parsing or not _is_strict(ctx):
-        return
     options = [each for each in command.params if isinstance(each, TyperOption) and not each.multiple]
     given = _all_values(command, ctx, options, arguments)
     for option in options:
@@ -37,14 +25,6 @@ def refuse_repeated_options(command: Command, ctx: Context, arguments: list[str]
             message = f"{option.opts[0]} takes one value, but was given different ones."
             fix = "Nothing was changed. Give it once. If you meant each of them, run the command once for each."
             raise CommandFailed(ErrorCode.USAGE, message, fix, ExitCode.USAGE)
-
-
-def _is_strict(ctx: Context) -> bool:
-    names: list[str] = []
-    while ctx.parent is not None:
-        names.insert(0, ctx.command.name or "")
-        ctx = ctx.parent
-    return bool(names) and current_name(names[0]) in _STRICT_COMMANDS and _READING_SUBCOMMANDS.isdisjoint(names[1:])
 
 
 def _all_values(

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, ClassVar, Final
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from server.cli._repeated_options import refuse_repeated_options
 from server.cli.index import _EVERYDAY, SECTIONS, current_name
 
 if TYPE_CHECKING:
@@ -236,6 +235,14 @@ _ALIASES: Final = {
     "problem": ("review",),
     "approver": ("operator",),
 }
+_STRICT_COMMANDS: Final = frozenset(
+    {
+        *SECTIONS["Approve and repair"],
+        *SECTIONS["Manage access"],
+        *("token", "login", "up", "service", "wrap", "unwrap", "restore", "confirm-move"),
+    }
+)
+_READING_SUBCOMMANDS: Final = frozenset({"ls", "show", "status", "inspect", "header"})
 
 
 class _PlainCommand(TyperCommand):
@@ -246,7 +253,10 @@ class _PlainCommand(TyperCommand):
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
         typed = list(args)  # parsing empties the list
         remaining = super().parse_args(ctx, args)
-        refuse_repeated_options(self, ctx, typed)
+        if _grants_stops_or_undoes(_command_names(ctx)) and not ctx.resilient_parsing:
+            from server.cli._repeated_options import refuse_repeated_options
+
+            refuse_repeated_options(self, ctx, typed)
         return remaining
 
     def collect_usage_pieces(self, ctx: Context) -> list[str]:
@@ -256,6 +266,16 @@ class _PlainCommand(TyperCommand):
 
     def format_options(self, ctx: Context, formatter: HelpFormatter) -> None:
         _write_parameters(self, self.sections, ctx, formatter)
+
+
+def _grants_stops_or_undoes(names: list[str]) -> bool:
+    """Whether the command with these words refuses two values for an option that takes one."""
+    return bool(names) and current_name(names[0]) in _STRICT_COMMANDS and _READING_SUBCOMMANDS.isdisjoint(names[1:])
+
+
+def _command_names(ctx: Context) -> list[str]:
+    """Return the words that name the running command, without `remit`."""
+    return [] if ctx.parent is None else [*_command_names(ctx.parent), ctx.command.name or ""]
 
 
 def with_sections(flags_by_heading: Mapping[str, str]) -> type[TyperCommand]:

@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from sqlalchemy import Connection, and_, delete, func, insert, or_, select, update
 
 from execution.store import schema
-from execution.store._objects.letter_i import DOT, DOTLESS_I
+from execution.store._objects.search import DOT, DOTLESS_I
 
 LOCKS: Final = ("search blocks",)
 NO_BLOCK: Final = 0

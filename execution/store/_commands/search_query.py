@@ -12,7 +12,7 @@ from sqlalchemy import ColumnElement, Connection, and_, false, func, or_, select
 from execution.core._plans.groups import GROUP_KIND, link_of
 from execution.store import schema
 from execution.store._commands.search_blocks import blocks_to_search
-from execution.store._objects.letter_i import DOTLESS_I, DOTTED_I
+from execution.store._objects.search import DOTLESS_I, DOTTED_I
 from execution.store._sql.rows import COMMAND
 
 FEW_MATCHES_MAX: Final = 64

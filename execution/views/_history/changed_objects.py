@@ -15,8 +15,7 @@ from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.read_back import NEW_KEYS
 from execution.core._plans.groups import is_group
 from execution.core.command import SagaState, parse_receipt
-from execution.store._objects.letter_i import DOTTED_I, with_plain_i
-from execution.store._objects.search import fold_text
+from execution.store._objects.search import DOTTED_I, fold_text, with_plain_i
 from execution.text._whole_words import has_words
 from execution.views._results.change_lists import signed_changes
 

@@ -30,8 +30,8 @@ from execution.proposal import CommandView
 from execution.store._commands import journal, registry
 from execution.store._commands.registry import PageCursor
 from execution.store._objects import name_index
-from execution.store._objects.letter_i import with_plain_i
 from execution.store._objects.name_index import RootRow
+from execution.store._objects.search import with_plain_i
 from execution.store.connection import Connection
 from execution.text.timestamps import format_timestamp
 from execution.views._history.changed_objects import (
