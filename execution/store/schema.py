@@ -755,6 +755,11 @@ SEARCH_TEXTS: Final = Table(
 _KEEP_NO_SAMPLES: Final = DDL("ALTER TABLE search_texts ALTER COLUMN text SET STATISTICS 0")  # type: ignore[no-untyped-call]  # untyped in SQLAlchemy
 event.listen(SEARCH_TEXTS, "after_create", _KEEP_NO_SAMPLES.execute_if(dialect="postgresql"))
 
+# The Turkish forms of the letter i, as the folded texts of a search store them.
+DOT: Final = "\N{COMBINING DOT ABOVE}"
+DOTTED_I: Final = f"i{DOT}"
+DOTLESS_I: Final = "\N{LATIN SMALL LETTER DOTLESS I}"
+
 SEARCH_FILTERS: Final = Table(
     "search_filters",
     METADATA,

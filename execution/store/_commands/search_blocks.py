@@ -17,7 +17,6 @@ from typing import Final, NamedTuple
 from sqlalchemy import Connection, and_, delete, func, insert, or_, select, update
 
 from execution.store import schema
-from execution.store._objects.search import DOT, DOTLESS_I
 
 LOCKS: Final = ("search blocks",)
 NO_BLOCK: Final = 0
@@ -51,7 +50,7 @@ def blocks_to_search(conn: Connection, words: Sequence[str]) -> list[int]:
     if any("i" in word for word in words):
         # The filters have other fragments for a dotted or dotless i, so only the letters between are certain there.
         between = [part for word in words for part in word.split("i") if part]
-        for mark in (DOT, DOTLESS_I):
+        for mark in (schema.DOT, schema.DOTLESS_I):
             if marked := _passing_blocks(conn, [mark]):
                 blocks |= (marked & _passing_blocks(conn, between)) if between else marked
     return [NO_BLOCK, *sorted(blocks)]

@@ -12,7 +12,6 @@ from sqlalchemy import ColumnElement, Connection, and_, false, func, or_, select
 from execution.core._plans.groups import GROUP_KIND, link_of
 from execution.store import schema
 from execution.store._commands.search_blocks import blocks_to_search
-from execution.store._objects.search import DOTLESS_I, DOTTED_I
 from execution.store._sql.rows import COMMAND
 
 FEW_MATCHES_MAX: Final = 64
@@ -82,7 +81,7 @@ class TextQuery:
 
 def _comparable(column: ColumnElement[str], word: str) -> ColumnElement[str]:
     """Apply `with_plain_i` where it can matter. Stored texts keep each form of the letter."""
-    return func.replace(func.replace(column, DOTTED_I, "i"), DOTLESS_I, "i") if "i" in word else column
+    return func.replace(func.replace(column, schema.DOTTED_I, "i"), schema.DOTLESS_I, "i") if "i" in word else column
 
 
 def _plans_of(conn: Connection, root_ids: Sequence[str]) -> list[str]:

@@ -24,9 +24,6 @@ OPEN: Final = "open"
 """Selects every unfinished command."""
 BATCH_MIN: Final = 64
 BATCH_MAX: Final = 2_048
-DOT: Final = "\N{COMBINING DOT ABOVE}"
-DOTTED_I: Final = f"i{DOT}"
-DOTLESS_I: Final = "\N{LATIN SMALL LETTER DOTLESS I}"
 
 
 class SearchCandidate(NamedTuple):
@@ -53,7 +50,7 @@ def fold_text(text: str) -> str:
 
 def with_plain_i(folded: str) -> str:
     """Replace the Turkish forms of i in a folded text. Folding keeps the capital's dot, and the dotless letter."""
-    return folded.replace(DOTTED_I, "i").replace(DOTLESS_I, "i")
+    return folded.replace(schema.DOTTED_I, "i").replace(schema.DOTLESS_I, "i")
 
 
 def text_of_command(object_id: str, params: Mapping[str, Any]) -> str:

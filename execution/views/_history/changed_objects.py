@@ -15,13 +15,14 @@ from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.read_back import NEW_KEYS
 from execution.core._plans.groups import is_group
 from execution.core.command import SagaState, parse_receipt
-from execution.store._objects.search import DOTTED_I, fold_text, with_plain_i
+from execution.store._objects.search import fold_text, with_plain_i
 from execution.text._whole_words import has_words
 from execution.views._results.change_lists import signed_changes
 
 _ROW: Final = "row"
 _TABLE_WORDS_MAX: Final = 3
 _PATH_PARTS_MAX: Final = 4
+_DOTTED_I: Final = fold_text("\N{LATIN CAPITAL LETTER I WITH DOT ABOVE}")
 _SPELLINGS_MAX: Final = 4
 _INITIAL_I: Final = re.compile(r"\bi")
 _RUN_MAX: Final = 100_000
@@ -190,6 +191,6 @@ def names_to_look_up(text: str) -> list[str]:
     """Return a normalized search text, and the marks of the commands that may have changed it without listing it."""
     plain = with_plain_i(text)
     # Earlier releases indexed a name only as it was spelled. A dotted capital is most likely at the start of a word.
-    dotted = [plain[: found.start()] + DOTTED_I + plain[found.end() :] for found in _INITIAL_I.finditer(plain)]
+    dotted = [plain[: found.start()] + _DOTTED_I + plain[found.end() :] for found in _INITIAL_I.finditer(plain)]
     unlisted = [_UNLISTED + group for spelling in (text, plain) for group in _first_words(spelling)]
     return list(dict.fromkeys([text, plain, *dotted[:_SPELLINGS_MAX], *unlisted]))
