@@ -34,7 +34,7 @@ from tests.e2e.world import ARTICLE, Home
 from tests.support.diagnostics import collecting, measuring
 
 END_MAX_S: Final = 60.0
-PUBLISHED: Final = "6fcbb55ed1d55df072c95259ba2779b2dbff5fdaf3e95a499760087c3066a889"
+PUBLISHED: Final = "e760364c09be44b223b09219e570549415585d66eda794f2b10df2dfcc038a9a"
 """SHA-256 of what `tools/list` says in a home as `init` makes it. Agents act on these words: they change on purpose."""
 FLOOD: Final = 150
 OWN_PLACES: Final = ("tokens", "operators", "keys", "secrets", "clients")

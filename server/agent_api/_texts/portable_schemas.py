@@ -36,8 +36,9 @@ _ANY_VALUE: Final[Schema] = {
         {"type": name, "items": {}} if name == "array" else {"type": name} for name in _KEYWORDS if name != "integer"
     ]
 }
-_SHORT_FORMS: Final = [{"type": [name, "null"]} for name in ("string", "number", "integer", "boolean")]
-"""These have no keyword that a client could attach to the wrong type, and they keep the brief tool list small."""
+_SHORT_TYPES: Final = [[name, "null"] for name in ("string", "number", "integer", "boolean")]
+_SHORT_RULES: Final = frozenset({"type", "maxLength", "pattern", "minimum", "maximum"})
+"""Clients convert a simple value or null with only these keywords correctly, and an `anyOf` would be longer."""
 
 
 def portable_schema(schema: Mapping[str, Any]) -> Schema:
@@ -46,7 +47,7 @@ def portable_schema(schema: Mapping[str, Any]) -> Schema:
 
 
 def _typed(schema: Schema) -> Schema:
-    if schema in _SHORT_FORMS:
+    if schema.get("type") in _SHORT_TYPES and schema.keys() & _RULES <= _SHORT_RULES:
         return schema
     annotations = {key: value for key, value in schema.items() if key not in _RULES}
     rules = {key: value for key, value in schema.items() if key in _RULES}
