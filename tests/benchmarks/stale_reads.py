@@ -1,6 +1,7 @@
 """Measures what comparing a write with its agent's reads costs, in the CPU time of a gateway and a worker together.
 
-Each round has a new agent for each case. The read of the written row is the oldest, so the search meets all others.
+Each round has a new agent, which proposes before and after its reads.
+The read of the written row is the oldest, so the search meets all others.
 """
 
 import asyncio
@@ -14,7 +15,8 @@ from tests.benchmarks.baselines import print_ratio
 from tests.support.connectors import connected, connector_home
 
 READS = 100
-ROUNDS = 15
+ROUNDS = 3
+PROPOSALS = 7
 RATIO_MAX = 1.15
 
 
@@ -32,26 +34,32 @@ async def measure(folder):
         f"CREATE TABLE item (id integer PRIMARY KEY, name text, price integer); INSERT INTO item VALUES {rows}"
     )
     await wrapped(desk, database)
-    numbers = itertools.count(1)
+    prices = itertools.count(1)
 
-    async def proposal_s(reads):
-        row = next(numbers)
+    async def propose(agent, row):
+        return await agent.propose("shop_sql", change(f"UPDATE item SET price = {next(prices)} WHERE id = {row}"))
+
+    async def proposal_s(agent, row):
+        began = time.process_time()
+        status = await propose(agent, row)
+        seconds = time.process_time() - began
+        assert status["state"] == "AWAITING_APPROVAL", status
+        withdrawal = {"command_id": status["command_id"], "wait_seconds": 20}
+        assert (await agent.send("propose_undo", withdrawal))["done"]
+        return seconds
+
+    before = []
+    after = []
+    for row in range(1, ROUNDS + 1):
         async with connected(desk, "--agent", f"agent{row}") as agent:
-            await agent.propose("shop_sql", change(f"UPDATE item SET name = 'Warm {row}' WHERE id = {10 * READS - 1}"))
-            for offset in range(reads):
+            await proposal_s(agent, row)  # warms up
+            before += [await proposal_s(agent, row) for _ in range(PROPOSALS)]
+            for offset in range(READS):
                 await agent.read("shop_sql", sql=f"SELECT * FROM item WHERE id = {row + offset}")
-            began = time.process_time()
-            status = await agent.propose("shop_sql", change(f"UPDATE item SET price = 1 WHERE id = {row}"))
-            seconds = time.process_time() - began
-            assert status["state"] == "AWAITING_APPROVAL", status
-            if reads:  # shows that the search reaches the oldest read
-                database.sql(f"UPDATE item SET price = 5 WHERE id = {row}")
-                status = await agent.propose("shop_sql", change(f"UPDATE item SET price = 2 WHERE id = {row}"))
-                assert status["error_code"] == "stale_read", status
-            return seconds
-
-    await proposal_s(2)  # warms up
-    rounds = [(await proposal_s(0), await proposal_s(READS)) for _ in range(ROUNDS)]
-    none, many = (statistics.median(each) for each in zip(*rounds, strict=True))
+            after += [await proposal_s(agent, row) for _ in range(PROPOSALS)]
+            database.sql(f"UPDATE item SET price = -1 WHERE id = {row}")
+            assert (await propose(agent, row))["error_code"] == "stale_read", "the search must reach the oldest read"
+    none = statistics.median(before)
+    many = statistics.median(after)
     print(f"  CPU time: {none * 1000:.1f} ms after no read, {many * 1000:.1f} ms after {READS}")
     print_ratio("no read", many / none, at_most=RATIO_MAX)
