@@ -142,10 +142,12 @@ def trusts_the_row_of_a_step(patch):
 
 
 def announces_a_withdrawn_article(patch):
+    sends_a_step_without_reading_the_post(patch)  # the read of the post would also stop the step
     patch.setattr(article_state, "lapse_reason", lambda *_: None)
 
 
 def sends_a_corrected_text(patch):
+    sends_a_step_without_reading_the_post(patch)  # the read of the post would also notice the edit
     patch.setattr(article_state, "compare_with_edit", lambda *_: StepNotice())
 
 
