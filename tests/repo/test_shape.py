@@ -23,6 +23,7 @@ BROAD_HANDLERS: Final = {
     "adapters/_database/connection/rounds.py": "like `await`, it hands whatever is thrown at it to its coroutine",
     "adapters/upstream/mcp_client.py": "the MCP SDK passes on whatever its transports raise",
     "server/transport/mcp_server.py": "a call turns into an answer: clients must not see internal errors",
+    "server/console/_failures.py": "a request turns into an error page with a reference to the log",
 }
 # Clock, randomness and ids enter here and are handed on.
 AMBIENT: Final = re.compile(
