@@ -130,7 +130,7 @@ def _undo_of_plan(conn: Connection, catalog: Catalog, plan: SagaState, now_ms: i
     left: list[str] = []
     undone: list[str] = []
     fixed = 0
-    for position in (each for each in undo_order(steps) if each <= len(progress.calls)):
+    for position in (each for each in undo_order(steps) if progress.command_at(each)):
         call = registry.load_saga(conn, progress.calls[position - 1])
         require_no_running_undo(conn, call.root)
         if undo_id := undone_by(conn, call.root):

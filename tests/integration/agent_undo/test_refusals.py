@@ -10,8 +10,10 @@ from execution.core._plans.selection import JOB, NEEDS
 from execution.engine._work_undo.sorting import _Sorter
 from server.app import open_installation
 from server.configuration.loader import load_config
+from server.console.app import console_app
 from tests.adapters.database.wrapping import wrapped
 from tests.integration.agent_undo.invoices import REFUSAL, causes, column, create_invoices, detail, update
+from tests.server.console.visitor import Visitor
 from tests.support.agent_work import Operator, reasons, sql_call, working
 from tests.testbeds.child import Child
 
@@ -39,6 +41,11 @@ async def test_a_refused_undo_stays_with_what_it_blocks_and_the_rest_is_undone(b
     assert (result["stage"], result["rest"], REFUSAL in detail(result, refused)) == ("done", None, True)
     assert (await bot.settled(work))["state"] == "PARTLY_DONE"
     assert (await bot.desk.asks("why", work["command_id"])).code == 0
+    assert (await bot.desk.asks("undo", work["command_id"])).error == "not_undoable"
+    visitor = Visitor(console_app(bot.installation))
+    await visitor.logs_in("olivia")
+    for path in ("/history", *(f"/commands/{work['command_id']}{suffix}" for suffix in ("", "?timeline", "/left.csv"))):
+        assert (await visitor.get(path)).status_code == 200
 
     lite.sql("DROP TRIGGER stays_void")
     again = await bot.operator.approves(await bot.operator.proposes())
