@@ -123,10 +123,11 @@ def _parse_tex_environment(state: StateBlock, start: int, end: int, silent: bool
     if environment is None or state.is_code_block(start):
         return False
     closing = environment_end(environment)
+    may_have_blank_lines = environment.end() == len(environment.string)  # otherwise a sentence may only mention it
     for last in range(start, end):
         _check_nesting_limit(state, last, end, silent)
         line = _source_line(state, last)
-        if closing in line or not line:
+        if closing in line or line.startswith("```") or not (line or may_have_blank_lines):
             break
     if not line.endswith(closing):
         return False

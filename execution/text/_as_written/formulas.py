@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from execution.text._as_written.scripts import CJK_LETTERS
+
 ENVIRONMENT_START: Final = re.compile(r"\\begin\{([a-zA-Z]++\*?)\}")
 _DELIMITED: Final = re.compile(
     r"\$\$[^$`]++\$\$"
@@ -13,7 +15,9 @@ _DELIMITED: Final = re.compile(
 )
 _TEX: Final = re.compile(r"^\$|^\\.\s|\\[a-zA-Z]{2}|\w[\^_][\w{]| [=+<>] |^\\\([a-z]\\\)$")
 """Tells a formula from brackets that were merely escaped."""
-_PROGRAM: Final = re.compile(r"""\$[a-zA-Z_]{3,}+(?:["']?\s*+:|\s*+=?\s*+["/])|[^"/]*+["/]\^""")
+_PROGRAM: Final = re.compile(
+    rf"""\$[a-zA-Z_]{{3,}}+(?:["']?\s*+:|\s*+=?\s*+["/]|\s*+[{CJK_LETTERS}]| [a-z]{{2,}}+ )|[^"/]*+["/]\^"""
+)
 """An operator or a variable such as `$regex`, or a regular expression, whose own `$` would end the formula."""
 
 

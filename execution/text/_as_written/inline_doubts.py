@@ -7,7 +7,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import accumulate
+from itertools import accumulate, pairwise
 from typing import Final
 
 from markdown_it.token import Token
@@ -15,6 +15,7 @@ from markdown_it.token import Token
 from execution.text._as_written.scripts import CJK_LETTER, CJK_LETTERS
 
 CONTEXT_CHARS: Final = 12
+SPAN_CHARS_MAX: Final = 200
 _OTHER: Final = "…"
 """Stands for code, a formula or a picture."""
 _SEPARATORS: Final = "、，。；,;"
@@ -22,13 +23,16 @@ _STARTS_NO_PHRASE: Final = re.compile(rf"[{_SEPARATORS}：！？）】」』:!?)
 _ENDS_NO_PHRASE: Final = re.compile(r"[（(\[{/^=]\Z")
 _OPERAND_END: Final = re.compile(r"[0-9A-Za-z)\]]\Z")
 _OPERAND_START: Final = re.compile(r"[0-9A-Za-z(]")
-_TWO_PHRASES: Final = re.compile(rf".*[{_SEPARATORS}]|.[和与及と].{{1,2}}\Z")
+_TWO_PHRASES: Final = re.compile(rf".*[{_SEPARATORS}]")
+_SECOND_NAME: Final = re.compile(r".?[和与及と].{1,2}")
+"""What stands between the asterisks of two masked names."""
 _ARITHMETIC: Final = re.compile(r"[=＝+＋÷]")
 _IDENTIFIER: Final = re.compile(r"[a-z][a-z0-9_]*+|[A-Z][A-Z0-9_]*+")
 _DRAWLED: Final = re.compile(r"[呀啊哦啦呢吧嘛哈哟喔噢嗯呐咯嘞喽耶哇呦唷ねよぁぇぉー]\Z")
 """Interjections and particles, which writers lengthen with tildes."""
 _WORD_WITH_BACKSLASH: Final = re.compile(r"(?<!\S)[^\s\\]*+\\\S*+")
-_PATH: Final = re.compile(r"(?<![A-Za-z])[A-Za-z]:\\(?!\\)|(?<!\\)\\(?>\\\\)*+\w(?<!_)")
+_DRIVE: Final = re.compile(r"(?<![A-Za-z])[A-Za-z]:\\(?!\\)")
+_PATH: Final = re.compile(rf"{_DRIVE.pattern}|(?<!\\)\\(?>\\\\)*+\w(?<!_)")
 """Its author does not escape backslashes: one stands alone after a drive or before a letter."""
 _ESCAPED: Final = re.compile(r"\\[!-/:-@\[-`{-~]")
 _LEFTOVER: Final = re.compile(
@@ -69,7 +73,10 @@ def inline_doubts(children: Sequence[Token]) -> Iterator[tuple[str, str]]:
             yield "doubtful_emphasis", span.written
     if "\\" in written:
         words = _WORD_WITH_BACKSLASH.findall(written)
-        yield from (("lost_backslash", word) for word in words if _PATH.search(word) and _ESCAPED.search(word))
+        for before, word in pairwise(["", *words]):
+            is_path = _PATH.search(word) or (_DRIVE.search(before) and word[0].isalnum())  # a folder may have a space
+            if is_path and _ESCAPED.search(word):
+                yield "lost_backslash", word
     shown = "".join(
         part if child.type == "text" or part in "\n" else _OTHER for child, part in zip(children, parts, strict=True)
     )
@@ -108,9 +115,17 @@ def _spans(children: Sequence[Token], parts: list[str]) -> Iterator[_Span]:
             yield _Span(
                 before=written[max(0, start - CONTEXT_CHARS) : start].rpartition("\n")[2],
                 markup=child.markup,
-                text=written[offsets[first + 1] : offsets[at]],
+                text=_excerpt(written, offsets[first + 1], offsets[at]),
                 after=written[end : end + CONTEXT_CHARS].partition("\n")[0],
             )
+
+
+def _excerpt(written: str, start: int, end: int) -> str:
+    """Keep only both ends of a long span. Nested spans would otherwise take quadratic time and memory."""
+    if end - start <= SPAN_CHARS_MAX:
+        return written[start:end]
+    half = SPAN_CHARS_MAX // 2
+    return written[start : start + half] + _OTHER + written[end - half : end]
 
 
 def _is_doubtful_emphasis(span: _Span) -> bool:
@@ -124,6 +139,8 @@ def _is_doubtful_emphasis(span: _Span) -> bool:
         return True
     if _OPERAND_END.search(span.before) and _OPERAND_START.match(span.text):
         return True
+    if span.before[-1:].isalnum() and _SECOND_NAME.fullmatch(span.text):
+        return True
     if not (span.before[-1:].isalnum() and span.text[-1:].isalnum() and span.after[:1].isalnum()):
         return False
     # Emphasis inside a CJK sentence has no spaces around it either, so that alone proves nothing.
@@ -132,7 +149,7 @@ def _is_doubtful_emphasis(span: _Span) -> bool:
 
 
 def _is_doubtful_strikethrough(span: _Span) -> bool:
-    if not span.before[-1:].isalnum():
+    if not span.before.rstrip("~")[-1:].isalnum():
         return False
-    ends_line = not span.after.strip("~ ")
+    ends_line = not span.after.strip("~ !！")
     return ends_line or span.text.startswith(tuple(_SEPARATORS)) or _DRAWLED.search(span.before) is not None

@@ -93,7 +93,7 @@ def _replacements(text: str) -> Iterator[tuple[int, str]]:
                 yield from ((start, opening), (end, closing))
         if mark == "'":
             after_tag = (found.start() for found in re.finditer("(?<=\0)'", text))
-            yield from ((at, closing) for at in after_tag if at not in paired and _follows_word(text, at))
+            yield from ((at, closing) for at in after_tag if at not in paired and _before(text, at)[-1:].isalnum())
 
 
 def _pairs(text: str, mark: str) -> Iterator[tuple[int, int]]:
@@ -109,18 +109,24 @@ def _pairs(text: str, mark: str) -> Iterator[tuple[int, int]]:
             if mark in (text[start], text[at]):
                 yield start, at
             start = None
-        elif text[at] == mark and _can_open(text, at, is_even=(len(marks) - number) % 2 == 0):
+        elif text[at] == mark and _can_open(text, at, _partner(marks, number)):
             start = at
 
 
-def _can_open(text: str, at: int, *, is_even: bool) -> bool:
-    """A mark after a small number means inches. One before a space or a comma opens only if the rest pair up."""
-    before = _before(text, at)
-    if _MEASURE.search(before) or (text[at] == "'" and _follows_word(text, at)):
+def _partner(marks: list[int], number: int) -> int | None:
+    """Return the position of the next mark, if the marks from this one on pair up."""
+    return None if (len(marks) - number) % 2 else marks[number + 1]
+
+
+def _can_open(text: str, at: int, partner: int | None) -> bool:
+    """A mark after a small number may mean inches. That, or one before a space or a comma, needs a partner."""
+    if text[at] == "'" and _follows_word(text, at):
+        return False
+    if _MEASURE.search(_before(text, at)) and (partner is None or _MEASURE.search(_before(text, partner))):
         return False
     if text[at] == "'" and re.match(r"\d\ds\b", _after(text, at)):  # the '90s
         return False
-    return not _ENDS_PHRASE.match(_after(text, at)) or (is_even and not _follows_word(text, at))
+    return not _ENDS_PHRASE.match(_after(text, at)) or (partner is not None and not _follows_word(text, at))
 
 
 def _starts_inner_quotation(text: str, start: int, at: int) -> bool:

@@ -73,6 +73,8 @@ def test_a_wrapped_sentence_may_go_on_with_a_number_or_a_name(source):
         ("他说'你好'，it's ok", "他说‘你好’，it's ok"),
         ('他说"**你好**"和“再见"。', "他说“你好”和“再见”。"),
         ('27"显示器很"大"', '27"显示器很“大”'),
+        ('第1"章"，24"和27"', '第1“章”，24"和27"'),
+        ("**用户**'s name", "用户’s name"),
         ('用"，"分隔', "用“，”分隔"),
         ('用`"a"`和$f"x"$表示"值"', '用"a"和$f"x"$表示“值”'),
         ('设置type="text"即可', '设置type="text"即可'),
@@ -110,6 +112,7 @@ def test_quotation_marks_stay_in_code_shortcodes_and_stored_formats():
         "[Date]: 2024/01/02",
         'Find {name: {$regex: "^a.+b$"}}',
         "Use $regex: /^abc$/ to match",
+        "用$regex匹配以abc$结尾的名字",
     ],
 )
 def test_text_that_resembles_markup_is_shown_without_a_warning(source):
@@ -148,7 +151,7 @@ def test_a_tex_environment_is_kept(before):
 
 
 def test_the_lines_of_a_tex_environment_start_no_list():
-    assert "<li>" not in html("\\begin{equation}\na\n- b\n\\end{equation}")
+    assert "<li>" not in html("\\begin{equation}\na\n\n- b\n\\end{equation}")
 
 
 def test_unclosed_tex_environments_cannot_take_quadratic_time():
@@ -161,6 +164,9 @@ def test_unclosed_tex_environments_cannot_take_quadratic_time():
     [
         ("获奖者：张*、李*。", "doubtful_emphasis", "张*、李*"),
         ("获奖者：张**，李**。", "doubtful_emphasis", "张**，李**"),
+        ("获奖者是张*和李*", "doubtful_emphasis", "张*和李*"),
+        ("开心~~~明天见~~~", "doubtful_strikethrough", "明天见"),
+        (r"Open C:\Program Files\.cache", "lost_backslash", r"Files\.cache"),
         ("体积为长*宽*高", "doubtful_emphasis", "长*宽*高"),
         ("So a*b*c is the volume", "doubtful_emphasis", "a*b*c"),
         ("Edit __init__.py first", "doubtful_emphasis", "__init__.py"),
