@@ -14,6 +14,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "adapters.mail": ("ssl:",),
     "adapters.upstream.mcp_client": ("server.intents.declared.http_client:SystemCredentials",),
+    "adapters.wordpress.media": ("adapters.wordpress.refusals:UPLOAD",),
     "capabilities.jws": ("jwt:PyJWS", "jwt:PyJWTError", "jwt.algorithms:ECAlgorithm", "jwt.algorithms:OKPAlgorithm"),
     "execution.api.calls": (
         "execution.core._calls.check_fields:CONTEXT_FIELD",
@@ -24,6 +25,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "execution.engine.rule_approval": (
         "execution.core._calls.check_fields:WARNING_FIELD",
         "execution.core._calls.tools:intent_name",
+        "execution.policy._resends:is_computed_resend",
     ),
     "execution.engine.throttle": ("execution.bus.fair_queue:FairQueue",),
     "execution.engine.worker": ("collections:Counter",),
@@ -33,6 +35,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "html:escape",
     ),
     "execution.sagas.publishing.saga": ("execution.sagas.publishing._undo.proposals:ArticleUndo as EditUndo",),
+    "execution.text.markdown_syntax": ("collections.abc:Callable", "unicodedata:"),
     "execution.text.sanitizer": ("execution.text.html_tokens:tokenize_with_source", "html:escape", "re:"),
     "server._backup.move_to_postgresql": ("capabilities.keyfile:PRIVATE_MODE",),
     "server._clients.config": (
@@ -282,6 +285,9 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.core._principals:PERSON as OPERATOR",
     ),
     "server.console.pages": (
+        "execution.admission.history:load_object_state",
+        "execution.core.command:Command",
+        "execution.core.kinds:kind_of",
         "server._repair.review_answers:answers_of",
         "server._repair.review_answers:question_of",
         "remit._compat.messages:name_the_call",
