@@ -178,6 +178,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "unicodedata:",
     ),
     "execution.views.status": (
+        "execution.views._stops.withdrawn:with_withdrawal",
         "execution.admission.history:load_object_state",
         "execution.views._stops.change_requests:with_change_request",
         "execution.views._plans.group_status:with_group_status",

@@ -18,6 +18,7 @@ from execution.admission.history import ObjectState, load_object_state_by_root
 from execution.admission.precedence import next_version
 from execution.admission.repeat import describe_proposer
 from execution.catalog import Catalog, StatusWording
+from execution.core._agent_withdrawal import is_withdrawn_by_agent
 from execution.core._calls.attachments import is_erased, unsealed_saga
 from execution.core._calls.batches import has_skipped_some, has_stopped_early, runs_in_batches
 from execution.core._calls.losses import DIVERGED
@@ -74,7 +75,6 @@ from execution.views._results.tool_calls import (
 )
 from execution.views._results.undone import puts_back_shown_values, with_finished_undo, with_undo_status
 from execution.views._results.verification import Verification, verification_of
-from execution.views._stops.withdrawn import with_withdrawal
 from execution.views._waits.same_object import with_later_write
 from execution.views._waits.turns import with_turn
 from execution.views.follow_ups import follow_ups
@@ -298,14 +298,14 @@ class StatusReader:
         view = with_group_status(conn, view, saga, self._catalog, status_of_call, contents=with_contents)
         view = self._with_preview_progress(conn, view, saga)
         view = with_undo_status(conn, view, saga, self._catalog)
-        view = with_withdrawal(view, saga)
+        view = _with_withdrawal(view, saga)
         view = with_plan_readiness(conn, view, saga, self._catalog, self._clock.now_ms())
         view = self._with_schedule_obstacle(conn, view, saga)
         return with_finished_undo(view, is_as_shown=puts_back_shown_values(conn, view, self._catalog))
 
     def _with_call_details(self, conn: Connection, view: CommandView, saga: SagaState) -> CommandView:
         view = with_undo_status(conn, view, saga, self._catalog)
-        view = with_withdrawal(view, saga)
+        view = _with_withdrawal(view, saga)
         view = with_later_write(conn, view, saga)
         view = with_connector_status(view, saga, self._catalog)
         view = self._with_lasting_outage(view, saga)
@@ -564,6 +564,14 @@ def _follow_up_views(saga: SagaState, definition: SagaDefinition[Ports] | None) 
     return tuple(
         FollowUpView(name=duty.name, owner=duty.owner, what=duty.what) for duty in follow_ups(saga, definition)
     )
+
+
+def _with_withdrawal(view: CommandView, saga: SagaState) -> CommandView:
+    if not is_withdrawn_by_agent(saga.root):
+        return view
+    from execution.views._stops.withdrawn import with_withdrawal  # most statuses do not need it
+
+    return with_withdrawal(view, saga)
 
 
 def _planned_title(root: Command) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from execution.core._agent_withdrawal import is_withdrawn_by_agent, was_approved
+from execution.core._agent_withdrawal import was_approved
 from execution.core._plans.groups import is_group, may_have_lost_calls, progress_of
 from execution.core.command import SagaState
 from execution.proposal import CommandView
@@ -12,7 +12,7 @@ from execution.proposal import CommandView
 
 def with_withdrawal(view: CommandView, saga: SagaState) -> CommandView:
     """Say that the command will not run. The usual message stays if removing its preparation needs a person."""
-    if not is_withdrawn_by_agent(saga.root) or view.reviews:
+    if view.reviews:
         return view
     if is_group(saga.root) and (progress_of(saga).calls or may_have_lost_calls(saga)):
         return view  # its status says what became of each call
