@@ -27,7 +27,6 @@ def report(folder):
 
 async def measure(folder):
     desk = connector_home(folder / "home")
-    desk.rewrite("sweep_s = 0.05", "")
     database = SqliteBed(folder)
     rows = ", ".join(f"({number}, 'Item {number}', 0)" for number in range(1, 10 * READS))
     database.sql(
