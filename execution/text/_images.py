@@ -22,7 +22,7 @@ EXTENSIONS: Final[Mapping[str, str]] = MappingProxyType(
 """The accepted media types and their file extensions."""
 _FRAMES: Final = frozenset(range(0xC0, 0xD0)) - {0xC4, 0xC8, 0xCC}
 """JPEG markers that begin a frame."""
-_MARKER_IN_SCAN: Final = re.compile(rb"\xff[^\x00\xd0-\xd7\xff]")
+MARKER_IN_SCAN: Final = re.compile(rb"\xff[^\x00\xd0-\xd7\xff]")
 _WEBP_PICTURES: Final[Mapping[bytes, tuple[int, bytes]]] = MappingProxyType(
     {b"VP8 ": (3, b"\x9d\x01\x2a"), b"VP8L": (0, b"\x2f"), b"ANMF": (0, b"")}
 )
@@ -90,7 +90,7 @@ def _is_complete_jpeg(file: bytes) -> bool:
             frame = unpack_from(">H", file, at + 7) != (0,)
         at += 2 + length
         if marker == 0xDA:
-            following = _MARKER_IN_SCAN.search(file, at)
+            following = MARKER_IN_SCAN.search(file, at)
             scan, at = True, len(file) if following is None else following.start()
     return False
 
@@ -98,11 +98,11 @@ def _is_complete_jpeg(file: bytes) -> bool:
 def _is_complete_gif(file: bytes) -> bool:
     """Whole blocks with an image among them, up to the trailer, which some programs leave out (GIF89a §12 to §27)."""
     width, height, flags = unpack_from("<HHB", file, 6)
-    at, shows = 13 + _colour_table_bytes(flags), False
+    at, shows = 13 + colour_table_bytes(flags), False
     while at < len(file) and file[at] != 0x3B:
         if file[at] == 0x2C:
             shows = True
-            at += 11 + _colour_table_bytes(file[at + 9])
+            at += 11 + colour_table_bytes(file[at + 9])
         elif file[at] == 0x21:
             at += 2
         else:
@@ -113,7 +113,7 @@ def _is_complete_gif(file: bytes) -> bool:
     return shows and width > 0 and height > 0
 
 
-def _colour_table_bytes(flags: int) -> int:
+def colour_table_bytes(flags: int) -> int:
     """The bytes of a GIF's colour table."""
     return 3 << (flags & 7) + 1 if flags & 0x80 else 0
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
 
-from execution.text._images import _MARKER_IN_SCAN, _colour_table_bytes, image_type, is_complete_image
+from execution.text._images import MARKER_IN_SCAN, colour_table_bytes, image_type, is_complete_image
 
 PROFILE_BYTES_MAX: Final = 1024 * 1024
 """Pillow refuses a PNG file with a larger colour profile."""
@@ -50,7 +50,7 @@ def _jpeg_parts(file: bytes) -> Iterator[bytes]:
         (length,) = struct.unpack_from(">H", file, at + 2)
         end = at + 2 + length
         data = file[at + 4 : end]
-        if marker == 0xDA and (following := _MARKER_IN_SCAN.search(file, end)):
+        if marker == 0xDA and (following := MARKER_IN_SCAN.search(file, end)):
             end = following.start()
         is_metadata = 0xE0 <= marker <= 0xEF or marker == 0xFE
         if not is_metadata or (marker in _JPEG_KEPT and data.startswith(_JPEG_KEPT[marker])):
@@ -84,12 +84,12 @@ def _is_usable_profile(chunk: bytes) -> bool:
 
 
 def _gif_parts(file: bytes) -> Iterator[bytes]:
-    at = 13 + _colour_table_bytes(file[10])
+    at = 13 + colour_table_bytes(file[10])
     yield file[:at]
     while at < len(file) and file[at] != 0x3B:
         start = at
         is_frame = file[at] == 0x2C
-        at += 11 + _colour_table_bytes(file[at + 9]) if is_frame else 2
+        at += 11 + colour_table_bytes(file[at + 9]) if is_frame else 2
         while file[at]:
             at += 1 + file[at]
         at += 1
