@@ -151,6 +151,7 @@ class Sorting:
 
     requests: by command, what its undo sends, if that undo has a note.
     later, others: the arguments of `list_stays`, with which the report follows a refusal during the run.
+    doubtful: the commands whose undo runs although a later one that stays may have written the same fields.
     """
 
     stays: tuple[Stay, ...] = ()
@@ -158,13 +159,20 @@ class Sorting:
     requests: Mapping[str, str] = field(default_factory=dict)
     later: Mapping[str, Sequence[str]] = field(default_factory=dict)
     others: Sequence[str] = ()
+    doubtful: Sequence[str] = ()
 
     @staticmethod
     def of(stored: Mapping[str, Any]) -> Sorting:
         """Parse the result of `asdict`."""
         diffs = tuple(MergedDiff(each["name"], each["diff"], tuple(each["command_ids"])) for each in stored["diffs"])
-        stays = tuple(map(Stay.of, stored["stays"]))
-        return Sorting(stays, diffs, stored.get("requests", {}), stored.get("later", {}), stored.get("others", ()))
+        return Sorting(
+            stays=tuple(map(Stay.of, stored["stays"])),
+            diffs=diffs,
+            requests=stored.get("requests", {}),
+            later=stored.get("later", {}),
+            others=stored.get("others", ()),
+            doubtful=stored.get("doubtful", ()),
+        )
 
 
 def selection_digest(root: Command) -> str:

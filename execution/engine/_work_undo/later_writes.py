@@ -122,6 +122,15 @@ class WrittenFields:
         staying = sorted((each for each in suspects if each not in undone), key=lambda each: each.written_at_ms)
         return staying[0].command_id if staying else ""
 
+    def may_be_blocked(self, write: AgentWrite, undone: Collection[AgentWrite]) -> bool:
+        """Whether a later command that stays wrote the same columns, and one of the two does not list its rows."""
+        own = self._written[write]
+        return any(
+            other.written_at_ms > write.written_at_ms and other not in undone and written.may_overlap(own)
+            for other, written in self._written.items()
+            if not (own.fields and written.fields)
+        )
+
 
 def _stands(conn: Connection, saga: SagaState) -> bool:
     if undoes(saga.root) or is_lost(saga) or outcome_of(saga) is Outcome.FAILED:

@@ -117,7 +117,8 @@ class _Sorter:
         undone = {self.writes[index] for index in previews}
         listed = tuple(self._with_suspect(stay, undone) for stay in stays.values())
         others = sorted(self.written.others.intersection(each for ids in later.values() for each in ids))
-        sorting = Sorting(listed, merge_diffs(notes), requests, later, others)
+        doubtful = sorted(each.command_id for each in undone if self.written.may_be_blocked(each, undone))
+        sorting = Sorting(listed, merge_diffs(notes), requests, later, others, doubtful)
         return SortedUndos(list(previews.values()), self._step_fields(list(previews), later), sorting)
 
     def _stays(self, later: Mapping[str, Sequence[str]]) -> dict[AgentWrite, Stay]:

@@ -81,6 +81,10 @@ _GOES_ON: Final = (
 _STOPS: Final = "If an object changes meanwhile, the undo stops there, and what it has put back stays back."
 _IS_FINAL: Final = "This undo cannot itself be undone."
 _GUESSED: Final = f"This undo puts back {AS_SHOWN}. Anything that its read left out or altered is not restored."
+_MAY_BE_AN_EDIT: Final = (
+    "A later change that stays wrote the same columns, and there are too many rows to tell which ones both changes "
+    "wrote. If someone has since set such a row back to this change's value, the undo overwrites that edit."
+)
 _PROVISIONAL: Final = "Its result depends on the undos before it, so it may be refused or need another approval."
 
 
@@ -200,6 +204,7 @@ class _Undo:
     call: CallView
     preview: Preview
     requests: str
+    is_doubtful: bool
 
     @property
     def title(self) -> str:
@@ -348,7 +353,8 @@ def _load_undos(conn: Connection, own: Round) -> list[_Undo]:
         document = documents.get(step["preview"])
         preview = Preview.of(document) if document else Preview()
         requests = own.sorting.requests.get(write.command_id, "")
-        undos.append(_Undo(write, registry.load_saga(conn, write.command_id), call, preview, requests))
+        is_doubtful = write.command_id in own.sorting.doubtful
+        undos.append(_Undo(write, registry.load_saga(conn, write.command_id), call, preview, requests, is_doubtful))
     return undos
 
 
@@ -409,6 +415,8 @@ def _warnings(conn: Connection, catalog: Catalog, undo: _Undo) -> list[str]:
     is_said = any(AS_SHOWN in text for text in (*texts, listed.unlisted, *listed.notes))
     if not is_said and is_undone_as_shown(conn, catalog, [undo.write.command_id]):
         texts.insert(0, _GUESSED)
+    if undo.is_doubtful:
+        texts.append(_MAY_BE_AN_EDIT)
     return texts
 
 

@@ -137,3 +137,16 @@ async def test_rounds_of_three_leave_the_same_data_and_list_as_one_round(tmp_pat
     at_once = await undo_random_night(tmp_path / "once", seed)
     monkeypatch.setattr(selection, "CALLS_MAX", 3)
     assert await undo_random_night(tmp_path / "rounds", seed) == at_once
+
+
+async def test_the_page_warns_if_a_large_change_that_stays_may_hide_an_edit(desk, lite):
+    create_invoices(lite, count=600)
+    await wrapped(desk, lite)
+    async with working(desk) as bot:
+        await bot.sql(update(2, total=0))
+        early = await bot.sql(update(1, status="review"))
+        late = await bot.sql("UPDATE invoice SET status = 'closed' WHERE id > 0", rows=600)
+        lite.sql(update(1, status="review"))
+        work = await bot.operator.proposes()
+    assert causes(work) == {late: ("edited", "")}
+    assert [each["command_ids"] for each in work["risks"] if "overwrites that edit" in each["text"]] == [[early]]
