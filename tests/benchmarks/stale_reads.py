@@ -57,7 +57,9 @@ async def measure(folder):
                 await agent.read("shop_sql", sql=f"SELECT * FROM item WHERE id = {row + offset}")
             after += [await proposal_s(agent, row) for _ in range(PROPOSALS)]
             database.sql(f"UPDATE item SET price = -1 WHERE id = {row}")
-            assert (await propose(agent, row))["error_code"] == "stale_read", "the search must reach the oldest read"
+            assert (await propose(agent, row))["error_code"] == "changed_since_read", (
+                "the search must reach the oldest read"
+            )
     none = statistics.median(before)
     many = statistics.median(after)
     print(f"  CPU time: {none * 1000:.1f} ms after no read, {many * 1000:.1f} ms after {READS}")

@@ -52,10 +52,10 @@ REFUSALS: Final = {
 
 BASED_ON: Final = "based_on"
 """The option of a proposal, and its key in a root's parameters: the IDs of the reads that the write was made from."""
-STALE_READ: Final = ErrorCode.STALE_READ
+CHANGED_SINCE_READ: Final = ErrorCode.CHANGED_SINCE_READ
 BASED_ON_UNUSABLE: Final = ErrorCode.BASED_ON_UNUSABLE
 READ_AGAIN: Final[dict[str, str]] = {
-    STALE_READ: "A value that it would replace has changed since the agent read it.",
+    CHANGED_SINCE_READ: "A value that it would replace has changed since the agent read it.",
     BASED_ON_UNUSABLE: "The reads in `based_on` have expired, are not the agent's, or do not show what it replaces.",
 }
 """The message for each code."""

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final
 from execution.catalog import CatalogEntry
 from execution.core._calls.attachments import opened_receipt, seal_receipt
 from execution.core._calls.check_fields import PreviewData
-from execution.core._calls.refusals import BASED_ON_UNUSABLE, READ_AGAIN, STALE_READ, based_on
+from execution.core._calls.refusals import BASED_ON_UNUSABLE, CHANGED_SINCE_READ, READ_AGAIN, based_on
 from execution.core._calls.undo import UNDOES
 from execution.core._plans.groups import link_of
 from execution.core._principals import PERSON
@@ -182,11 +182,11 @@ class ReadCheck:
         advice = f"Nothing was written. {replacements.advice}".strip()
         if replaced:
             text = f"Changed since the agent read it: {_names(replaced, replacements)}. This call would overwrite that."
-            return _Objection(text, STALE_READ, advice)
+            return _Objection(text, CHANGED_SINCE_READ, advice)
         if found.changed:
             names = _names(list(found.changed), replacements)
             text = f"Changed since the agent read it: {names}. That change may be lost."
-            return _Objection(text, STALE_READ if self._based_on else "", advice)
+            return _Objection(text, CHANGED_SINCE_READ if self._based_on else "", advice)
         if self._based_on and (unshown := _unshown(found, values)):
             text = f"The reads in `based_on` do not show all of what this replaces: {_names(unshown, replacements)}."
             return _Objection(text, BASED_ON_UNUSABLE, advice)

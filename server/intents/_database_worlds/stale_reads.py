@@ -10,7 +10,7 @@ from random import Random
 from typing import Any, Final, cast
 
 from execution.admission._reads import ReadQuotas
-from execution.core._calls.refusals import STALE_READ
+from execution.core._calls.refusals import CHANGED_SINCE_READ
 from execution.core._calls.requests import NamedRequest
 from execution.core.command import SagaState
 from execution.core.states import State
@@ -112,7 +112,7 @@ class StaleReadSchedule(TurnSchedule):
             if saga.root.state is State.SUCCESS:
                 worker.known = value
                 return
-            if saga.root.error_code != STALE_READ:  # an edit came after the preview
+            if saga.root.error_code != CHANGED_SINCE_READ:  # an edit came after the preview
                 await self._read(store, worker)
                 return
             is_due = kind != "add" and set(self._authors[worker.read_at :]) - {worker.number}

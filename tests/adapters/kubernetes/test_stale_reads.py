@@ -36,7 +36,10 @@ async def test_only_a_change_of_a_replaced_field_stops_a_patch(shop, desk):
         assert runs(await agent.propose("prod_patch", patch(mode="auto", level="debug")))
         for field in ("level", "added"):
             refused = await agent.propose("prod_patch", patch(**{field: "mine"}))
-            assert (refused["error_code"], f"data.{field} of ConfigMap" in message(refused)) == ("stale_read", True)
+            assert (refused["error_code"], f"data.{field} of ConfigMap" in message(refused)) == (
+                "changed_since_read",
+                True,
+            )
         deletion = await agent.propose("prod_delete", {"kind": "cm", "name": "settings"})
         assert "data.level" in deletion["warnings"][0]
         await get(agent)
@@ -47,7 +50,7 @@ async def test_only_a_change_of_a_replaced_field_stops_a_patch(shop, desk):
         image = {"kind": "deploy", "name": "web", "patch": containers({"name": "web", "image": "web:2"})}
         assert runs(await agent.propose("prod_patch", image))
         for replicas in (3, 4):
-            assert (await agent.propose("prod_patch", scale(replicas)))["error_code"] == "stale_read"
+            assert (await agent.propose("prod_patch", scale(replicas)))["error_code"] == "changed_since_read"
         await agent.read("prod_get", kind="deploy")
         assert runs(await agent.propose("prod_patch", scale(4)))
 
@@ -70,9 +73,9 @@ async def test_a_resource_version_counts_as_a_read(shop, desk):
         shop.patch("deployments", "web", {"spec": {"replicas": 3}})
         second = await get(agent, "deploy", "web")
         refused = await agent.propose("prod_apply", applying(first, "web:3"))
-        assert (refused["error_code"], "spec.replicas" in message(refused)) == ("stale_read", True)
+        assert (refused["error_code"], "spec.replicas" in message(refused)) == ("changed_since_read", True)
         several = {"manifest": {"kind": "List", "items": [config_map(), applying(first, "web:3")["manifest"]]}}
-        assert (await agent.propose("prod_apply", several))["error_code"] == "stale_read"
+        assert (await agent.propose("prod_apply", several))["error_code"] == "changed_since_read"
         assert runs(await agent.propose("prod_apply", applying(second, "web:3")))
 
         second["metadata"]["resourceVersion"] = "1"

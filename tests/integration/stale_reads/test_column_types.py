@@ -111,7 +111,9 @@ async def unguarded_types(desk, db, table, preamble=""):
         for number, (kind, original, other) in enumerate(types, start=2):
             system.edit(number, f"c{number} = {other}")
             status = await system.write(number, f"c{number} = {original}")
-            if status.get("error_code") != "stale_read" or f"c{number} of product {number}" not in message(status):
+            if status.get("error_code") != "changed_since_read" or f"c{number} of product {number}" not in message(
+                status
+            ):
                 unguarded.append(kind)
     return unguarded
 

@@ -20,7 +20,7 @@ from tests.support.stale_reads import files, issues, rows
 pytestmark = pytest.mark.slow
 
 UPDATES = sampled(12, full=50)
-READ_AGAIN = ("stale_read", "current_value_changed")
+READ_AGAIN = ("changed_since_read", "current_value_changed")
 under_one_name = pytest.mark.parametrize("shares_name", [False, True], ids=["two agents", "one name with based_on"])
 
 
@@ -98,11 +98,11 @@ async def test_based_on_refuses_in_either_setting_and_only_its_reads_count(desk,
         assert (await system.write(1, "stock = 11", based_on=first))["state"] == "SUCCESS"
         second = (await system.read(1))["command_id"]
         refused = await system.write(1, "stock = 20", based_on=[first])
-        assert refused["error_code"] == "stale_read"
+        assert refused["error_code"] == "changed_since_read"
         await system.read(1)
         assert (await system.write(1, "stock = 20", based_on=[first]))["command_id"] == refused["command_id"]
         deletion = await system.write(1, "DELETE FROM product WHERE id = 1", based_on=[first])
-        assert deletion["error_code"] == "stale_read"
+        assert deletion["error_code"] == "changed_since_read"
 
         done = await system.write(1, "stock = 20", based_on=json.dumps([second]))
         assert done["approval"]["rule"] == "all"
@@ -152,7 +152,7 @@ async def test_a_write_that_became_stale_while_it_waited_is_refused(desk, lite):
         waiting = await system.write(1, "stock = 7")
         assert (await other.agent.approve(await other.write(1, "stock = stock - 2")))["state"] == "SUCCESS"
         refused = await system.agent.approve(waiting)
-        assert (refused["error_code"], refused["next_action"]) == ("stale_read", "fix_input")
+        assert (refused["error_code"], refused["next_action"]) == ("changed_since_read", "fix_input")
         assert "stock of product 1" in message(refused)
         assert system.value(1, "stock") == 8
         await system.read(1)

@@ -24,7 +24,7 @@ async def test_an_api(desk, api, keys):
             assert (done["state"], WARNING in str(done)) == ("SUCCESS", False)
         for field, value in {"note": "Mine", "hosts": ["a", "c"]}.items():
             refused = await agent.propose(*edit(**{field: value}))
-            assert (refused["error_code"], f"{field} of" in message(refused)) == ("stale_read", True)
+            assert (refused["error_code"], f"{field} of" in message(refused)) == ("changed_since_read", True)
         await agent.read("dns_get", id=1)
         assert (await agent.run(*edit(note="Mine")))["state"] == "SUCCESS"
     assert (zone.stored["note"], zone.stored["hosts"]) == ("Mine", ["a", "b"])

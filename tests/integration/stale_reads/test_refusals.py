@@ -81,7 +81,10 @@ async def check_refusals(system, sequences, state_of):
         before = state_of(number)
         options = {"request_id": f"T-{number}"} if number % 2 else {}
         refused = await system.write(number, *given, **options)
-        assert (refused.get("error_code"), refused["next_action"]) == ("stale_read", "fix_input"), (name, refused)
+        assert (refused.get("error_code"), refused["next_action"]) == ("changed_since_read", "fix_input"), (
+            name,
+            refused,
+        )
         assert str(number) in message(refused)
         assert "again" in refused["fix"]
         assert state_of(number) == before
@@ -103,7 +106,7 @@ async def test_rows(desk, any_db):
         await check_refusals(system, ROWS | more, lambda number: system.value(number, "stock"))
         await system.read(50)
         any_db.sql("INSERT INTO product (id, stock) VALUES (50, 1)")
-        assert (await system.write(50, f"{insert} {upsert}"))["error_code"] == "stale_read"
+        assert (await system.write(50, f"{insert} {upsert}"))["error_code"] == "changed_since_read"
 
 
 @pytest.mark.services
@@ -146,7 +149,7 @@ async def test_an_existing_system_only_warns_until_its_operator_switches(desk, l
     await wrapped(desk, lite)
     assert "stale_writes" not in (await desk.asks("doctor")).stdout
     async with connected(desk, "--allow-rules") as system.agent:
-        assert (await system.play(2, [READ, SOLD, SET]))["error_code"] == "stale_read"
+        assert (await system.play(2, [READ, SOLD, SET]))["error_code"] == "changed_since_read"
         assert (await system.play(2, [READ, SET]))["approval"]["rule"] == "all"
 
 
@@ -155,7 +158,7 @@ async def test_only_a_call_that_never_ran_is_new_after_a_read(desk, lite):
         done = await system.play(1, [READ, SET])
         await system.play(1, [READ, SOLD])
         refused = await system.write(1, "stock = 7")
-        assert refused["error_code"] == "stale_read"
+        assert refused["error_code"] == "changed_since_read"
         assert refused["command_id"] != done["command_id"]
         assert "--repeats" in (await system.play(1, [READ, SET]))["approval"]["why_manual"]
 
@@ -191,7 +194,7 @@ async def test_a_plan_is_checked_by_its_first_write_of_each_value(desk, lite):
         system.edit(3, "stock = 8")
         calls = (setting(1, 3), setting(2, 3), setting(3, 3))
         refused = await system.agent.plan(*calls)
-        assert (refused["error_code"], refused["next_action"]) == ("stale_read", "fix_input")
+        assert (refused["error_code"], refused["next_action"]) == ("changed_since_read", "fix_input")
         assert "stock of product 3" in message(refused)
         assert system.value(1, "stock") == 2
         read = await system.read(3)
@@ -213,7 +216,7 @@ async def test_a_plan_of_files(desk, tmp_path):
         refused = await system.agent.plan(
             *(call("files_write_file", path=each, content="d") for each in (moved, first))
         )
-        assert (refused["error_code"], first in message(refused)) == ("stale_read", True)
+        assert (refused["error_code"], first in message(refused)) == ("changed_since_read", True)
 
 
 async def test_a_stale_read_is_found_behind_newer_ones_or_a_person_is_warned(desk, lite, monkeypatch):
@@ -221,7 +224,7 @@ async def test_a_stale_read_is_found_behind_newer_ones_or_a_person_is_warned(des
         await system.play(1, [READ, SOLD])
         for _ in range(search.PAGE_READS + 2):
             await system.read(2)
-        assert (await system.write(1, "stock = 7"))["error_code"] == "stale_read"
+        assert (await system.write(1, "stock = 7"))["error_code"] == "changed_since_read"
         monkeypatch.setattr(search, "READS_MAX", 1)
         assert WARNING in (await system.write(1, "stock = 6"))["approval"]["why_manual"]
 
@@ -242,7 +245,7 @@ async def test_a_read_that_cannot_be_interpreted_leaves_the_decision_to_a_person
 async def test_a_token_that_may_not_repeat_can_propose_again_after_a_read(desk, lite, monkeypatch):
     monkeypatch.setattr(gateway, "Proposer", lambda **claims: Proposer(**claims | {"may_repeat": False}))
     async with rows(desk, lite) as system:
-        assert (await system.play(1, [READ, SOLD, SET]))["error_code"] == "stale_read"
+        assert (await system.play(1, [READ, SOLD, SET]))["error_code"] == "changed_since_read"
         done = await system.play(1, [READ, SET])
         assert done["approval"]["rule"] == "all"
         again = await system.write(1, "stock = 7", repeat_of=done["command_id"])
@@ -258,5 +261,5 @@ async def test_the_event_says_what_to_read_again(desk, lite, receiver):
         refused = await Rows(agent, lite).play(1, [READ, SOLD, SET])
         data = (await receiver.hears(refused, "failed")).data
         sender.cancel()
-    assert (data["outcome"], data["error_code"]) == ("failed", "stale_read")
+    assert (data["outcome"], data["error_code"]) == ("failed", "changed_since_read")
     assert "stock of product 1" in data["comment"]
