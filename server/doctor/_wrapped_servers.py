@@ -16,6 +16,7 @@ from server.wrapping._pairing.changes import pair_changes
 from server.wrapping._pairing.notes import mode_advice
 from server.wrapping._pairing.unoffered import tables_for_pairing
 from server.wrapping._source import name_list
+from server.wrapping._switches import candidate_warnings
 from server.wrapping._warnings import credential_warnings, switch_warnings
 
 
@@ -30,6 +31,8 @@ def check_server_file(config: Config, name: str) -> Iterator[Symptom]:
         yield Symptom(code="read_may_reveal_credentials", severity=Severity.NOTE, detail=detail, fix=fix)
     for detail, fix in switch_warnings(name, file):
         yield Symptom(code="read_switches_context", severity=Severity.WARNING, detail=detail, fix=fix)
+    for detail, fix in candidate_warnings(name, file.get("tools", {})):
+        yield Symptom(code="switch_not_marked", severity=Severity.WARNING, detail=detail, fix=fix)
     yield from _check_pairs(name, tables_for_pairing(file))
     url = getattr(next(iter(config.settings.intent[name].places().values())), "url", "")
     yield from _check_profile(config, name, text, ServerOrigin.of(file, path.parent, str(url or "")))

@@ -13,8 +13,8 @@ from typing import Any, Final
 
 from execution.api._secrets.names import Naming, naming_of
 from execution.core.events import canonical
-from server.intents._wrapped.switches import looks_like_switch
 from server.wrapping._source import SourceTool
+from server.wrapping._switches import seems_to_switch
 
 
 def _word_set(text: str) -> frozenset[str]:
@@ -89,7 +89,7 @@ def suggest(tool: SourceTool, *, in_browser: bool = False) -> Suggestion:
         why := credential_risk(tool.name, tool.description, tool.line)
     ):
         return Suggestion("off", why)
-    if "tool" in tool.call and looks_like_switch(tool.name, tool.description):
+    if "tool" in tool.call and seems_to_switch(tool.name, tool.description):
         return Suggestion("ask", "switches where later calls go", each_time=True)
     if not tool.read_only:
         return _for_unmarked_tool(tool, inputs, takes_query=takes_query, in_browser=in_browser)

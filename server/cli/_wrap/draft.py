@@ -27,7 +27,7 @@ from server.cli.options import with_home
 from server.configuration._tool_modes import loosening_notes
 from server.configuration.loader import CONFIG_NAME, Config, load_config
 from server.intents._wrapped.file import PREVIEWS_ONLY, SETUP_ASKED
-from server.wrapping import _install, _instruction_size, _text, _warnings
+from server.wrapping import _install, _instruction_size, _switches, _text, _warnings
 from server.wrapping._choices import ToolChoice, matching_choices
 from server.wrapping._client_settings.model import Limit
 from server.wrapping._pairing.changes import TableChange, with_changes
@@ -227,9 +227,11 @@ class ServerDraft:
         else:
             text = _text.new_text(self.name, self.source, self.found, keys)
         text, offers = self._with_profile(text, saved, yes=not asks_about_server)
+        switches, about_switches = _switches.switches_to_mark(text)
+        text = with_changes(text, dict.fromkeys(switches, TableChange({_switches.KEY: True})))
         text, about_pairs = self._with_pairs(text)
         text, guesses = confirm_inverses(text, self.source, self.found, self.undo, ask=asks_about_undo)
-        advice = [*notes, *offers, *about_pairs, *guesses]
+        advice = [*notes, *offers, *about_switches, *about_pairs, *guesses]
         own = [self._with_home(note) if isinstance(note, AdviceNote) else note for note in self.source.notes]
         return Preview(text, [*self._limit_notes(), *own, *map(self._with_home, advice)])
 

@@ -1,4 +1,8 @@
-"""Recognizes the MCP tools that point a server at another connection, context or project."""
+"""Decides whether a tool points its server at another connection, context or project.
+
+Setup writes `switches_context`. The patterns here are the default for a table without that key. They must stay as they
+are, so that such a file keeps its behaviour.
+"""
 
 from __future__ import annotations
 
@@ -23,23 +27,32 @@ _DESCRIPTION: Final = re.compile(
     rf"\b(?:switch(?:es)?|sets?|changes?) (?:the (?:{_CURRENT})|to (?:another|a different)) (?:\w+ )?(?:{_SCOPE})$"
     rf"|^switch(?:es)? (?:\w+ ){{0,4}}(?:{_SCOPE})\b"
 )
-_ONLY_ASKS: Final = re.compile(r"\b(?:get|list|show|describe|search|test|check|can|is|how)\b")
+ONLY_ASKS: Final = re.compile(r"\b(?:get|list|show|describe|search|test|check|can|is|how)\b")
 
 
-def looks_like_switch(name: str, description: str) -> bool:
-    """Judge by the name and the description's first sentence. Servers mark such tools as read-only."""
-    words = _words(re.sub(r"(?<=[a-z0-9])(?=[A-Z])", " ", name))
-    if _ONLY_ASKS.search(words):
+def is_switch_by_default(name: str, description: str) -> bool:
+    """Judge by the name and the description's first sentence."""
+    words = plain_words(name)
+    if ONLY_ASKS.search(words):
         return False
-    summary = _words(description.strip().partition("\n")[0].partition(". ")[0])
-    return bool(_NAME.search(words) or _DESCRIPTION.search(summary))
+    return bool(_NAME.search(words) or _DESCRIPTION.search(summary_of(description)))
 
 
 def switches_context(table: Mapping[str, Any]) -> bool:
-    """Judge a tool's table in a server's file. The operator's key overrides the guess."""
+    """Judge a tool's table in a server's file. Its key overrides the default."""
     if "switches_context" in table:
         return bool(table["switches_context"])
-    return "tool" in table and looks_like_switch(str(table["tool"]), table["description"])
+    return "tool" in table and is_switch_by_default(str(table["tool"]), table["description"])
+
+
+def plain_words(name: str) -> str:
+    """Return the words of a name in any style, in lower case and with single spaces."""
+    return _words(re.sub(r"(?<=[a-z0-9])(?=[A-Z])", " ", name))
+
+
+def summary_of(description: str) -> str:
+    """Return the words of the first sentence."""
+    return _words(description.strip().partition("\n")[0].partition(". ")[0])
 
 
 def _words(text: str) -> str:

@@ -1,6 +1,9 @@
 """A call never runs on another connection, context or project than the one that it was proposed for."""
 
+import tomllib
+
 import pytest
+import tomlkit
 
 from server.configuration.loader import load_config
 from server.doctor._wrapped_servers import check_server_file
@@ -9,6 +12,35 @@ from tests.testbeds.tools_mcp import Upstream, tool
 
 SWITCHES = "connect switch-connection atlas-connect-cluster use_database setActiveProject kubectl_use_context"
 READS = "list_connections get_current_context test_connection select_rows get_project can_connect"
+DESCRIBED_SWITCHES = {
+    "use_notebook": "Use a notebook and activate it for following cell operations.",
+    "use_ledger": "",
+    "unuse_notebook": "Unuse from a specific notebook and release its resources.",
+    "switchBoard": "Work on another board.",
+    "vault_switch": "Switch vaults.",
+    "select_page": "Select a page as a context for future tool calls.",
+    "choose_deck": "Choose the deck to work on.",
+    "open_drawing": "Open a drawing. Subsequent commands apply to it.",
+    "new_canvas": "Creates a canvas and makes it the active one.",
+    "connect_notebook": "Connects to a notebook at a path.",
+    "set_active_sheet": "",
+    "focus": "Set the current scene.",
+}
+DESCRIBED_OTHERS = {
+    "select_option": "Select an option in a dropdown on the current page.",
+    "browser_select_option": "Changes the current selection of a dropdown.",
+    "use_template": "Use a template to create a page.",
+    "use_coupon": "Redeem a coupon.",
+    "switch_light": "Switch a light on or off.",
+    "create_switch": "Adds a network switch.",
+    "connect_nodes": "Connect two nodes with an edge.",
+    "activate_user": "Set the status of a user to active.",
+    "set_status": "Set the current user's status. Supports the following operations: set and clear.",
+    "set_default_branch": "Set the default branch of a repository.",
+    "get_active_sheet": "Returns the sheet that subsequent calls use.",
+    "delete_cell": "Delete a cell from the currently activated notebook.",
+    "upload_file": "Upload a file, and return an ID for subsequent calls.",
+}
 
 
 @pytest.fixture
@@ -80,3 +112,65 @@ async def test_an_operator_can_say_that_a_tool_switches_nothing(desk, server):
         waiting = await agent.propose("mongo_delete_many", {"text": "old"})
         await agent.read("mongo_connect", text="same")
         assert (await approved(agent, waiting))["state"] == "SUCCESS"
+
+
+def marked(desk, name):
+    tables = tomllib.loads((desk.home / f"intents/{name}.toml").read_text())["tools"]
+    return {table["tool"] for table in tables.values() if table.get("switches_context")}
+
+
+def test_setup_shows_and_marks_the_switches_that_a_verb_or_a_description_reveals(desk, server):
+    described = DESCRIBED_SWITCHES | DESCRIBED_OTHERS
+    server.offer(*(tool(name, read_only=True) | {"description": text} for name, text in described.items()))
+    done = desk.wrap("lab", "--yes", command=server.command).document
+    assert marked(desk, "lab") == set(DESCRIBED_SWITCHES)
+    assert {each["name"]: each["mode"] for each in done["tools"]}["use_notebook"] == "ask"
+    (note,) = (note for note in done["notes"] if "switches_context" in note)
+    assert "use_notebook" in note
+    assert "select_option" not in note
+
+
+@pytest.fixture
+def notebooks(server):
+    switch = tool("use_notebook") | {"description": DESCRIBED_SWITCHES["use_notebook"]}
+    server.offer(switch, tool("delete_cell"), tool("select_option"), tool("get_crash", {"exit": {}}, read_only=True))
+    return server
+
+
+async def test_a_call_does_not_follow_a_switch_or_a_restart_to_another_notebook(desk, notebooks):
+    await desk.wrapped("lab", command=notebooks.command)
+    async with serving(desk) as agent:
+        await agent.run("lab_use_notebook", {"text": "sales"})
+        kept = await agent.propose("lab_delete_cell", {"text": "kept"})
+        await agent.run("lab_select_option", {"text": "red"})
+        assert (await approved(agent, kept))["state"] == "SUCCESS"
+
+        switched = await agent.propose("lab_delete_cell", {"text": "switched"})
+        await agent.run("lab_use_notebook", {"text": "costs"})
+        assert await ended(agent, switched) == ("FAILED", True)
+
+        restarted = await agent.propose("lab_delete_cell", {"text": "restarted"})
+        await agent.read("lab_get_crash", exit=True)
+        assert await ended(agent, await approved(agent, restarted)) == ("FAILED", True)
+    assert [call["arguments"]["text"] for call in notebooks.received() if call["name"] == "delete_cell"] == ["kept"]
+
+
+async def test_an_existing_file_keeps_its_result_and_doctor_names_the_candidate(desk, notebooks):
+    await desk.wrapped("lab", command=notebooks.command)
+    file = desk.home / "intents/lab.toml"
+    document = tomlkit.parse(file.read_text())
+    document["tools"]["use_notebook"].pop("switches_context", None)
+    file.write_text(tomlkit.dumps(document))
+    async with serving(desk) as agent:
+        waiting = await agent.propose("lab_delete_cell", {"text": "old"})
+        await agent.run("lab_use_notebook", {"text": "costs"})
+        assert (await approved(agent, waiting))["state"] == "SUCCESS"
+    (symptom,) = check_server_file(load_config(desk.home), "lab")
+    assert (symptom.code, "use_notebook" in symptom.detail) == ("switch_not_marked", True)
+
+    await desk.wrapped("lab")
+    assert marked(desk, "lab") == {"use_notebook"}
+    desk.edit("lab", "use_notebook", switches_context=False)
+    await desk.wrapped("lab")
+    assert marked(desk, "lab") == set()
+    assert list(check_server_file(load_config(desk.home), "lab")) == []
