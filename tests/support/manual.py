@@ -28,10 +28,14 @@ def printed(page, example="", actual=""):
     return [block.replace(example, actual).splitlines() for block in found]
 
 
-def claude_desktop(terminal):
-    """Connect as the client would, from the entry that `--install` wrote."""
-    (file,) = terminal.folder.rglob("claude_desktop_config.json")
+def installed_client(file):
+    """Connect as the client would, from the entry that `--install` wrote to its file."""
     return Client(StdioServerParameters(**json.loads(file.read_text())["mcpServers"]["remit"]))
+
+
+def claude_desktop(terminal):
+    (file,) = terminal.folder.rglob("claude_desktop_config.json")
+    return installed_client(file)
 
 
 def connector_block(language):

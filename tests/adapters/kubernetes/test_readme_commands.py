@@ -15,7 +15,7 @@ from tests.adapters.database.beds import OWNER_PASSWORD, MysqlBed, PostgresqlBed
 from tests.adapters.database.conftest import mysql_servers
 from tests.adapters.kubernetes.kubeconfigs import save_kubeconfig
 from tests.e2e.terminal import Terminal
-from tests.support.manual import LOGIN_LINK, blocks, claude_desktop, printed
+from tests.support.manual import LOGIN_LINK, blocks, installed_client, printed
 from tests.testbeds.third_party.servers import installed
 
 __all__ = ["mysql_servers"]
@@ -53,7 +53,7 @@ async def test_every_way_in_gives_the_client_its_tools(cluster, postgres, mysql_
     with contextlib.closing(sqlite3.connect(folder / "app.db")) as app:
         app.execute("CREATE TABLE note (id INTEGER PRIMARY KEY)")
     memory = {"command": str(installed("mcp-servers", "mcp-server-memory"))}
-    (client_file := folder / ".config/Claude/claude_desktop_config.json").parent.mkdir(parents=True)
+    client_file = folder / ".claude.json"
     client_file.write_text(json.dumps({"mcpServers": {"memory": memory}}))
 
     with contextlib.ExitStack() as cleanup:
@@ -73,7 +73,7 @@ async def test_every_way_in_gives_the_client_its_tools(cluster, postgres, mysql_
         for line in (wrap_client, *OTHER_WRAPS):
             terminal.run(line)
         running = terminal.start(up, LOGIN_LINK)
-        async with claude_desktop(terminal) as client:
+        async with installed_client(client_file) as client:
             names = {tool.name for tool in (await client.list_tools()).tools}
         running.stop()
     writes = ("shop_sql", "store_sql", "app_sql", "prod_apply", "memory_create_entities", "files_write_file")
