@@ -31,6 +31,7 @@ from server.intents._pairs.inverse import PairInverse
 from server.intents._pairs.naming import name_of
 from server.intents._pairs.observation import with_observation
 from server.intents._pairs.preview import preview_call
+from server.intents._pairs.proof import ProvingWatch
 from server.intents._pairs.shifted_parts import require_same_part
 from server.intents._pairs.state import NAME, ObjectState
 from server.intents._pairs.table import Tool
@@ -133,6 +134,11 @@ class _PairedBinding(WatchedBinding):
     def _is_confirmed(self) -> bool:
         return all(pair.confirmed for pair in self.watch.tool.pairs if pair.is_guarded)
 
+    @property
+    def _proving(self) -> _PairedBinding:
+        """The binding for a write that no response has confirmed."""
+        return replace(self, watch=ProvingWatch(self.watch.tool, self.watch.reads))
+
     def adapt(self, action: Action[Ports], name: str, operation: Step | Compensation) -> Action[Ports]:
         """A call that could not be read still needs the probe, which holds it back during an outage."""
         probe = partial(self.probe, name, operation.probe) if operation.probe else None
@@ -182,7 +188,7 @@ class _PairedBinding(WatchedBinding):
         """A tool can fail after its write was stored, for example when its own back end answers with 504."""
         if not before[CURRENT].digest:
             return receipt
-        found = await self._compare_readings(ctx, before)
+        found = await self._proving._compare_readings(ctx, before)
         if not isinstance(found, Present):
             return receipt
         remark = f"{_STORED_DESPITE_ERROR} {found.receipt.data.get(REMARK, '')}".rstrip()
@@ -211,7 +217,7 @@ class _PairedBinding(WatchedBinding):
         is_restored = context.unproven and has_only_placeholders(context) and name.upper() not in context.receipts
         if is_restored and not self._is_confirmed:
             return CannotTell(code=STATE_NOT_RECORDED, hopeless=True)
-        return await super()._recover(name, ports, context)
+        return await WatchedBinding._recover(self._proving, name, ports, context)
 
     async def _compare_readings(self, ctx: AnyContext, before: Readings | None) -> LookupResult:
         if before is None or not before[CURRENT].digest:
@@ -222,13 +228,13 @@ class _PairedBinding(WatchedBinding):
             if error.code == NOT_READABLE:  # unlike an outage, this must not block an operator's ruling
                 return CannotTell(code=WRITE_NOT_SHOWN)
             return CannotTell(code=error.code, retry_after_s=error.retry_after_s, outage=True)
-        is_shown = self.watch.shows_write(ctx, before, now)
-        if is_same_state(before, now):
-            return replace(_NOT_SHOWN, hopeless=is_shown)  # otherwise the write may still be on its way
-        if not is_shown or self.watch.shows_write(ctx, before, before):
+        read_back = self.watch.read_back(ctx, before, now)
+        if is_same_state(before, now):  # unless it had the sent values already, the write may still be on its way
+            return replace(_NOT_SHOWN, hopeless=read_back is not None and read_back.shows_write)
+        if not self.watch.shows_write(ctx, before, now) or self.watch.shows_write(ctx, before, before):
             return _NOT_SHOWN
         data = self.watch.differences(ctx, before, now)
-        receipt = with_observation(Receipt(resource_id=ctx.key, data=data), self.watch.read_back(ctx, before, now), ctx)
+        receipt = with_observation(Receipt(resource_id=ctx.key, data=data), read_back, ctx)
         return Present(
             receipt=with_readings(receipt, now),
             seen=data.keys().isdisjoint((NOTICE, READ_BACK)),

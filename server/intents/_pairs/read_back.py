@@ -22,7 +22,7 @@ from execution.core._calls.read_back import (
 from execution.core._calls.readings import CURRENT, Readings, is_same_state
 from server.intents._pairs.call import PairedCall
 from server.intents._pairs.guard import WHOLE
-from server.intents._pairs.side_effects import SideEffects, has_gained_content, side_effects
+from server.intents._pairs.side_effects import SideEffects, side_effects
 from server.intents._pairs.state import OBJECT, ObjectState
 from server.intents.declared._fields.labels import listed
 from server.intents.declared._fields.members import has_kept_members, has_sent_members, is_explained_by_merge, omissions
@@ -55,11 +55,7 @@ class ReadBack:
         now = self.now
         if now is None or self._vanished():
             return False
-        if now.shows_write or self._has_deleted_all or self._shows_merged_write(now):
-            return True
-        if now.is_part and not now.is_other_object and self.earlier is not None:
-            return has_gained_content(self.earlier, now)
-        return False
+        return now.shows_write or self._has_deleted_all or self._shows_merged_write(now)
 
     @property
     def _has_deleted_all(self) -> bool:

@@ -18,7 +18,6 @@ from server.intents.declared._schemas.fields import FieldPath
 
 _KEYWORD: Final = re.compile(r"\S{1,40}( [A-Z]\S{0,20})?")
 """One word, or two in capitals such as "Won't Do"."""
-_EVIDENCE_CHARS_MIN: Final = 3
 
 
 @dataclass
@@ -204,22 +203,3 @@ def leaves(value: Any) -> Iterator[Any]:
             yield from leaves(member)
     elif value is not None:
         yield value
-
-
-def has_gained_content(earlier: ObjectState, now: ObjectState) -> bool:
-    """Whether the object now has a value that the call sent, and that it lacked before."""
-    before = list(leaves(earlier.item))
-    after = list(leaves(now.item))
-    for argument in earlier.unread.values():
-        for sent in leaves(argument):
-            is_text = isinstance(sent, str) and len(sent.strip()) >= _EVIDENCE_CHARS_MIN
-            is_cell = type(sent) in (int, float) and isinstance(argument, dict | list)
-            if (is_text or is_cell) and _contains(after, sent) and not _contains(before, sent):
-                return True
-    return False
-
-
-def _contains(values: list[Any], sent: Any) -> bool:
-    if isinstance(sent, str):
-        return any(isinstance(each, str) and sent.strip() in each for each in values)
-    return any(type(each) in (int, float) and each == sent for each in values)

@@ -10,6 +10,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from execution.core._calls.readings import CURRENT, Reading, Readings
+from execution.views.titles import shorten_title
 from server.intents._pairs.call import PairedCall, is_version
 from server.intents._pairs.former import formerly_guarded
 from server.intents._pairs.guard import WHOLE, counted_content, value_digest, whole_values
@@ -40,6 +41,7 @@ OBJECT: Final = "object"
 IDS_LABEL: Final = "(ID)"
 NAME_LABEL: Final = "(name)"
 LOCATION_LABEL: Final = "(location)"
+NAME_CHARS_MAX: Final = 72
 _OWN_LINK: Final = re.compile(r"(html|avatar|api|web)_url|_links|self")
 
 
@@ -189,6 +191,15 @@ class ObjectState:
             return ""
         return without_relative_times(self.name)
 
+    @property
+    def may_be_renumbered(self) -> bool:
+        """Whether its address may be a position, and it has neither a lasting ID nor a name."""
+        if self.item is None or not self.guarded_name:
+            return False
+        if self.name != shorten_title(name_of(self.call, None), NAME_CHARS_MAX):
+            return False
+        return bool(child_number(self.call)) or any(str(each).isdecimal() for each in self.call.identity.values())
+
     @cached_property
     def declared_values(self) -> dict[str, Any]:
         """The values of the pair's `guard` and `condition`."""
@@ -292,9 +303,11 @@ class ObjectState:
         return all(each.is_round_trip or self._was_respelled(each) for each in self.compared)
 
     def _may_be_other_object(self) -> bool:
-        """An object that did not exist had its address as its name on the page."""
-        if self.is_other_object:
-            return True
+        return self.is_other_object or self.has_other_name
+
+    @property
+    def has_other_name(self) -> bool:
+        """Whether the page had another name. An object that did not exist had its address as its name there."""
         if self.item is None or not self.guarded_name:
             return False
         names = (self.guarded_name, name_of(self.call, None))

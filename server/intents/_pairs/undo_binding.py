@@ -9,7 +9,7 @@ from typing import Any
 from _remit.error_codes import ErrorCode
 from execution.api._objects.saved_secrets import protected_readings
 from execution.api._objects.watched_calls import saved_values, whole_receipt
-from execution.api._undo.calls import UndoBinding
+from execution.api._undo.calls import UndoBinding, chosen_call
 from execution.api._watch import UndoContext
 from execution.api.calls import AnyContext, WrappedRequest
 from execution.api.model import Check, Compensation, Step
@@ -24,9 +24,9 @@ from execution.core._calls.read_back import (
     SHOWN_OTHERWISE,
     was_accepted,
 )
-from execution.core._calls.readings import Readings, from_document, to_document
+from execution.core._calls.readings import WRITE_NOT_SHOWN, Readings, from_document, is_same_state, to_document
 from execution.core.command import StepContext
-from execution.core.outcomes import FailureClass, LookupResult, Present, Receipt, Unprepared
+from execution.core.outcomes import CannotTell, FailureClass, LookupResult, Present, Receipt, Unprepared
 from execution.core.request import Prepared
 from execution.ports import Ports
 from server.intents._pairs.inverse import PairInverse
@@ -72,9 +72,21 @@ class PairedUndoBinding(UndoBinding):
     async def _recover(self, name: str, ports: Ports, context: StepContext) -> LookupResult:
         """An undo whose response was lost is judged like any other."""
         found = await super()._recover(name, ports, context)
-        if isinstance(found, Present) and name.upper() not in context.receipts:
-            return await self._verify(name, ports, context, found.receipt)
-        return found
+        if not isinstance(found, Present) or name.upper() in context.receipts:
+            return found
+        if not await self._has_changed_object(name, ports, context):
+            return CannotTell(code=WRITE_NOT_SHOWN, hopeless=True)
+        return await self._verify(name, ports, context, found.receipt)
+
+    async def _has_changed_object(self, name: str, ports: Ports, context: StepContext) -> bool:
+        """Values prove a call only if the object lacked them just before. That is read for the first call."""
+        if name != context.params["steps"][0]:
+            return False
+        ctx, _, after = await self._load(name, ports, context)
+        before_undo = from_document((await saved_values(ports, context.root_id)).before)
+        if before_undo is None:
+            return not is_same_state(ctx.before, after)
+        return not self.inverse.shows_call(chosen_call(ctx), ctx, ctx.before, before_undo)
 
     async def _verify(self, name: str, ports: Ports, context: StepContext, receipt: Receipt) -> LookupResult:
         """A server can ignore a value, above all an empty one. The status then says so."""

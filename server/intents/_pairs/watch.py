@@ -21,7 +21,7 @@ from server.intents._pairs.late_writes import shows_only_write
 from server.intents._pairs.raw_responses import whole_response
 from server.intents._pairs.read_back import ReadBack
 from server.intents._pairs.responses import NotShown, ReadFailed, find_object
-from server.intents._pairs.state import ObjectState
+from server.intents._pairs.state import NAME_CHARS_MAX, ObjectState
 from server.intents._pairs.table import Tool
 from server.intents._pairs.terms import Terms
 from server.intents.declared._objects.partial_lists import PartialList, partial_inner_list, partial_list
@@ -36,7 +36,6 @@ PLANNED: Final = "planned"
 READ_PAUSES_S: Final = (0.5, 1.0, 2.0, 4.0, 8.0, 8.0, 8.0, 8.0, 8.0, 8.0)
 """The pauses between the reads of an approved call. A tool's error does not say whether it will pass."""
 _RESERVED_PATHS: Final = re.compile(r"(?:encode|with)_slashes\(([^,()]+)(?:, '[^']*')*\)")
-_NAME_CHARS_MAX: Final = 72
 
 
 @dataclass(frozen=True)
@@ -77,7 +76,7 @@ class PairWatch:
             if page is None and (call.pair.part or call.pair.raw):
                 page = partial_inner_list(read.declaration.checks[0], response, found.item)
         # Masking comes first, because a secret that was cut in two would no longer be recognized.
-        name = shorten_title(mask_secrets(found.name, secrets_of(ctx.settings)), _NAME_CHARS_MAX)
+        name = shorten_title(mask_secrets(found.name, secrets_of(ctx.settings)), NAME_CHARS_MAX)
         is_partial = page is not None and page.is_certain
         return ObjectState(call, found.item, name, is_partial, found.ids, found.list_length, found.beside), page
 

@@ -42,7 +42,6 @@ async def test_a_write_to_a_part_shows_and_guards_the_whole_object(desk, tracker
         ended = await approved(agent, waiting)
         assert (ended["state"], "`state`" in json.dumps(ended)) == ("FAILED", True), ended
 
-        tracker.set(exit="after")
         done = await agent.run(*comment(2))
         assert (done["state"], done["verified"], "`commentsList`" in done["say_to_user"]) == ("SUCCESS", False, True)
         assert (await undo(agent, done))["code"] == "not_undoable"
