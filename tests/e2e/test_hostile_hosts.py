@@ -1,7 +1,6 @@
 """Black-box tests of a gateway against hostile clients: floods, leaks, clocks and listings."""
 
 import contextlib
-import hashlib
 import json
 import signal
 import sqlite3
@@ -32,10 +31,9 @@ from tests.e2e.http_world import (
 )
 from tests.e2e.world import ARTICLE, Home
 from tests.support.diagnostics import collecting, measuring
+from tests.support.transport.tool_list import TOOL_LIST
 
 END_MAX_S: Final = 60.0
-PUBLISHED: Final = "e760364c09be44b223b09219e570549415585d66eda794f2b10df2dfcc038a9a"
-"""SHA-256 of what `tools/list` says in a home as `init` makes it. Agents act on these words: they change on purpose."""
 FLOOD: Final = 150
 OWN_PLACES: Final = ("tokens", "operators", "keys", "secrets", "clients")
 """Folders of the secrets themselves."""
@@ -54,9 +52,7 @@ def gateway(shared: Home) -> Iterator[Reachable]:
 
 @pytest.mark.behaviour("threat.49")
 @pytest.mark.behaviour("tools.pinned")
-def test_tool_list_matches_its_pinned_hash_for_all_agents_and_protocol_versions(
-    shared: Home, gateway: Reachable
-) -> None:
+def test_tool_list_is_the_pinned_one_for_all_agents_and_protocol_versions(shared: Home, gateway: Reachable) -> None:
     legacy = {"jsonrpc": "2.0", "id": 1, "method": "tools/list", "params": {}}
     modern = {**legacy, "params": {"_meta": ENVELOPE}}
     found = set()
@@ -66,7 +62,7 @@ def test_tool_list_matches_its_pinned_hash_for_all_agents_and_protocol_versions(
             told = gateway.send(calling(gateway.port, token, message, **headers).raw()).document
             found.add(json.dumps(told["result"]["tools"], sort_keys=True))
     (listed,) = found
-    assert hashlib.sha256(listed.encode()).hexdigest() == PUBLISHED
+    assert json.loads(listed) == json.loads(TOOL_LIST.read_text())
 
 
 @pytest.mark.behaviour("threat.2")

@@ -83,9 +83,9 @@ _STATUS: Final = (
 )
 QUERY: Final = ToolText(
     name=QUERY_TOOL,
-    title="Read the site or get the status of a proposal",
+    title="Get the status of a proposal, or read the site",
     description=(
-        "Find and read the live site's posts, pages, footer and menus.\n"
+        "Get a command's status, or find and read the live site's posts, pages, footer and menus.\n"
         'Read a post: {"post": "https://example.org/plum-jam/"}\n'
         'Find posts and proposals: {"search": "plum jam"}\n'
         'List what exists: {"read": "categories"}\n'
