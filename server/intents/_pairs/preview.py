@@ -31,6 +31,7 @@ from server.intents._pairs.inverse import PairInverse
 from server.intents._pairs.naming import readable_address
 from server.intents._pairs.planned import EarlierCalls, after_earlier_calls, follows_other_calls
 from server.intents._pairs.promises import first_terms, renewed_terms
+from server.intents._pairs.reach import doubt_about_reach
 from server.intents._pairs.replacements import UNREAD_OBJECT, PairedValues
 from server.intents._pairs.responses import FAILED, NotShown
 from server.intents._pairs.state import NAME, NAME_LABEL, ObjectState
@@ -125,7 +126,7 @@ def _describe(
     report_replacements(PairedValues(state, watch.reads[pair.read], secrets_of(ctx.settings)).replacements)
     if not pair.is_guarded:
         return _named(state, ctx)
-    return _guarded(state, page, inverse, ctx)
+    return _guarded(state, page, inverse, ctx, doubt_about_reach(state, watch.reads[pair.read]))
 
 
 def _unread(call: PairedCall, ctx: DeclaredContext, reason: str) -> PreviewData:
@@ -201,7 +202,9 @@ def _named(state: ObjectState, ctx: DeclaredContext) -> PreviewData:
     )
 
 
-def _guarded(state: ObjectState, page: PartialList | None, inverse: PairInverse, ctx: DeclaredContext) -> PreviewData:
+def _guarded(
+    state: ObjectState, page: PartialList | None, inverse: PairInverse, ctx: DeclaredContext, doubt: str
+) -> PreviewData:
     _refuse_uncompared_cut_text(state.call, list(state.unread.values()), ctx)
     state = state.under(replace(state.call.terms, has_declared_undo=inverse.is_declared(state)))
     readings = state.readings()
@@ -211,7 +214,7 @@ def _guarded(state: ObjectState, page: PartialList | None, inverse: PairInverse,
         kind=state.call.pair.noun,
         name=_shown_name(state, ctx),
         action=_action(state, earlier),
-        caution="; ".join(wording.cautions(state, earlier)),
+        caution="; ".join(filter(None, (doubt, *wording.cautions(state, earlier)))),
     )
     notes = (*wording.notes(state, earlier), *unsent_notes(state, earlier.before, secrets_of(ctx.settings)))
     notes += tuple(wording.token_notes(state, secrets_of(ctx.settings)))

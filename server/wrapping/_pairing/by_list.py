@@ -6,10 +6,10 @@ import re
 from collections.abc import Iterable
 from typing import Any, Final
 
+from server.intents._pairs.nouns import names_several
 from server.wrapping._pairing.arguments import Argument
 from server.wrapping._pairing.matches import (
     CONTENT,
-    WHOLE_OBJECT,
     Match,
     constant_for,
     identifies,
@@ -17,7 +17,7 @@ from server.wrapping._pairing.matches import (
     source_of,
 )
 from server.wrapping._pairing.signatures import Signature
-from server.wrapping._pairing.words import GETS, KEYS, NUMBERS, OPAQUE_KEYS, Words, singular, word_set
+from server.wrapping._pairing.words import GETS, KEYS, NUMBERS, OPAQUE_KEYS, Words, word_set
 
 _EARLIEST: Final = "1970-01-01"
 _LATEST: Final = "2100-01-01"
@@ -28,7 +28,7 @@ _PAGE_SIZE_MAX: Final = 500
 
 
 def is_plural(tool: Signature) -> bool:
-    return any(singular(word) != word and word not in WHOLE_OBJECT for word in tool.phrase.subject[-1:])
+    return any(map(names_several, tool.phrase.subject[-1:]))
 
 
 def is_list(read: Signature) -> bool:

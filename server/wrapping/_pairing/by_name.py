@@ -10,9 +10,10 @@ from dataclasses import dataclass, replace
 from enum import IntEnum
 from typing import Final
 
+from server.intents._pairs.nouns import SELECTIONS, WHOLE_OBJECT
 from server.wrapping._pairing.arguments import Argument
 from server.wrapping._pairing.by_list import find_keys, is_list, is_plural, match_list, member_key, widest_values
-from server.wrapping._pairing.matches import WHOLE_OBJECT, Match, identifies, match_read, object_nouns
+from server.wrapping._pairing.matches import Match, identifies, match_read, object_nouns
 from server.wrapping._pairing.pair import Action, Pair
 from server.wrapping._pairing.parts import acts_on, changes_existing, changes_part, mentions, names_its_part
 from server.wrapping._pairing.signatures import Signature
@@ -201,7 +202,7 @@ def _may_be_elsewhere(match: Match) -> bool:
     """Whether an argument that the read does not take can choose another object."""
     for each in match.unused:
         is_other_key = identifies(each, match.nouns) and each.words[-1] in OPAQUE_KEYS and not match.key
-        selects = each.words[-1] in ("filter", "ids", "where") and not match.key
+        selects = each.words[-1] in SELECTIONS and not match.key
         selects = selects or (each.words[-1] == "query" and not match.key and is_plural(match.read))
         if is_other_key or selects or (each.is_required and " ".join(each.words) in _SCOPES):
             return True

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from server.intents._pairs.nouns import singular
 from server.intents.declared.expressions import split_template, template_references
 from server.wrapping._pairing.arguments import Argument, Table, arguments_of
 from server.wrapping._pairing.by_list import find_keys, widest_values
@@ -20,7 +21,6 @@ from server.wrapping._pairing.words import (
     UPDATES,
     noun_text,
     phrase_of,
-    singular,
     singulars,
     word_set,
     words_of,

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from functools import cached_property
 from itertools import takewhile
 from typing import Any, Final
 
+from server.intents._pairs.call import BODY
 from server.wrapping._pairing.arguments import Argument, Table, arguments_of
+from server.wrapping._pairing.by_list import is_plural
 from server.wrapping._pairing.by_name import is_getter
 from server.wrapping._pairing.by_path import Route, routes_of
-from server.wrapping._pairing.matches import constant_for, is_second_key, object_nouns, shapes_response, source_of
+from server.wrapping._pairing.matches import constant_for, object_nouns, source_of
+from server.wrapping._pairing.selecting import may_hide_object, withheld_from_list
 from server.wrapping._pairing.signatures import Signature
-from server.wrapping._pairing.words import KEYS, OPAQUE_KEYS, phrase_of, singulars, words_of
+from server.wrapping._pairing.words import DELETES, OPAQUE_KEYS, Words, phrase_of, singulars, words_of
 
 _OWNED_COLLECTIONS_MIN: Final = 3
 """With this many collections below it, a path is an owner, such as a repository. Its read does not show them."""
@@ -80,8 +84,37 @@ class Fitter:
                 values[wanted.path[-1]] = value
         values |= self._shared_path_arguments(write, read)
         fit = Fit(writer, reader, values)
-        filters = [wanted.path[-1] for wanted, _ in fit.sources if _may_hide_object(wanted, fit)]
-        return replace(fit, values={name: value for name, value in values.items() if name not in filters})
+        if self.returns_several(read):
+            fit = replace(fit, values=self._body_members(fit) | values)
+            withheld = withheld_from_list(writer, reader, fit.sources, self._scopes, deletes=self.deletes(write))
+        else:
+            withheld = [wanted for wanted, _ in fit.sources if may_hide_object(wanted, reader, fit.sources)]
+        names = [wanted.path[-1] for wanted in withheld]
+        return replace(fit, values={name: value for name, value in fit.values.items() if name not in names})
+
+    def returns_several(self, read: str) -> bool:
+        """Whether a read is a list or a search, and not that of one object."""
+        if read in self._routes:
+            return not self._routes[read].names_item
+        return is_plural(self.tools[read]) or self.tools[read].phrase.verb in ("list", "search")
+
+    def deletes(self, write: str) -> bool:
+        if write in self._routes and self._routes[write].method == "DELETE":
+            return True
+        return self.tools[write].phrase.verb in DELETES
+
+    def _body_members(self, fit: Fit) -> dict[str, Argument]:
+        """A deletion stores nothing, so its body says what to delete."""
+        if not self.deletes(fit.write.name):
+            return {}
+        members = {each.words: each for each in arguments_of(self.tables[fit.write.name], BODY)}
+        return {wanted.path[-1]: members[wanted.words] for wanted in fit.read.arguments if wanted.words in members}
+
+    @cached_property
+    def _scopes(self) -> set[Words]:
+        """The read of one object has nothing to filter, so its arguments say where objects are."""
+        getters = [each for name, each in self.tools.items() if is_getter(each) and not self.returns_several(name)]
+        return {argument.words for getter in getters for argument in getter.arguments}
 
     def offers(self, write: str) -> list[Fit]:
         """Return the reads to offer for a write, with the most specific first."""
@@ -176,18 +209,6 @@ def _best_source(wanted: Argument, write: Signature, read: Signature) -> Argumen
     nouns = object_nouns(read.phrase.nouns)
     required = replace(write, arguments=[each for each in write.arguments if each.is_required])
     return source_of(wanted, required, nouns) or source_of(wanted, write, nouns)
-
-
-def _may_hide_object(wanted: Argument, fit: Fit) -> bool:
-    """An optional `project` says where the object is. An optional `status` would filter by the write's new value."""
-    if wanted.is_required:
-        return False
-    if shapes_response(wanted):
-        return True
-    if not is_second_key(wanted, object_nouns(fit.read.phrase.nouns)):
-        return False
-    has_other_key = any(other.words[-1] in KEYS for other, _ in fit.sources if other is not wanted)
-    return has_other_key or wanted.words[-1] not in KEYS
 
 
 def _shares_noun(fit: Fit) -> bool:

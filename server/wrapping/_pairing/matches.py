@@ -7,12 +7,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Final
 
+from server.intents._pairs.nouns import WHOLE_OBJECT
 from server.wrapping._pairing.arguments import Argument
 from server.wrapping._pairing.signatures import Signature
 from server.wrapping._pairing.words import KEYS, NUMBERS, OPAQUE_KEYS, Words, singulars, word_set, words_of
 
-WHOLE_OBJECT: Final = word_set("content contents data detail details info information metadata properties text value")
-"""`get_file_contents` reads a file."""
 CONTENT: Final = word_set("body content description email name slug state status summary text title url value")
 """A read may find its object by one of these, while a write that also takes an ID sets it."""
 _SHAPES_RESPONSE: Final = word_set("cursor expand fields format limit offset page properties revision sha version")
@@ -127,7 +126,12 @@ def identifies(argument: Argument, nouns: Words) -> bool:
 
 
 def shapes_response(argument: Argument) -> bool:
-    return argument.words[-1] in _SHAPES_RESPONSE or argument.kind == "boolean" or not argument.is_scalar
+    return is_about_response(argument) or argument.kind == "boolean" or not argument.is_scalar
+
+
+def is_about_response(argument: Argument) -> bool:
+    """Whether its name says that it chooses a page, a version or a format."""
+    return argument.words[-1] in _SHAPES_RESPONSE
 
 
 def constant_for(wanted: Argument) -> str:

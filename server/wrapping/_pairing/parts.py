@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from server.intents._pairs.nouns import singular
 from server.wrapping._pairing.arguments import Argument
 from server.wrapping._pairing.by_list import is_list
 from server.wrapping._pairing.matches import Match, object_nouns
@@ -16,7 +17,6 @@ from server.wrapping._pairing.words import (
     OPAQUE_KEYS,
     UPDATES,
     Words,
-    singular,
     singulars,
     words_of,
 )

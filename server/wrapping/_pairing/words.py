@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from server.intents._pairs.call import DELETING_VERBS
+from server.intents._pairs.nouns import singular
 from server.wrapping._suggestions import split_words
 
 
@@ -77,16 +78,6 @@ def words_of(name: str) -> Words:
     for pattern, spelling in _SPELLINGS:
         text = re.sub(pattern, spelling, text)
     return tuple(text.split())
-
-
-def singular(word: str) -> str:
-    if word.endswith(("ss", "us", "is", "alias")):
-        return word
-    if word in ("ids", "mrs", "prs"):
-        return word[:-1]
-    if word.endswith("ies"):
-        return f"{word[:-3]}y"
-    return re.sub(r"(?<=ch|sh|ss|us)es$|(?<=x)es$|(?<=...)s$", "", word)
 
 
 def singulars(words: Words) -> Words:
