@@ -257,6 +257,14 @@ async def test_an_edit_that_waits_on_the_previous_saga_version_finishes_on_it(ch
     assert (await chain.stored(post)).items() >= {"content": "<p>You receive pears.</p>", "tags": [tag]}.items()
 
 
+@pytest.mark.parametrize("is_proposed", [False, True])
+async def test_the_page_sends_the_editor_to_the_agent_only_for_a_time_that_she_cannot_choose(chain, is_proposed):
+    time = {"publish_at": f"{datetime.now(UTC) + timedelta(days=2):%FT%TZ}"} if is_proposed else {}
+    _, page = await open_page(chain, await propose(chain, **time))
+    assert ("time of publication" in section(page, "correcting")) is is_proposed
+    assert ('id="run-later"' in page.text) is not is_proposed
+
+
 async def test_a_withdrawal_names_the_corrected_title(chain):
     proposed = await propose(chain)
     await correct(chain, proposed, title="Plum jam")

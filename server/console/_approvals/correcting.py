@@ -61,7 +61,9 @@ def _limits(shown: RequestScreen) -> tuple[str, ...]:
         limits.append("This draft lacks the post's tags, categories and cover. Any that you set replace the live ones.")
     if (search := shown.search()) and search.data:
         limits.append("The structured data does not follow your changes to the title and text.")
-    limits.append("The URL and the time of publication stay as they are on this page.")
+    limits.append("The URL stays as it is on this page. The draft has a temporary one.")
+    if shown.saga.root.not_before_ms is not None:  # otherwise the approver can choose a time on this page
+        limits.append("The time of publication stays as the agent proposed it.")
     return tuple(limits)
 
 
