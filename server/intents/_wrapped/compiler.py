@@ -19,7 +19,7 @@ from execution.api._undo.compiler import with_undo
 from execution.api._watch import UndoContext
 from execution.api.clients import Clients, Connectable
 from execution.api.compiler import compile_intent
-from execution.api.model import Check, Context, Intent, Result
+from execution.api.model import Check, Context, Intent, Result, Step
 from execution.api.planning import definition_version
 from execution.api.redaction import with_credential_masking
 from execution.api.user_code import UserCodeError
@@ -33,7 +33,7 @@ from server.intents._wrapped.health import SECRET_UNREADABLE, ServerFinding, exa
 from server.intents._wrapped.reads import read_operation
 from server.intents._wrapped.refusals import check_call
 from server.intents._wrapped.repeats import with_repeats
-from server.intents._wrapped.session_guard import session_state
+from server.intents._wrapped.session_guard import prepare_on_same_session, session_state
 from server.intents._wrapped.undeclared import split_undeclared
 from server.intents.declared._previews.watch_preview import needs_preview
 from server.intents.declared._schemas.tool_updates import ReviewedTools
@@ -208,6 +208,12 @@ class WrappedServer:
         with locate_errors(self.file.source, tool.name):
             runtime = self._runtime_in_directory(tool.directory)
             intent = _build_intent(_with_reviewed_schema(tool), tool.version, runtime, older, own)
+        if self.file.switch_calls:
+            call, *later = intent.steps
+            assert isinstance(call, Step), "the tool's own call comes first"
+            prepare: Any = call.prepare  # that of a declared step is always asynchronous
+            guarded = partial(prepare_on_same_session, self.file, tool, TURNED_OFF, prepare)
+            intent = replace(intent, steps=[replace(call, prepare=guarded), *later])
         if tool.pairs:
             from server.intents._pairs.intent import with_pairs  # only homes with pairs load this
 

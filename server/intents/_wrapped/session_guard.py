@@ -5,11 +5,14 @@ A server that restarts, or the process of another worker, is back at its configu
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
+
 from execution.api.model import Result
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.refusals import CONTEXT_SWITCHED
 from execution.core._plans.projection import active_projection
 from execution.core.outcomes import FailureClass, Unprepared
+from execution.core.request import Prepared
 from server.intents._wrapped.file import WrappedFile, WrappedTool
 from server.intents.declared.operations import DeclaredContext
 
@@ -34,3 +37,21 @@ async def session_state(file: WrappedFile, tool: WrappedTool, ctx: DeclaredConte
     if signed is not None and PreviewData.of(signed.data).context_switch_id != switch_id:
         raise Unprepared(FailureClass.BUSINESS, CONTEXT_SWITCHED)
     return Result(ctx.step, data=PreviewData(context_switch_id=switch_id).stored()) if switch_id else True
+
+
+async def prepare_on_same_session(
+    file: WrappedFile,
+    tool: WrappedTool,
+    check: str,
+    prepare: Callable[[DeclaredContext], Awaitable[Prepared]],
+    ctx: DeclaredContext,
+) -> Prepared:
+    """Wraps the step's `prepare`. That, and the reads after the check, reconnect if the server has just exited."""
+    request = await prepare(ctx)
+    signed = ctx.results.get(check)
+    signed_id = PreviewData.of(signed.data).context_switch_id if signed else None
+    if signed_id:
+        upstream = ctx.client[tool.declaration.system_of(tool.declaration.steps[0])].mcp_upstream()
+        if upstream.connection.latest_call_id(file.switch_calls) != signed_id:
+            raise Unprepared(FailureClass.BUSINESS, CONTEXT_SWITCHED)
+    return request

@@ -7,6 +7,7 @@ import tomlkit
 
 from server.configuration.loader import load_config
 from server.doctor._wrapped_servers import check_server_file
+from server.intents.declared.systems import SystemConnection
 from tests.server.wrapping.profiled import approved, plan, serving
 from tests.testbeds.tools_mcp import Upstream, tool
 
@@ -153,6 +154,22 @@ async def test_a_call_does_not_follow_a_switch_or_a_restart_to_another_notebook(
         await agent.read("lab_get_crash", exit=True)
         assert await ended(agent, await approved(agent, restarted)) == ("FAILED", True)
     assert [call["arguments"]["text"] for call in notebooks.received() if call["name"] == "delete_cell"] == ["kept"]
+
+
+async def test_a_restart_just_before_the_request_is_built_stops_the_call(desk, notebooks, monkeypatch):
+    await desk.wrapped("lab", command=notebooks.command)
+    prepare = SystemConnection.prepare
+
+    async def prepare_after_restart(connection, call, *others):
+        if call.tool == "delete_cell":
+            connection.mcp_upstream().connection.disconnect()
+        return await prepare(connection, call, *others)
+
+    monkeypatch.setattr(SystemConnection, "prepare", prepare_after_restart)
+    async with serving(desk) as agent:
+        await agent.run("lab_use_notebook", {"text": "sales"})
+        assert await ended(agent, await agent.run("lab_delete_cell", {"text": "old"})) == ("FAILED", True)
+    assert called(notebooks) == ["use_notebook sales"]
 
 
 async def test_an_existing_file_keeps_its_result_and_doctor_names_the_candidate(desk, notebooks):
