@@ -26,8 +26,8 @@ _READS_MAX: Final = 12
 _READS_QUESTION: Final = "Do they all only read? Or type the names of those that do. [y/N]: "
 _GROUP_QUESTION: Final = 'Which read shows what they change? Type its number, or "help" for exceptions. [none]: '
 _PURPOSE: Final = (
-    "The approver will see the response of the read that you choose. Any change in it stops the write, so prefer "
-    "a read of one object to a list."
+    "The approver will see the response of the read that you choose. A change in it stops the write, so prefer "
+    "a read of one object to a list. Counters and times may change, and the page names those."
 )
 _GROUP_HELP: Final = """\
   2                     Use read 2 for all of these writes.

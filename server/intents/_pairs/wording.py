@@ -16,6 +16,7 @@ from server.intents._pairs.planned import EarlierCalls
 from server.intents._pairs.state import IDS_LABEL, LOCATION_LABEL, NAME_LABEL, ObjectState
 from server.intents._pairs.terms import UNGUARDED_MAX
 from server.intents._pairs.tokens import tokens_in
+from server.intents._pairs.unguarded import unguarded_notes
 from server.intents._pairs.unsent import only_named
 from server.intents.declared._fields.labels import listed
 from server.intents.declared._fields.members import omissions
@@ -109,6 +110,7 @@ def notes(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
         yield f"Remit does not guard {listed(terms.unguarded, UNGUARDED_MAX)}, which changed between two of its reads."
     elif terms.is_waived and state.call.is_read_private:
         yield f"Remit does not guard {listed(terms.unguarded, UNGUARDED_MAX)}."
+    yield from unguarded_notes(state)
     yield from declared_values(state)
     if earlier.loose:
         names = _changed_by_earlier_calls(state, earlier)
