@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from execution.api._secrets.names import may_name_secret
@@ -14,6 +14,7 @@ _NAMING: Final = re.compile(
     r"(.*_)?(path|file|filename|filepath|source|destination|branch|name|title|subject|url|uri|service|table|id|number)s?"
 )
 _DESCRIBING: Final = re.compile(r"(.*_)?(query|sql|statement|command|message|element|summary|label)")
+_TICKET_KEY: Final = re.compile(r"[A-Za-z][\w./]*[-#]\d+")
 _FILE: Final = re.compile(r"(/|~/|[A-Za-z]:\\).*[^/\\]")
 
 
@@ -41,12 +42,15 @@ def tool_title(tool: str, arguments: Mapping[str, Any]) -> str:
     if isinstance(source, str) and isinstance(destination, str):
         kept = 2 if _file_name(source) == _file_name(destination) else 1
         return f"{action}: {_shorten_middle(_file_name(source))} to {_shorten_middle(_file_name(destination, kept))}"
-    subject = _telling_value(arguments)
+    subject = _telling_value(arguments, _snake_case(tool).split("_")[1:])
     return f"{action}: {subject}" if subject else action
 
 
-def _telling_value(arguments: Mapping[str, Any]) -> str:
-    """Prefer a name or path, then a statement or message, the names of nested objects, an ID, and any text."""
+def _telling_value(arguments: Mapping[str, Any], nouns: Sequence[str] = ()) -> str:
+    """Prefer a name or path, then a statement or message, the names of nested objects, an ID, and any text.
+
+    nouns: the words of the tool's name after its verb.
+    """
     named = {_snake_case(name): value for name, value in sorted(arguments.items())}
     identifying = [name for name in named if _is_identifying_argument(name)]
     vague = [name for name in identifying if re.fullmatch(r"(.*_)?(id|number)s?|repo_path", name)]
@@ -57,9 +61,17 @@ def _telling_value(arguments: Mapping[str, Any]) -> str:
         *(value for name, value in named.items() if _DESCRIBING.fullmatch(name)),
         *(list(filter(None, map(_telling_value, _objects_in(value)[:5]))) for value in named.values()),
         *(_file_names(named[name]) for name in vague),
-        *(value for value in named.values() if isinstance(value, str) and not is_private),
+        *(() if is_private else _texts(named, nouns)),
     ]
     return next(filter(None, map(_shorten_middle, candidates)), "")
+
+
+def _texts(named: Mapping[str, Any], nouns: Sequence[str]) -> list[str]:
+    """Those that refer to an object come first: a key such as `JAR-4`, and the `epic` of `update_epic`."""
+    texts = {name: value for name, value in named.items() if isinstance(value, str)}
+    keys = [text for text in texts.values() if _TICKET_KEY.fullmatch(text)]
+    handles = [texts[noun] for noun in nouns if noun in texts and len(texts[noun].split()) == 1]
+    return [*keys, *handles, *texts.values()]
 
 
 def _file_names(value: object) -> list[object]:

@@ -39,9 +39,9 @@ def withdrawal_obstacle(saga: SagaState, agent: str) -> str | None:
     if is_group(root):
         is_unclear = was_approved(saga) and may_have_lost_calls(saga)
         return "The journal was restored from a backup, so only an operator can stop it." if is_unclear else None
-    if runs_in_batches(saga) and _has_begun(saga):
+    if runs_in_batches(saga) and has_begun(saga):
         return "It is running in batches. A person can pause or cancel it on its page, and it can then be undone."
-    if _has_begun(saga):
+    if has_begun(saga):
         return "It has been sent, so it is too late to withdraw it. Wait for its result."
     return None
 
@@ -55,7 +55,7 @@ def was_approved(saga: SagaState) -> bool:
     return any(each.decided_by for each in saga.approvals)
 
 
-def _has_begun(saga: SagaState) -> bool:
+def has_begun(saga: SagaState) -> bool:
     """Whether a step that needs the approval may have had an effect. Steps before the approval only prepare."""
     if saga.root.phase is not Phase.PRE_PIVOT:
         return True

@@ -31,6 +31,9 @@ SCHEMA = {
         ("create_entities", {"entities": [{"name": "Ann"}, {"name": "Bo"}]}, "Create entities: Ann, Bo"),
         ("navigate", {"url": "https://example.org/a/b"}, "Navigate: https://example.org/a/b"),
         ("announce", {"seconds": 5, "text": "Doors close"}, "Announce: Doors close"),
+        ("update_epic", {"description": "Ship the lids", "epic": "lids"}, "Update epic: lids"),
+        ("set_status", {"comment": "Looks fine", "ref": "JAR-4", "status": "done"}, "Set status: JAR-4"),
+        ("add_note", {"note": "Check the lids", "board": "Jars"}, "Add note: Jars"),
         ("login", {"password": "hunter2", "text": "private"}, "Login"),
     ],
 )

@@ -148,6 +148,23 @@ def _whole_address(call: PairedCall) -> str:
     return "/".join(str(call.identity[name]) for name in sorted(call.identity))
 
 
+def ordered_name(call: PairedCall) -> str:
+    """Return the name of an object without a title for the page, if `name_of` has its parts in a misleading order.
+
+    `name_of` sorts them by their arguments' names, and must go on doing so because waiting commands guard its result.
+    """
+    if _own_address(call) is not None:
+        return ""
+    request = call.tool.declaration.steps[0].request or ""
+    places = re.findall(r"args\.(\w+)", request) or list(call.tool.input_schema.document.get("properties", ()))
+    names = sorted(call.identity, key=lambda name: (places.index(name) if name in places else len(places), name))
+    if request:
+        return "/".join(str(call.identity[name]) for name in names)
+    if sum(type(value) is int for value in call.identity.values()) < 2:
+        return ""
+    return ", ".join(f"{name} {call.identity[name]}" for name in names)
+
+
 def _title(call: PairedCall, item: Any) -> str:
     if call.pair.title:
         with suppress(BadValue):

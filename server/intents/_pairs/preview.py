@@ -28,7 +28,7 @@ from server.intents._pairs import wording
 from server.intents._pairs.call import BODY, PairedCall
 from server.intents._pairs.guard import digests_in_any_spelling, value_digest
 from server.intents._pairs.inverse import PairInverse
-from server.intents._pairs.naming import readable_address
+from server.intents._pairs.naming import name_of, ordered_name, readable_address
 from server.intents._pairs.planned import EarlierCalls, after_earlier_calls, follows_other_calls
 from server.intents._pairs.promises import first_terms, renewed_terms
 from server.intents._pairs.reach import doubt_about_reach
@@ -273,8 +273,10 @@ def _action(state: ObjectState, earlier: EarlierCalls) -> ChangeAction:
 
 def _shown_name(state: ObjectState, ctx: DeclaredContext) -> str:
     """`state.name` is guarded and signed, so it stays as it is where a path tells the approver more."""
-    address = mask_secrets(readable_address(state.call, state.item), secrets_of(ctx.settings))
-    return shorten_title(address) if address else state.name
+    address = readable_address(state.call, state.item)
+    if not address and state.name == name_of(state.call, None):
+        address = ordered_name(state.call)
+    return shorten_title(mask_secrets(address, secrets_of(ctx.settings))) if address else state.name
 
 
 def _title(state: ObjectState, ctx: DeclaredContext) -> str | None:
