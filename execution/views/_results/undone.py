@@ -8,6 +8,7 @@ from typing import Protocol, runtime_checkable
 
 from execution.catalog import Catalog
 from execution.core._calls.existing import was_already_there
+from execution.core._calls.read_back import NOT_RESTORED
 from execution.core._calls.readings import from_document, is_same_state
 from execution.core._calls.shown_values import AS_SHOWN
 from execution.core._calls.undo import undoes
@@ -19,7 +20,7 @@ from execution.store._commands import registry
 from execution.store._commands.saved_values import load_saved_values
 from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
-from execution.views._results.read_back import is_only_accepted, was_stored_differently
+from execution.views._results.read_back import is_only_accepted, step_fields, was_stored_differently
 from execution.views.titles import UNDO_PREFIX, quoted_title
 
 
@@ -47,10 +48,14 @@ def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catal
     calls = _calls_of(conn, registry.load_saga(conn, undo_id))
     if any(map(is_only_accepted, calls)):
         reversal = "the server later accepted an undo, whose result Remit has not seen"
-    elif is_as_shown and any(map(was_stored_differently, calls)):
+    elif is_as_shown and any(map(_left_other_values, calls)):
         reversal = "an undo later ran, but the server's read does not show all the earlier values"
     view = view.with_outcome(f"was carried out, and {reversal}")
     return replace(view, undone_by=undo_id, live=False)
+
+
+def _left_other_values(undo: SagaState) -> bool:
+    return was_stored_differently(undo) or any(NOT_RESTORED in data for data in step_fields(undo))
 
 
 def is_undone_as_shown(conn: Connection, catalog: Catalog, command_ids: Iterable[str]) -> bool:

@@ -20,7 +20,7 @@ from server.intents._pairs.call import PairedCall, paired_call
 from server.intents._pairs.restore import inexact_reason, plan_restore, unknown_content
 from server.intents._pairs.state import ROUND_TRIP, ObjectState
 from server.intents._pairs.table import Tool
-from server.intents._pairs.unsent import needing_replacement
+from server.intents._pairs.unsent import failing_if_merged, needing_replacement
 from server.intents.declared._fields.labels import listed
 from server.intents.declared._inverse import DeclaredInverse
 from server.intents.declared.expressions import BadValue, Scope, condition_holds, render_templates
@@ -90,6 +90,9 @@ class PairInverse:
         plan, limits = self._choose_calls(state)
         if plan.refusal or (state.call.pair.confirmed and not limits):
             return outlook_of(plan)
+        if plan.calls == (_OWN_TOOL,) and (labels := failing_if_merged(state)):
+            note = f"Remit promises no undo, because the server may merge {listed(labels)} with what it has stored."
+            return UndoOutlook(kind="final", note=note)
         if plan.calls == (_OWN_TOOL,) and (labels := needing_replacement(state)):
             limits = [*limits, f"If the server merges {listed(labels)}, the undo may be refused or incomplete."]
         return UndoOutlook(kind="final", note=" ".join(filter(None, [ON_REQUEST, plan.note, *limits])))
@@ -172,10 +175,29 @@ class PairInverse:
         restored = plan_restore(earlier).restored
         if not restored or now.is_other_object:  # an earlier release may have matched other fields
             return False
-        return all(earlier.written_values.get(label) == now.written_values.get(label) for label in restored)
+        compared = set(restored) - _stored_substitutes(earlier, now).keys()
+        return all(earlier.written_values.get(label) == now.written_values.get(label) for label in compared)
+
+    def stored_substitutes(self, ctx: UndoContext, now: Readings) -> dict[str, Any]:
+        """Return the fields that had no value, and now have another empty one that the undo has sent."""
+        earlier = self.state(ctx.args, ctx.before)
+        present = self.state(ctx.args, now)
+        if earlier is None or present is None or ctx.calls != (_OWN_TOOL,):
+            return {}
+        return _stored_substitutes(earlier, present)
 
     def sides(self, ctx: UndoContext, now: Readings) -> tuple[Any, Any] | None:
-        """Return the two values of the undo's diff, if both are known."""
+        """Return the two values of the undo's diff, if both are known. The second is what the undo sends."""
+        sides = self.sides_as_read(ctx, now)
+        earlier = self.state(ctx.args, ctx.before)
+        if sides is None or earlier is None or ctx.calls != (_OWN_TOOL,):
+            return sides
+        restore = plan_restore(earlier)
+        sent = {label: value for label, value in earlier.before.items() if label in restore.restored}
+        return sides[0], earlier.for_diff(sent | restore.substitutes)
+
+    def sides_as_read(self, ctx: UndoContext, now: Readings) -> tuple[Any, Any] | None:
+        """Like `sides`, with the earlier values as the read showed them. Releases up to 0.10.0 signed that diff."""
         earlier = self.state(ctx.args, ctx.before)
         present = self.state(ctx.args, now)
         if earlier is None or present is None:
@@ -184,6 +206,15 @@ class PairInverse:
         if ctx.calls == (_OWN_TOOL,):
             labels = plan_restore(earlier).restored
         return _side(present, labels), _side(earlier, labels)
+
+
+def _stored_substitutes(earlier: ObjectState, now: ObjectState) -> dict[str, Any]:
+    stored = {each.label: each.stored for each in now.match.fields}
+    return {
+        label: sent
+        for label, sent in plan_restore(earlier).substitutes.items()
+        if label in stored and stored[label] == sent and earlier.before[label] != sent
+    }
 
 
 def _side(state: ObjectState, labels: Sequence[str]) -> Any:

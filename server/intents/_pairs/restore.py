@@ -30,10 +30,14 @@ _NUMBERED_REFERENCE: Final = re.compile(r".+_id|milestone|parent|assignee|projec
 
 @dataclass
 class Restore:
-    """`restored` has the labels of the fields that are put back. `limits` says what may stay as the write left it."""
+    """`restored` has the labels of the fields that are put back. `limits` says what may stay as the write left it.
+
+    substitutes: what is sent for the fields that had no value, such as `""` for a null, by their labels.
+    """
 
     arguments: dict[str, Any] = field(default_factory=dict)
     restored: list[str] = field(default_factory=list)
+    substitutes: dict[str, Any] = field(default_factory=dict)
     limits: list[str] = field(default_factory=list)
     refusal: str = ""
 
@@ -129,6 +133,8 @@ def _restore_field(plan: Restore, call: PairedCall, written: WrittenField) -> bo
         return False
     if written.stored is None and value in ("", 0) and not written.shows_sent:
         plan.limits.append(f"{listed([written.label])} had no value, and the server may not let Remit clear it.")
+    if is_empty(written.stored):
+        plan.substitutes[written.label] = value
     plan.arguments = with_value(plan.arguments, written.path, value)
     plan.restored.append(written.label)
     return True

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
@@ -9,14 +10,17 @@ from typing import Any
 from _remit.error_codes import ErrorCode
 from execution.api._objects.saved_secrets import protected_readings
 from execution.api._objects.watched_calls import saved_values, whole_receipt
+from execution.api._previews.compare import plain_diff
 from execution.api._undo.calls import UndoBinding, chosen_call
 from execution.api._watch import UndoContext
 from execution.api.calls import AnyContext, WrappedRequest
-from execution.api.model import Check, Compensation, Step
+from execution.api.model import Check, Compensation, Result, Step
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._calls.attachments import SEALED, seal_receipt
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.read_back import (
     DIFFERS,
+    NOT_RESTORED,
     NOT_SHOWN_YET,
     NOTICE,
     READ_BACK,
@@ -45,6 +49,16 @@ class PairedUndoBinding(UndoBinding):
 
     def _sides(self, ctx: UndoContext, now: Readings) -> tuple[Any, Any] | None:
         return self.inverse.sides(ctx, now)
+
+    def _describe_change(self, ctx: UndoContext, now: Readings | None) -> Result:
+        """A waiting undo must get the diff that it has signed."""
+        shown = super()._describe_change(ctx, now)
+        signed = ctx.results.get(ctx.step)
+        if signed is not None and now and (sides := self.inverse.sides_as_read(ctx, now)):
+            former = plain_diff(ctx, *sides)
+            if PreviewData.of(former.data).diff == PreviewData.of(signed.data).diff:
+                return former
+        return shown
 
     async def prepare(
         self, name: str, operation: Step | Compensation, checks: Sequence[Check], ports: Ports, context: StepContext
@@ -102,6 +116,7 @@ class PairedUndoBinding(UndoBinding):
             return Present(receipt=receipt, seen=is_shown)
 
         found: dict[str, Any] = self._remaining_differences(ctx, now)
+        self._add_substitutes(found, ctx, now)
         if is_accepted and not is_shown:
             found = {NOT_SHOWN_YET: True}
         elif not is_shown:
@@ -128,6 +143,17 @@ class PairedUndoBinding(UndoBinding):
         if not labels:
             return {}
         return {NOTICE: f"The object still differs from its state before the original call, in {listed(labels)}."}
+
+    def _add_substitutes(self, found: dict[str, Any], ctx: UndoContext, now: Readings) -> None:
+        """A server can store the empty value that was sent for a null, which does not restore the null."""
+        stored = self.inverse.stored_substitutes(ctx, now)
+        if not stored:
+            return
+        sentences = [
+            f"{listed([label])} had no value, and is now {json.dumps(each)}." for label, each in stored.items()
+        ]
+        found[NOTICE] = " ".join([*sentences, found.get(NOTICE, "")]).rstrip()
+        found[NOT_RESTORED] = True
 
     def _add_losses(self, found: dict[str, str], ctx: UndoContext, before_undo: Readings | None, now: Readings) -> None:
         """Compare the rest of the object with the reading that preceded the undo."""

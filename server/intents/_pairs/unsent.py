@@ -97,6 +97,34 @@ def needing_replacement(state: ObjectState) -> list[str]:
     for each in mergeable(state):
         adds_members = any(omissions(each.after, each.before))
         omits_from_list = any(omitted.is_in_list for omitted in omissions(each.before, each.after))
-        if adds_members or omits_from_list:
+        if adds_members or omits_from_list or _empties_map(each.before, each.after):
             labels.append(each.label)
     return labels
+
+
+def failing_if_merged(state: ObjectState) -> list[str]:
+    """Return the records of a PUT whose read-back would refuse the undo, if the server takes them for patches.
+
+    A PUT is expected to replace. That is in doubt if it sends a part of a record, or several records by their keys.
+    """
+    call = state.call
+    if call.may_merge or call.pair.confirmed:
+        return []
+    records = [each for each in state.compared if isinstance(each.before, dict) and isinstance(each.after, dict)]
+    are_by_key = len(records) > 1 and all(call.is_map_key(each.path) for each in records)
+    labels = []
+    for each in records:
+        omitted = list(omissions(each.before, each.after))
+        is_partial = any(not one.is_in_list for one in omitted)
+        new_values = [value for name, value in each.after.items() if name not in each.before]
+        has_instruction = any(are_by_key or isinstance(value, bool) for value in new_values)
+        removes = any(one.is_in_list for one in omitted) or _empties_map(each.before, each.after)
+        if (is_partial or are_by_key) and (removes or has_instruction):
+            labels.append(each.label)
+    return labels
+
+
+def _empties_map(stored: Any, sent: Any) -> bool:
+    if not (isinstance(stored, dict) and isinstance(sent, dict) and stored):
+        return False
+    return not sent or any(_empties_map(stored.get(name), value) for name, value in sent.items())
