@@ -14,6 +14,7 @@ from server.cli._wrap.pairs import (
     add_chosen_pairs,
     add_pairs,
     check_paired,
+    condition_notes,
     mode_notes,
     preview_advice,
     preview_counts,
@@ -133,6 +134,7 @@ class ServerDraft:
         offered = gaps.unmarked_reads if gaps.writes_needing_unmarked else []
         notes = [
             *about_choices,
+            *condition_notes(tables),
             *mode_notes(self.name, tables, offered),
             *unwrapped_read_notes(self.source, self.found, tables),
             *self._warnings(text, offered),

@@ -95,7 +95,8 @@ class _Result:
     def row(self) -> tuple[str, str, str]:
         modes = Counter(tool["mode"] for tool in self.tools)
         tools = ", ".join(f"{modes[mode]} {mode}" for mode in ("read", "ask", "off") if modes[mode])
-        if counts := ability_counts([tool.get("gets", ()) for tool in self.tools]):
+        previews = self.previews["with_preview"] if self.previews else 0
+        if counts := ability_counts([tool.get("gets", ()) for tool in self.tools], previews):
             tools += f"; {counts}"
         result = f"wrapped as {self.server}" if self.status == "moved" else f"{self.status}, left as it was"
         return self.entry.name, result, tools or (self.reason if self.status != "failed" else "see below")

@@ -14,10 +14,12 @@ from rich.console import RenderableType
 
 from execution.text.invisible_chars import escape_invisible
 from server.cli._wrap.draft import Preview, ServerDraft
+from server.cli._wrap.pairs import preview_counts
 from server.cli._wrap.review import InstructionsNote
 from server.cli.output import Output, render_table, text_line
 from server.intents._wrapped.file import MODES
 from server.wrapping._pairing.notes import DIFF, UNDO, abilities
+from server.wrapping._pairing.unoffered import tables_for_pairing
 from server.wrapping._source import RoutineNote, name_list
 
 _LEGEND: Final = "read: runs without approval. ask: runs after your approval. off: hidden from agents."
@@ -90,7 +92,9 @@ def grouped_notes(notes: Mapping[str, Iterable[str]]) -> Iterator[str]:
 
 
 def _abilities(preview: Preview) -> str:
-    return ability_counts([abilities(table) for table in tomllib.loads(preview.text)["tools"].values()])
+    file = tomllib.loads(preview.text)
+    previews = preview_counts(tables_for_pairing(file))["with_preview"]
+    return ability_counts([abilities(table) for table in file["tools"].values()], previews)
 
 
 def _undo_exceptions(preview: Preview) -> list[str]:
@@ -103,11 +107,14 @@ def _undo_exceptions(preview: Preview) -> list[str]:
     return [f"without undo: {name_list(without_undo, _NAMES_MAX)}"]
 
 
-def ability_counts(tools: Sequence[Sequence[str]]) -> str:
-    """Sum up what each tool gets."""
+def ability_counts(tools: Sequence[Sequence[str]], previews: int) -> str:
+    """Sum up what each tool gets. A diff is one kind of preview, of which `previews` has the count."""
     diffs = sum(DIFF in each for each in tools)
     undos = sum(UNDO in each for each in tools)
-    return ", ".join(f"{count} with {what}" for count, what in ((diffs, "a diff"), (undos, "undo")) if count)
+    shown = "a preview"
+    if 0 < diffs <= previews:
+        shown += f" ({diffs} of them with a diff)"
+    return ", ".join(f"{count} with {what}" for count, what in ((previews, shown), (undos, "undo")) if count)
 
 
 def _tool_notes(draft: ServerDraft, *, names_all: bool) -> Iterator[str]:

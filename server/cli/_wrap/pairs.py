@@ -14,11 +14,20 @@ from server.intents._wrapped.file import PREVIEWS_ONLY
 from server.wrapping._choices import ToolChoice
 from server.wrapping._pairing.changes import TableChange, pair_changes, reads_in_other_modes, with_changes
 from server.wrapping._pairing.chosen import PairChoice, chosen_changes
-from server.wrapping._pairing.gaps import Gaps, is_chosen, is_open, unusable_reads, writes_with_preview
+from server.wrapping._pairing.gaps import (
+    Gaps,
+    WriteGroup,
+    conditional_previews,
+    is_chosen,
+    is_open,
+    unusable_reads,
+    writes_with_preview,
+)
 from server.wrapping._pairing.notes import mode_advice
 from server.wrapping._pairing.unoffered import tables_for_pairing
 from server.wrapping._source import ToolSource, name_list
 
+_NAMES_MAX: Final = 20
 GROUPS_MAX: Final = 3
 """The groups of writes that one run asks or advises about."""
 
@@ -93,25 +102,58 @@ def preview_advice(server: str, gaps: Gaps) -> Iterator[str]:
             f"A preview of {pluralize(len(gaps.off_reads), 'write')} needs reads of settings, which are off. To show "
             f"their responses only to approvers, run `remit wrap {server} {options}`."
         )
-    for group in gaps.groups[:GROUPS_MAX]:
-        command = f"remit wrap {server} --pair {','.join(group.writes)}=READ"
-        yield (
-            f"For a preview of {pluralize(len(group.writes), 'more write')}, run `{command}`. "
-            f"READ is the read that shows the change, such as {name_list(group.reads)}."
-        )
+    yield from (_group_advice(server, group) for group in gaps.groups[:GROUPS_MAX])
     if further := [name for group in gaps.groups[GROUPS_MAX:] for name in group.writes]:
         yield f"There are also reads that fit {name_list(further)}. Choose them with --pair WRITE=READ."
+    if writes := gaps.writes_without_read:
+        yield (
+            f"Remit found no read for {name_list(writes)}. Such a call shows only its arguments, and can overwrite a "
+            "colleague's edit. If a read does show its object, choose it with --pair 'WRITE=READ(ARGUMENT=SOURCE)'."
+        )
+
+
+def _group_advice(server: str, group: WriteGroup) -> str:
+    writes = ",".join(group.writes)
+    start = f"For a preview of {pluralize(len(group.writes), 'more write')}, run"
+    fit = group.fits[0]
+    if fit.missing:
+        values = ", ".join(f'{name}="TEXT"' for name in fit.missing)
+        return (
+            f"{start} `remit wrap {server} --pair '{writes}={fit.read.name}({values})'`. "
+            f"Replace TEXT with a fixed value, because the write has no {name_list(fit.missing)}."
+        )
+    return (
+        f"{start} `remit wrap {server} --pair {writes}=READ`. "
+        f"READ is the read that shows the change, such as {name_list(group.reads)}."
+    )
+
+
+def condition_notes(tables: Mapping[str, Any]) -> Iterator[str]:
+    """Name the writes that have a preview only in some calls."""
+    by_condition: dict[str, list[str]] = {}
+    for name, condition in conditional_previews(tables).items():
+        by_condition.setdefault(condition, []).append(name)
+    for condition, names in by_condition.items():
+        verb = "has" if len(names) == 1 else "have"
+        yield (
+            f"{name_list(names, _NAMES_MAX)} {verb} a preview only if {condition}. "
+            "For any other call, Remit does not show or guard what it replaces."
+        )
 
 
 def preview_counts(tables: Mapping[str, Any]) -> dict[str, int]:
     """Count the tools that need approval, except marked reads, and those whose page shows what they replace."""
     writes = {name for name, table in tables.items() if table["mode"] == "ask" and not table.get("read_only_hint")}
-    return {"writes": len(writes), "with_preview": len(writes.intersection(writes_with_preview(tables)))}
+    counts = {"writes": len(writes), "with_preview": len(writes.intersection(writes_with_preview(tables)))}
+    if conditional := writes.intersection(conditional_previews(tables)):
+        counts["conditional"] = len(conditional)
+    return counts
 
 
 def preview_summary(counts: Mapping[str, int]) -> str:
     """Return the sentence with which a setup ends."""
-    summary = f"Writes with a preview: {counts['with_preview']} of {counts['writes']}."
+    exceptions = f" ({counts['conditional']} only for some calls)" if counts.get("conditional") else ""
+    summary = f"Writes with a preview: {counts['with_preview']} of {counts['writes']}{exceptions}."
     if counts["with_preview"] == counts["writes"]:
         return summary
     return f"{summary} For the others, an approver does not see what a call replaces."

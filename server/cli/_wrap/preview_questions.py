@@ -14,6 +14,7 @@ from server.cli._questions import confirm
 from server.cli._wrap.draft import ServerDraft
 from server.cli._wrap.overview import excerpt, say, show_on_stderr
 from server.cli._wrap.pairs import GROUPS_MAX
+from server.cli._wrap.read_offers import call_text, consequences
 from server.cli._wrap.review import read_answer
 from server.cli.output import pluralize, render_table, text_line
 from server.exits import CommandFailed
@@ -56,13 +57,21 @@ def ask_about_unmarked_reads(draft: ServerDraft) -> None:
     say(f"\n{draft.name}: These tools look like reads, but the server does not mark them, so they need approval.")
     rows = [(name, excerpt(tables[name]["description"])) for name in reads]
     show_on_stderr(render_table(("tool", "description"), rows))
-    writes = name_list(gaps.writes_needing_unmarked, 20)
-    show_on_stderr(text_line(f"Remit needs them to show an approver what these writes replace: {writes}."))
+    replacing = list(filter(gaps.surely_replaces, gaps.writes_needing_unmarked))
+    if replacing:
+        names = name_list(replacing, 20)
+        show_on_stderr(text_line(f"Remit needs them to show an approver what these writes replace: {names}."))
+    if unclear := [name for name in gaps.writes_needing_unmarked if name not in replacing]:
+        show_on_stderr(text_line(f"{_unclear(unclear)} With the reads, it can show their objects."))
     say("If you answer yes, agents can call them without approval.")
     confirmed = _confirmed_reads(reads)
     for choice in draft.found:
         if choice.name in confirmed:
             draft.set_mode(choice, "read")
+
+
+def _unclear(writes: Sequence[str]) -> str:
+    return f"Remit cannot tell whether these change existing data: {name_list(writes, 20)}."
 
 
 def _confirmed_reads(reads: Sequence[str]) -> Sequence[str]:
@@ -109,11 +118,22 @@ def _ask_about_off_reads(draft: ServerDraft, reads: dict[str, str]) -> None:
 def _ask_about_group(draft: ServerDraft, group: WriteGroup) -> None:
     tables = draft.tables()
     for number, read in enumerate(group.reads[:_READS_MAX], 1):
-        say(f"{number:>3}  {_call_text(group, read)}\n       {excerpt(tables[read]['description'])}")
+        fits = [fit for fit in group.fits if fit.read.name == read]
+        say(f"{number:>3}  {call_text(fits)}")
+        for line in (excerpt(tables[read]["description"]), *consequences(fits, number)):
+            say(f"       {line}")
+    if any(fit.omitted for fit in group.fits):
+        say('A VALUE is the name of an argument of the write, a number, true, false or a "text".')
     if further := group.reads[_READS_MAX:]:
         say(f"You can also type the name of another read: {name_list(further, 20)}.")
+    if group.unclear:
+        say(_unclear(group.unclear))
+        say(
+            f'If one only adds something, leave it out with "1; {group.unclear[-1]}=", or unrelated edits will stop it.'
+        )
     if group.additions:
-        say(f"Left out, only because their names suggest that they replace nothing: {name_list(group.additions)}.")
+        names = name_list(group.additions)
+        say(f"Left out, only because their names or descriptions suggest that they replace nothing: {names}.")
         say(f'If one does replace something, include it with an answer such as "1; {group.additions[0]}=1".')
     _name_consequences(draft, [*group.writes, *group.additions])
     while (answer := read_answer(_GROUP_QUESTION)).lower() not in ("", "n", "no", "none"):
@@ -131,19 +151,6 @@ def _ask_about_group(draft: ServerDraft, group: WriteGroup) -> None:
 def _name_consequences(draft: ServerDraft, writes: Sequence[str]) -> None:
     for sentence in draft.rules.consequences(writes):
         say(sentence)
-
-
-def _call_text(group: WriteGroup, read: str) -> str:
-    """Return, for example, `get_task(id=task_id, project), without status`."""
-    fits = [fit for fit in group.fits if fit.read.name == read]
-    sources: dict[str, set[str]] = {}
-    for fit in fits:
-        for wanted, source in fit.sources:
-            sources.setdefault(wanted.path[-1], set()).add(source.path[-1])
-    passed = [name if given == {name} else f"{name}={' or '.join(sorted(given))}" for name, given in sources.items()]
-    omitted = [each.path[-1] for each in fits[0].omitted if each.path[-1] not in sources]
-    call = f"{read}({', '.join(passed)})"
-    return f"{call}, without {name_list(omitted)}" if omitted else call
 
 
 def _choices_in(answer: str, group: WriteGroup) -> list[PairChoice]:

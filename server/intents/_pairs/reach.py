@@ -115,9 +115,14 @@ class _Reach:
     def _names_member(self, argument: tuple[FieldPath, Any]) -> bool:
         path, value = argument
         words = _words(path[-1])
-        if words[-1] not in ID_KEYS or type(value) not in (str, int) or not _is_about(words[:-1], self._subject):
+        members = list(members_of(self.item))
+        if type(value) not in (str, int):
             return False
-        return bool(matching_members(list(members_of(self.item)), {path[-1]: value}))
+        if words[-1] in ID_KEYS and _is_about(words[:-1], self._subject):
+            return bool(matching_members(members, {path[-1]: value}))
+        # The `epic` of `update_epic` can be any kind of key.
+        is_key = _is_about(words, self._subject) and isinstance(value, str)
+        return is_key and any(value in each.values() for each in members if isinstance(each, dict))
 
     @cached_property
     def _subject(self) -> str:

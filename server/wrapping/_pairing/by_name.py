@@ -93,6 +93,8 @@ def pairs_by_name(write: Signature, reads: list[Signature], tools: list[Signatur
 
 
 def _effect(match: Match, tools: list[Signature]) -> _Effect | None:
+    if _lacks_key(match):
+        return None
     verb = match.write.phrase.verb
     hides_content = _is_about_object(match) and any(each.words == ("content",) for each in match.unused)
     sets = _sets_values(match) and not hides_content
@@ -108,6 +110,13 @@ def _effect(match: Match, tools: list[Signature]) -> _Effect | None:
         return _Effect.CHANGES_PART
     # A name or a path already tells the approver which object it is.
     return _Effect.CONCERNS if is_related and match.has_opaque_key else None
+
+
+def _lacks_key(match: Match) -> bool:
+    """Whether it is like `read_cell(cell_index?, cell_id?, notebook?)`, and would get only the notebook."""
+    keys = [each for each in match.read.arguments if identifies(each, match.nouns) and each.words[-1] in OPAQUE_KEYS]
+    gets_other_key = any(wanted.is_required or identifies(wanted, match.nouns) for wanted, _ in match.sources)
+    return bool(keys) and not gets_other_key
 
 
 def _in_list(write: Signature, read: Signature, tools: list[Signature]) -> _Candidate | None:

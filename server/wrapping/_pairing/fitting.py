@@ -14,7 +14,7 @@ from server.wrapping._pairing.by_list import is_plural
 from server.wrapping._pairing.by_name import is_getter
 from server.wrapping._pairing.by_path import Route, routes_of
 from server.wrapping._pairing.matches import constant_for, object_nouns, source_of
-from server.wrapping._pairing.selecting import may_hide_object, withheld_from_list
+from server.wrapping._pairing.selecting import may_choose_objects, may_hide_object, narrows_list, withheld_from_list
 from server.wrapping._pairing.signatures import Signature
 from server.wrapping._pairing.words import DELETES, OPAQUE_KEYS, Words, phrase_of, singulars, words_of
 
@@ -29,6 +29,22 @@ class Fit:
     write: Signature
     read: Signature
     values: Mapping[str, Any]
+    is_deletion: bool = False
+    is_list: bool = False
+    """The read is a list or a search, and not that of one object."""
+
+    @property
+    def lacked_selectors(self) -> list[Argument]:
+        """The write's arguments that may choose other objects than the read shows."""
+        unused = [each for each in self.write.arguments if each not in self.values.values()]
+        return [each for each in unused if may_choose_objects(each, self.write, self.read, deletes=self.is_deletion)]
+
+    @property
+    def may_show_more(self) -> bool:
+        """Whether the read is a list that the write's arguments do not narrow to its objects."""
+        if not self.is_list or narrows_list(self.sources, self.write, self.read):
+            return False
+        return any(each not in self.values.values() for each in self.write.arguments)
 
     @property
     def omitted(self) -> list[Argument]:
@@ -83,29 +99,28 @@ class Fitter:
             if value := constant_for(wanted) or _best_source(wanted, writer, reader):
                 values[wanted.path[-1]] = value
         values |= self._shared_path_arguments(write, read)
-        fit = Fit(writer, reader, values)
-        if self.returns_several(read):
+        fit = Fit(writer, reader, values, is_deletion=self._deletes(write), is_list=self._returns_several(read))
+        if fit.is_list:
             fit = replace(fit, values=self._body_members(fit) | values)
-            withheld = withheld_from_list(writer, reader, fit.sources, self._scopes, deletes=self.deletes(write))
+            withheld = withheld_from_list(writer, reader, fit.sources, self._scopes, deletes=fit.is_deletion)
         else:
             withheld = [wanted for wanted, _ in fit.sources if may_hide_object(wanted, reader, fit.sources)]
         names = [wanted.path[-1] for wanted in withheld]
         return replace(fit, values={name: value for name, value in fit.values.items() if name not in names})
 
-    def returns_several(self, read: str) -> bool:
-        """Whether a read is a list or a search, and not that of one object."""
+    def _returns_several(self, read: str) -> bool:
         if read in self._routes:
             return not self._routes[read].names_item
         return is_plural(self.tools[read]) or self.tools[read].phrase.verb in ("list", "search")
 
-    def deletes(self, write: str) -> bool:
+    def _deletes(self, write: str) -> bool:
         if write in self._routes and self._routes[write].method == "DELETE":
             return True
         return self.tools[write].phrase.verb in DELETES
 
     def _body_members(self, fit: Fit) -> dict[str, Argument]:
         """A deletion stores nothing, so its body says what to delete."""
-        if not self.deletes(fit.write.name):
+        if not fit.is_deletion:
             return {}
         members = {each.words: each for each in arguments_of(self.tables[fit.write.name], BODY)}
         return {wanted.path[-1]: members[wanted.words] for wanted in fit.read.arguments if wanted.words in members}
@@ -113,7 +128,7 @@ class Fitter:
     @cached_property
     def _scopes(self) -> set[Words]:
         """The read of one object has nothing to filter, so its arguments say where objects are."""
-        getters = [each for name, each in self.tools.items() if is_getter(each) and not self.returns_several(name)]
+        getters = [each for name, each in self.tools.items() if is_getter(each) and not self._returns_several(name)]
         return {argument.words for getter in getters for argument in getter.arguments}
 
     def offers(self, write: str) -> list[Fit]:
@@ -128,6 +143,16 @@ class Fitter:
         # A read without arguments fits every write, so it must at least be about the same thing.
         offered = reliable or addressed or [fit for fit in complete if _shares_noun(fit)]
         return sorted(offered, key=lambda fit: (-len(fit.address), not is_getter(fit.read)))
+
+    def incomplete_offers(self, write: str) -> list[Fit]:
+        """Return the reads of the write's kind of object that need an argument from the operator."""
+        if write in self._routes:
+            return []
+        noun = object_nouns(self.tools[write].phrase.subject)[-1:]
+        reads = [name for name, table in self.tables.items() if table["mode"] == "read"]
+        alike = [name for name in reads if object_nouns(self.tools[name].phrase.subject)[-1:] == noun]
+        fits = [self.fit(write, name) for name in alike if self._may_be_related(write, name)]
+        return sorted((fit for fit in fits if fit.missing), key=lambda fit: fit.is_list)
 
     def likely_read(self, write: str) -> str | None:
         """Return the first offer that has more in common with the write than the argument of an owner."""

@@ -16,6 +16,7 @@ from server.intents._wrapped.file import serves_previews
 from server.intents._wrapped.switches import switches_context
 from server.wrapping._pairing.arguments import Table
 from server.wrapping._pairing.changes import pair_changes
+from server.wrapping._pairing.conditions import preview_condition
 from server.wrapping._pairing.fitting import Fit, Fitter
 from server.wrapping._pairing.notes import DIFF, OBJECT, abilities
 from server.wrapping._pairing.parts import removes_by_value
@@ -24,14 +25,18 @@ from server.wrapping._suggestions import credential_risk, is_named_like_secret, 
 
 _OWN_PREVIEW_KEYS: Final = ("current", "changes", "affects", "steps", "watch", "lookup", "undo", "compensation")
 _ENOUGH_SHOWN: Final = 0.9
-"""A server gets no question if this share of its updates and deletions has a preview."""
+"""With a preview for this share of its writes, a server is asked only about plain updates and deletions."""
 
 
 @dataclass(frozen=True)
 class WriteGroup:
-    """Writes that the same reads fit. `additions` fit them too, but seem to replace nothing."""
+    """Writes that the same reads fit. `additions` fit them too, but seem to replace nothing.
+
+    unclear: those of the `writes` whose names do not say whether they change existing data.
+    """
 
     writes: list[str]
+    unclear: list[str]
     additions: list[str]
     reads: list[str]
     fits: list[Fit]
@@ -66,7 +71,7 @@ class Gaps:
             return []
         guessed = self._guessed_reads(reads)
         fitter = Fitter(self._tables_with_reads(reads))
-        fitted = {name for name in self._unshown if any(fit.read.name in reads for fit in fitter.offers(name))}
+        fitted = {name for name in self._unshown for fit in self._offers(fitter, name) if fit.read.name in reads}
         return [name for name in self._unshown if name in guessed or name in fitted]
 
     @cached_property
@@ -88,7 +93,7 @@ class Gaps:
         """The other writes for which there is a read to offer. Those with the most updates and deletions are first."""
         if not self._unshown:
             return []
-        offers = {name: self._fitter.offers(name) for name in self._open if name not in self.off_reads}
+        offers = {name: self._offers(self._fitter, name) for name in self._open if name not in self.off_reads}
         by_reads = defaultdict[frozenset[str], list[str]](list)
         for name, fits in offers.items():
             by_reads[frozenset(fit.read.name for fit in fits)].append(name)
@@ -98,8 +103,23 @@ class Gaps:
             if reads and writes:
                 additions = [name for name in names if name not in writes]
                 ranked = [fit.read.name for fit in offers[writes[0]]]
-                groups.append(WriteGroup(writes, additions, ranked, [fit for name in writes for fit in offers[name]]))
-        return sorted(groups, key=lambda group: (-sum(map(self._surely_replaces, group.writes)), -len(group.writes)))
+                unclear = [name for name in writes if not self.surely_replaces(name)]
+                fits = [fit for name in writes for fit in offers[name]]
+                groups.append(WriteGroup(writes, unclear, additions, ranked, fits))
+        return sorted(groups, key=lambda group: (len(group.unclear) - len(group.writes), -len(group.writes)))
+
+    @cached_property
+    def writes_without_read(self) -> list[str]:
+        """The updates and deletions about which there is nothing to ask."""
+        asked = {
+            *self.writes_needing_unmarked,
+            *self.off_reads,
+            *(name for each in self.groups for name in each.writes),
+        }
+        return [name for name in self._unshown if name not in asked and self.surely_replaces(name)]
+
+    def _offers(self, fitter: Fitter, write: str) -> list[Fit]:
+        return fitter.offers(write) or (fitter.incomplete_offers(write) if self.surely_replaces(write) else [])
 
     @cached_property
     def _open(self) -> list[str]:
@@ -115,9 +135,11 @@ class Gaps:
             return []
         unshown = [name for name in self._open if self.may_replace(name)]
         shown = len(writes_with_preview(self._tables))
-        return unshown if shown < _ENOUGH_SHOWN * (shown + len(unshown)) else []
+        if shown < _ENOUGH_SHOWN * (shown + len(unshown)):
+            return unshown
+        return list(filter(self.surely_replaces, unshown))
 
-    def _surely_replaces(self, name: str) -> bool:
+    def surely_replaces(self, name: str) -> bool:
         method = str(self._tables[name].get("request")).partition(" ")[0]
         required = [each for each in self._fitter.tools[name].arguments if each.is_required]
         actions = [choice for each in required for choice in each.choices]  # such as `operation = "remove"`
@@ -126,13 +148,15 @@ class Gaps:
 
     def may_replace(self, name: str) -> bool:
         """Guarding a creation would only let a colleague's unrelated edit stop it."""
-        if self._surely_replaces(name):
+        if self.surely_replaces(name):
             return True
         write = self._fitter.tools[name]
         if write.phrase.verb == "add":
             return any(removes_by_value(other, write) for other in self._fitter.tools.values())
         verbs = {write.phrase.verb, *words_of(name)[:1]}
-        if "request" in self._tables[name]:  # the name of an operation may be only its method and path
+        # The name of an operation may be only its method and path. "Post a comment" explains `comment_on_story`.
+        only_adds = (UPDATES | DELETES | MOVES | INSERTS).isdisjoint(write.described)
+        if "request" in self._tables[name] or (only_adds and not write.phrase.verb):
             verbs.update(write.described[:1])
         return not self._tables[name].get("run_each_time") and verbs.isdisjoint(ADDS | GETS | LEAVES_OBJECT)
 
@@ -155,6 +179,12 @@ def writes_with_preview(tables: Mapping[str, Table]) -> list[str]:
         name for name, table in tables.items() if {DIFF, OBJECT} & set(abilities(table)) or _declares_preview(table)
     ]
     return [name for name in shown if not unusable_reads(tables[name], tables)]
+
+
+def conditional_previews(tables: Mapping[str, Table]) -> dict[str, str]:
+    """Return the writes that have a preview only in some calls, each with that condition in words."""
+    paired = [name for name in writes_with_preview(tables) if not own_preview_keys(tables[name])]
+    return {name: condition for name in paired if (condition := preview_condition(tables[name], tables))}
 
 
 def unusable_reads(table: Table, tables: Mapping[str, Table]) -> list[str]:

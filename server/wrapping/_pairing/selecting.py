@@ -50,11 +50,26 @@ def withheld_from_list(
     return withheld
 
 
-def _lists_ids(argument: Argument, read: Signature) -> bool:
+def narrows_list(sources: Sources, write: Signature, read: Signature) -> bool:
+    """Whether the read gets the IDs or the filter that choose the write's objects."""
+    return any(_lists_ids(wanted, read) or _is_filter(wanted, write) for wanted, _ in sources)
+
+
+def may_choose_objects(argument: Argument, write: Signature, read: Signature, *, deletes: bool) -> bool:
+    """Whether the schemas already show that a read needs this argument of the write. A page also sees its value."""
+    is_shared = any(each.words == argument.words for each in read.arguments)
+    if argument.is_option:
+        return False
+    if argument.kind == "boolean":
+        return deletes or is_shared
+    return _lists_ids(argument, write) or _is_filter(argument, write) or (deletes and is_shared)
+
+
+def _lists_ids(argument: Argument, tool: Signature) -> bool:
     """In a list of tasks, `ids` and `task_ids` choose tasks. A write may set `label_ids`."""
     *qualifier, last = argument.words
     is_plural_key = singular(last) != last and singular(last) in OPAQUE_KEYS
-    return is_plural_key and set(qualifier) <= set(object_nouns(read.phrase.nouns))
+    return is_plural_key and set(qualifier) <= set(object_nouns(tool.phrase.nouns))
 
 
 def _chooses_for_deletion(wanted: Argument, source: Argument, write: Signature, read: Signature) -> bool:

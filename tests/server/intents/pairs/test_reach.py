@@ -109,6 +109,7 @@ async def test_the_page_names_what_may_choose_other_objects(
         ("get_note id", "fix id wording", {"id": "1", "wording": "New"}, {"content": "Old"}),
         ("get_limits", "fix seats", {"seats": "5"}, {"seats": "4"}),
         ("get_note path", "tag path action:|", {"path": "a", "action": "done"}, {"tags": []}),
+        ("list_epics limit?", "fix epic text", {"epic": "KAN-1", "text": "New"}, [{"human_id": "KAN-1"}]),
         ("get_text filename", "restyle filename bold?:!", {"filename": "a", "bold": True}, "Dear Ann"),
         ("list_tasks ids?:[] status?", "update_tasks ids:[] status", {"ids": ["1"], "status": "done"}, TASKS),
         ("list_tasks status?", "fix id status", {"id": "1", "status": "done"}, TASKS),
