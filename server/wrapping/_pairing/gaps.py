@@ -110,7 +110,9 @@ class Gaps:
 
     @cached_property
     def writes_without_read(self) -> list[str]:
-        """The updates and deletions about which there is nothing to ask."""
+        """The updates and deletions about which there is nothing to ask, unless no write has a preview anyway."""
+        if not writes_with_preview(self._tables):
+            return []
         asked = {
             *self.writes_needing_unmarked,
             *self.off_reads,

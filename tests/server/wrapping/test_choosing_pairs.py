@@ -1,11 +1,8 @@
 """`remit wrap` asks which tools are reads and which read shows a write, and `--pair` answers that in a script."""
 
 import asyncio
-import io
 import json
 import re
-import shlex
-import sys
 
 import pytest
 
@@ -16,24 +13,13 @@ from server.wrapping._pairing.gaps import Gaps
 from server.wrapping._pairing.hints import hint_for
 from tests.server.intents.declared.conftest import api as api
 from tests.server.wrapping.profiled import approved, serving, undo
-from tests.support.wrapping.pairing import note_server, paired, table, tables
+from tests.support.wrapping.pairing import advised, chosen, note_server, paired, table, tables
+from tests.support.wrapping.pairing import answer as answer
 from tests.support.wrapping.rules import add, rules
 from tests.testbeds.tools_mcp import Upstream, tool
 
 GROUP_QUESTION = "Which read shows"
 EDITS = {"restyle", "search_and_replace", "drop_line"}
-
-
-@pytest.fixture
-def answer(monkeypatch):
-    """Type these lines in a terminal. A further question about a read makes the command fail."""
-
-    def type_lines(*lines):
-        terminal = io.StringIO("".join(f"{line}\n" for line in lines))
-        terminal.isatty = lambda: True
-        monkeypatch.setattr(sys, "stdin", terminal)
-
-    return type_lines
 
 
 def listed(signature, *, read_only=False):
@@ -58,17 +44,8 @@ def editor(tmp_path):
     return server(tmp_path, reads, [*edits, *others])
 
 
-def chosen(desk):
-    return {name: each["pair"]["read"] for name, each in tables(desk).items() if "raw" in each.get("pair", ())}
-
-
 def reads_of(desk):
     return {name for name, each in tables(desk).items() if each["mode"] == "read"}
-
-
-def advised(done, option):
-    """Return the arguments of the first printed command that has this option."""
-    return shlex.split(re.search(rf"`remit wrap (notes {option} [^`]*) --home", " ".join(done.document["notes"]))[1])
 
 
 def test_unmarked_reads_need_an_explicit_yes_and_are_asked_about_once(desk, tmp_path, answer):

@@ -7,11 +7,9 @@ import pytest
 
 from server.cli.main import run
 from server.wrapping._pairing.conditions import preview_condition
-from tests.server.intents.pairs.test_reach import typed
-from tests.server.wrapping.test_choosing_pairs import advised, chosen
-from tests.server.wrapping.test_choosing_pairs import answer as answer
 from tests.support.desk import _captured, _text
-from tests.support.wrapping.pairing import tables
+from tests.support.wrapping.pairing import advised, chosen, tables, typed
+from tests.support.wrapping.pairing import answer as answer
 from tests.testbeds.tools_mcp import Upstream, tool
 
 
@@ -131,7 +129,7 @@ def test_an_update_is_asked_about_however_many_others_have_a_preview(desk, tmp_p
 
 
 def test_setup_names_the_updates_that_no_read_fits(desk, tmp_path):
-    writes = ["update_epic epic text", "create_epic text"]
+    writes = ["update_epic epic text", "create_epic text", "delete_user id"]
     text = setup_text(desk, "--yes", command=server(tmp_path, ["get_user id"], writes))
     assert "no read for update_epic. " in text
     assert "overwrite a colleague's edit" in text

@@ -1,12 +1,25 @@
 """A small server and API of notes, and what `remit wrap` has written about their pairs."""
 
+import io
 import json
+import re
+import shlex
+import sys
 import tomllib
+
+import pytest
 
 from tests.testbeds.tools_mcp import Upstream, tool
 
 KEY = {"id": {"type": "integer"}}
 NOTE = KEY | {"text": {"type": "string"}}
+_KINDS = {
+    "[]": {"type": "array"},
+    "{}": {"type": "object"},
+    "!": {"type": "boolean", "default": False},
+    "!!": {"type": "boolean", "default": True},
+    "|": {"enum": ["open", "done"]},
+}
 
 
 def table(mode, signature, /, **properties):
@@ -14,6 +27,34 @@ def table(mode, signature, /, **properties):
     properties = {each.rstrip("?"): {"type": "string"} for each in arguments} | properties
     schema = {"properties": properties, "required": [each for each in arguments if not each.endswith("?")]}
     return {"mode": mode, "tool": name, "input_schema": json.dumps(schema)}
+
+
+def typed(mode, signature):
+    """In a signature, a suffix such as `:[]` gives an argument a type other than text."""
+    words = [word.partition(":") for word in signature.split()]
+    schemas = {name.rstrip("?"): _KINDS[kind] for name, _, kind in words if kind}
+    return table(mode, " ".join(name for name, _, _ in words), **schemas) | {"description": ""}
+
+
+@pytest.fixture
+def answer(monkeypatch):
+    """Type these lines in a terminal. A further question about a read makes the command fail."""
+
+    def type_lines(*lines):
+        terminal = io.StringIO("".join(f"{line}\n" for line in lines))
+        terminal.isatty = lambda: True
+        monkeypatch.setattr(sys, "stdin", terminal)
+
+    return type_lines
+
+
+def chosen(desk):
+    return {name: each["pair"]["read"] for name, each in tables(desk).items() if "raw" in each.get("pair", ())}
+
+
+def advised(done, option):
+    """Return the arguments of the first printed command that has this option."""
+    return shlex.split(re.search(rf"`remit wrap (notes {option} [^`]*) --home", " ".join(done.document["notes"]))[1])
 
 
 def tables(desk):

@@ -9,24 +9,10 @@ from tests.server.intents.declared.conftest import api as api
 from tests.server.wrapping.conftest import desk as desk
 from tests.server.wrapping.profiled import approved, serving
 from tests.support.wrapping.one_resource import page_of
-from tests.support.wrapping.pairing import table
+from tests.support.wrapping.pairing import typed
 from tests.testbeds.tools_mcp import Upstream, tool
 
 DOUBT = "may not show what the write reaches"
-_KINDS = {
-    "[]": {"type": "array"},
-    "{}": {"type": "object"},
-    "!": {"type": "boolean", "default": False},
-    "!!": {"type": "boolean", "default": True},
-    "|": {"enum": ["open", "done"]},
-}
-
-
-def typed(mode, signature):
-    """In a signature, a suffix such as `:[]` gives an argument a type other than text."""
-    words = [word.partition(":") for word in signature.split()]
-    schemas = {name.rstrip("?"): _KINDS[kind] for name, _, kind in words if kind}
-    return table(mode, " ".join(name for name, _, _ in words), **schemas) | {"description": ""}
 
 
 def passed(read, write, *other_reads):
