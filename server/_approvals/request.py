@@ -670,7 +670,7 @@ class CustomApprovalScreen(RequestScreen):
 
     def possible_losses(self) -> list[str]:
         """Return the checks' warnings about what the write may destroy unseen."""
-        warnings = (text for each in self._previews() for text in (each.stale_warning, each.warning))
+        warnings = (text for each in self._previews() for text in (each.stale_warning, each.warning, each.doubt))
         return [str(warning) for warning in (*warnings, self._placeholder_warning()) if warning]
 
     def _placeholder_warning(self) -> str:

@@ -23,6 +23,8 @@ DELETED_FIELD: Final = "remit_deleted"
 """A masked copy of the object that the call deletes, compressed."""
 WARNING_FIELD: Final = "remit_warning"
 """What the write may destroy without showing or saving it. The approver sees it first, and no rule approves."""
+DOUBT_FIELD: Final = "remit_doubt"
+"""A warning that holds for every call on such an object. It is shown like the others, but rules still approve."""
 WARNING_KIND_FIELD: Final = "remit_severity"
 """The `WarningKind` of the most serious part of that warning. Releases up to 0.9.0 did not store it."""
 LOST_TEXT_FIELD: Final = "remit_lost_text"
@@ -124,6 +126,7 @@ class PreviewData:
     article_ref: str | None = _stored_as(ARTICLE_FIELD)
     warning: str | None = _stored_as(WARNING_FIELD)
     warning_kind: str | None = _stored_as(WARNING_KIND_FIELD)
+    doubt: str | None = _stored_as(DOUBT_FIELD)
     changes_json: str | None = _stored_as(CHANGES_FIELD)
     packed_changes: str | None = _stored_as(ALL_CHANGES_FIELD)
     packed_deleted_copy: str | None = _stored_as(DELETED_FIELD)

@@ -159,7 +159,7 @@ def _with_preview(call: CallView, preview: Preview) -> CallView:
         if checked[gate].diff is None and not has_only_own_fields(each.data)
     }
     stale = [str(each.stale_warning or "") for each in checked.values()]
-    warnings = stale + [str(each.warning or "") for each in checked.values()]
+    warnings = stale + [str(text or "") for each in checked.values() for text in (each.warning, each.doubt)]
     losses = stale + [str(each.warning) for each in checked.values() if each.warns_of_loss]
     if not call.undoes:
         placeholder = unchecked_placeholder(call.intent, call.arguments, (each.data for each in receipts.values()))

@@ -50,7 +50,7 @@ def with_possible_losses(view: CommandView, saga: SagaState) -> CommandView:
     previews = [PreviewData.of(full_receipt(saga, parse_receipt(receipt)).data) for receipt in checks]
     warnings = [each.stale_warning for each in previews]  # these stay, because a rule may have approved at once
     if not view.done:
-        warnings += [each.warning for each in previews]
+        warnings += [text for each in previews for text in (each.warning, each.doubt)]
     if not view.done and any(each.is_cut_off for each in previews):
         warnings.append(_CUT_OFF)
     return replace(view, warnings=(*filter(None, warnings), *view.warnings))

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from execution.core._calls.readings import Reading
 from server.intents._pairs.call import PairedCall
+from server.intents._pairs.key_order import with_sorted_keys
 from server.intents._pairs.table import PairTable
 from server.intents._pairs.terms import Terms
 from server.intents._pairs.tokens import GENERATED, without_tokens
@@ -37,7 +38,7 @@ _TOKEN_LINE: Final = re.compile(rf"(?m)^([-* (\[]{{0,4}}\w[\w -]{{0,30}}\*{{0,2}
 
 def whole_values(pair: PairTable, item: Any, terms: Terms) -> dict[str, Any]:
     """Return an object's values by labels such as `fields.summary`."""
-    item = without_tokens(item, terms.unguarded_words)
+    item = without_tokens(in_compared_order(item, terms), terms.unguarded_words)
     is_all_content = bool(pair.item) and not values_at(item, ID_KEYS)  # a declared bare value, such as a Redis hash
     if is_all_content:
         members = item if isinstance(item, dict) else {WHOLE: item}
@@ -51,6 +52,11 @@ def whole_values(pair: PairTable, item: Any, terms: Terms) -> dict[str, Any]:
     else:
         members = {WHOLE: steady(item, pair.ignore, by_id=False)}
     return dict(_labelled(_without_unguarded(members, "", terms)))
+
+
+def in_compared_order(item: Any, terms: Terms) -> Any:
+    """Return the object with the keys in its texts sorted, if its page has said that their order does not count."""
+    return with_sorted_keys(item) if terms.sorts_keys else item
 
 
 def counted_content(call: PairedCall, response: Any) -> dict[str, Any]:

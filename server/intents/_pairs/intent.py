@@ -27,6 +27,7 @@ from execution.core.definition import Action, CheckFinding
 from execution.core.outcomes import CannotTell, LookupResult, Present, Receipt, Unprepared
 from execution.engine._group_approval import planned_results
 from execution.ports import Ports
+from server.intents._pairs.additions import as_on_page
 from server.intents._pairs.inverse import PairInverse
 from server.intents._pairs.naming import name_of
 from server.intents._pairs.observation import with_observation
@@ -174,10 +175,13 @@ class _PairedBinding(WatchedBinding):
     async def read_approved_state(self, ctx: AnyContext, ports: Ports, context: StepContext) -> Readings:
         state = await self.watch.read_state(ctx, is_patient=True)
         before = readings_of(state)
+        compared = before
+        if state is not None and state.call.terms.added_to:
+            compared = as_on_page(state, PreviewData.of(ctx.results[CHANGED].data).state_digest).readings()
         try:
             if state is not None:
-                await require_same_part(state, before, ctx, ports, self.gate_name(CHANGED))
-            await require_approved_state(self.watch, before, ctx, ports)
+                await require_same_part(state, compared, ctx, ports, self.gate_name(CHANGED))
+            await require_approved_state(self.watch, compared, ctx, ports)
         except Unprepared as error:
             if error.code == CHANGED and state is not None and not state.call.terms.is_former:
                 raise changed_since_page(state, ctx) from None

@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from execution.api._previews.compare import observed_diff
 from execution.core.outcomes import Receipt
+from server.intents._pairs.guard import in_compared_order
 from server.intents._pairs.read_back import ReadBack
 from server.intents._pairs.state import OBJECT
 from server.intents.declared.operations import DeclaredContext
@@ -20,7 +21,9 @@ def with_observation(receipt: Receipt, read_back: ReadBack | None, ctx: Declared
         return receipt
     if OBJECT not in read_back.before or read_back.before[OBJECT].missing:
         return receipt
-    diff = observed_diff(ctx, read_back.earlier.item, read_back.now.item)
+    terms = read_back.earlier.call.terms
+    items = (read_back.earlier.item, read_back.now.item)
+    diff = observed_diff(ctx, *(in_compared_order(each, terms) for each in items))
     pair = read_back.call.pair
     # A read that has the written fields is the right one, also if the call sent the values that they had.
     is_unproven = read_back.earlier.is_part and not pair.confirmed

@@ -25,6 +25,7 @@ from execution.engine._rollback_promises import NOT_READ
 from execution.text._plurals import plural
 from execution.views.titles import shorten_title
 from server.intents._pairs import wording
+from server.intents._pairs.additions import as_on_page
 from server.intents._pairs.call import BODY, PairedCall
 from server.intents._pairs.guard import digests_in_any_spelling, value_digest
 from server.intents._pairs.inverse import PairInverse
@@ -81,6 +82,7 @@ async def _later_preview(watch: PairWatch, inverse: PairInverse, call: PairedCal
     if call.pair.raw and _was_absent_in_plan(ctx):  # the plan's page could not learn what changes by itself
         state = state.under(first_terms(state, await _second_reading(watch, state, ctx), ctx))
     elif not call.terms.is_former:
+        state = as_on_page(state, PreviewData.of((ctx.results.get(ctx.step) or ctx.results[PLANNED]).data).state_digest)
         state = state.under(renewed_terms(state, ctx))
     return _describe(watch, state, page, inverse, ctx)
 
@@ -225,6 +227,7 @@ def _guarded(
         title=_title(state, ctx),
         state_digest=reading.digest,
         kept_digests=_field_digests(state, earlier.loose),
+        doubt=wording.renumbering(state) or None,
         follows_earlier_calls=earlier.may_interfere or None,
         outlook_json=outlook_json(inverse.outlook(state) if is_saved else UndoOutlook(kind="final")),
         changes_json=_as_json(changes, ctx),

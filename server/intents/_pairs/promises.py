@@ -7,8 +7,10 @@ from typing import Any
 
 from execution.api.redaction import contains_secret, secrets_of
 from execution.core._calls.waivers import waived_result
+from server.intents._pairs.additions import sizes_before_addition
 from server.intents._pairs.call import as_declared_type
-from server.intents._pairs.guard import WHOLE, changed_labels, self_changing, whole_values
+from server.intents._pairs.guard import WHOLE, changed_labels, in_compared_order, self_changing, whole_values
+from server.intents._pairs.key_order import is_printed_dictionary, with_sorted_keys
 from server.intents._pairs.state import ObjectState
 from server.intents._pairs.surroundings import location_labels, varying_labels
 from server.intents._pairs.terms import UNGUARDED_MAX, Terms
@@ -23,7 +25,26 @@ def first_terms(state: ObjectState, second: ObjectState | None, ctx: DeclaredCon
     terms = replace(renewed_terms(state, ctx), is_whole=state.needs_whole_guard, is_part=state.match.is_part)
     if not terms.is_whole:
         return terms
+    terms = replace(terms, sorts_keys=_may_reorder_keys(state, second), added_to=sizes_before_addition(state))
+    terms = _without_self_changing(state, second, terms)
+    if second is None:
+        return terms
+    return replace(terms, is_unsteady=state.under(terms).guarded != second.under(terms).guarded)
+
+
+def _may_reorder_keys(first: ObjectState, second: ObjectState | None) -> bool:
+    """Two reads can have the same order by chance. In a document, however, another order may be someone's edit."""
+    if is_printed_dictionary(first.item):
+        return True
+    if second is None or first.item == second.item:
+        return False
+    return bool(with_sorted_keys(first.item) == with_sorted_keys(second.item))
+
+
+def _without_self_changing(state: ObjectState, second: ObjectState | None, terms: Terms) -> Terms:
+    """Return the terms without a guard on what changes by itself, and on what the approver has waived."""
     pair = state.call.pair
+    varying = varying_labels(state, second)
     waived = _waived(state, terms)
     unguarded = set(waived)
     if second is not None and (second.ids, second.name) == (state.ids, state.name):
@@ -53,7 +74,7 @@ def _varying_tokens(first: ObjectState, second: ObjectState, terms: Terms) -> tu
 
     if are_equal_without(set()):
         return ()
-    differing = set(differing_tokens(first.item, second.item))
+    differing = set(differing_tokens(in_compared_order(first.item, terms), in_compared_order(second.item, terms)))
     if len(differing) > UNGUARDED_MAX or not are_equal_without(differing):
         return ()
     # Some may be in fields that are not guarded anyway.
@@ -75,6 +96,7 @@ def renewed_terms(state: ObjectState, ctx: DeclaredContext) -> Terms:
         identity=state.identity,
         list_length=state.list_length,
         conditions=_conditions(state, ctx),
+        added_to=sizes_before_addition(state) if state.call.terms.added_to else {},
     )
 
 

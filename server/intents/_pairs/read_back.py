@@ -24,6 +24,7 @@ from server.intents._pairs.call import PairedCall
 from server.intents._pairs.guard import WHOLE
 from server.intents._pairs.side_effects import SideEffects, side_effects
 from server.intents._pairs.state import OBJECT, ObjectState
+from server.intents._pairs.terms import UNGUARDED_MAX
 from server.intents.declared._fields.labels import listed
 from server.intents.declared._fields.members import has_kept_members, has_sent_members, is_explained_by_merge, omissions
 from server.intents.declared._fields.merges import merge_result
@@ -195,6 +196,11 @@ class ReadBack:
             found[REMARK] = f"Besides what was approved, {listed(others)} changed."
         if effects.cleared:
             found[REMARK] += f" The server cleared {listed(effects.cleared)}, which may follow from the change."
+        if effects.unsent:
+            replaced = (
+                f"The server replaced or reset {listed(effects.unsent, UNGUARDED_MAX)}, which the call did not send."
+            )
+            found[REMARK] = f"{replaced} {found.get(REMARK, '')}".rstrip()
         self.add_losses(found, effects.lost, ctx)
 
     def add_losses(self, found: dict[str, str], lost: dict[str, Any], ctx: DeclaredContext) -> None:

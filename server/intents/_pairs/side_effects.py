@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from server.intents._pairs.guard import WHOLE
+from server.intents._pairs.guard import WHOLE, in_compared_order
 from server.intents._pairs.state import ObjectState
 from server.intents.declared._fields.numeric_ids import with_ids_as
 from server.intents.declared._fields.references import identity_of, is_empty, plain_name, snake_case
@@ -25,11 +25,13 @@ class SideEffects:
     """`changed` names all other fields that differ. `lost` has the earlier values of those that lost data.
 
     cleared: the fields that have no value any more, which may follow from the write.
+    unsent: the fields that have changed among those that the page said the call may reset.
     """
 
     changed: list[str] = field(default_factory=list)
     lost: dict[str, Any] = field(default_factory=dict)
     cleared: list[str] = field(default_factory=list)
+    unsent: list[str] = field(default_factory=list)
 
 
 def side_effects(earlier: ObjectState, now: ObjectState) -> SideEffects:
@@ -40,9 +42,9 @@ def side_effects(earlier: ObjectState, now: ObjectState) -> SideEffects:
     written = [*earlier.match.fields, *now.match.fields]
     if not all(each.sources for each in written):  # the write replaces all that the read shows
         return found
-    ignored = [*earlier.call.pair.ignore]
-    before = _other_fields(earlier.item, written, ignored)
-    after = _other_fields(now.item, written, ignored)
+    found.unsent = _changed_without_being_sent(earlier, now)
+    before = _other_fields(earlier, written)
+    after = _other_fields(now, written)
     judge = _LossJudge(earlier, now)
     for label in sorted(before.keys() | after.keys()):
         old = with_ids_as(str, before.get(label), label)
@@ -88,18 +90,48 @@ def _are_same_records(before: Any, after: Any) -> bool:
     return None not in identities and identities == list(map(identity_of, after))
 
 
-def _other_fields(item: Any, written: list[WrittenField], ignored: list[str]) -> dict[str, Any]:
+def _changed_without_being_sent(earlier: ObjectState, now: ObjectState) -> list[str]:
+    before = _omitted_values(earlier)
+    after = _omitted_values(now)
+    return [label for label in sorted(before.keys() | after.keys()) if before.get(label) != after.get(label)]
+
+
+def _omitted_values(state: ObjectState) -> dict[str, Any]:
+    omitted = [each for each in state.match.fields if each.is_omitted and not is_empty(each.stored)]
+    return {each.label: with_ids_as(str, steady(each.contents, by_id=False), each.label) for each in omitted}
+
+
+def _other_fields(state: ObjectState, written: list[WrittenField]) -> dict[str, Any]:
     """Return the fields that the call does not set. Those of a group such as `fields` count one by one."""
+    item = in_compared_order(state.item, state.call.terms)
+    ignored = state.call.pair.ignore
     if not isinstance(item, dict):
         return {WHOLE: steady(item, ignored, by_id=False)}
     others: dict[str, Any] = steady(item, ignored, by_id=False)
     own_labels = {each.label for each in written}
     for source in {name for each in written for name in each.sources}:
         group = others.pop(source, None)
-        is_group = isinstance(item.get(source), dict) and not own_labels.isdisjoint(item[source])
-        if is_group and source not in own_labels and isinstance(group, dict):
-            others |= {f"{source}.{name}": value for name, value in group.items() if name not in own_labels}
+        if not isinstance(group, dict):
+            continue
+        own_members = _members_written_in(source, written, state.call.pair.fields)
+        if not own_members and source not in own_labels and not own_labels.isdisjoint(item[source]):
+            own_members = own_labels
+        if own_members:
+            others |= {f"{source}.{name}": value for name, value in group.items() if name not in own_members}
     return others
+
+
+def _members_written_in(source: str, written: list[WrittenField], mapped: Mapping[str, str]) -> set[str]:
+    """Return `url` for the source `page`, if the pair maps an argument to `page.url`."""
+    members = set()
+    for each in written:
+        if source in each.sources:
+            inner = re.match(r"\w+\.(\w+)", mapped.get(".".join(each.path), ""))
+            if inner is None and each.label == source:  # the call sets all of it
+                return set()
+            members.add(inner[1] if inner else each.label)
+    is_mapped = any(expression.startswith(f"{source}.") for expression in mapped.values())
+    return members if is_mapped else set()
 
 
 class _LossJudge:

@@ -42,6 +42,7 @@ IDS_LABEL: Final = "(ID)"
 NAME_LABEL: Final = "(name)"
 LOCATION_LABEL: Final = "(location)"
 NAME_CHARS_MAX: Final = 72
+_POSITION: Final = re.compile(r"#?-?\d{1,6}([./:#]\d{1,6})*")
 _OWN_LINK: Final = re.compile(r"(html|avatar|api|web)_url|_links|self")
 
 
@@ -198,7 +199,8 @@ class ObjectState:
             return False
         if self.name != shorten_title(name_of(self.call, None), NAME_CHARS_MAX):
             return False
-        return bool(child_number(self.call)) or any(str(each).isdecimal() for each in self.call.identity.values())
+        addresses = (str(each) for each in self.call.identity.values())
+        return any(_POSITION.fullmatch(each) and each in self.name for each in addresses)
 
     @cached_property
     def declared_values(self) -> dict[str, Any]:

@@ -22,6 +22,9 @@ class Terms:
     unguarded: the paths of values that may change, such as `stats.polled_at`.
     is_waived: the approver has asked to leave some of those out.
     unguarded_words: the addresses of the request IDs and timings in the sentences of a raw response.
+    sorts_keys: the order of keys in the dictionaries that its texts contain is not guarded.
+    is_unsteady: the page's two reads differed in something that stays guarded.
+    added_to: the sizes of the lists and counters that the call only adds to, by their labels. Others may add there too.
     location: the labels of the values beside the object that say where it is, such as `tag`.
     identity: the digest of those values and the object's lasting IDs, or empty if it has neither.
     list_length: how many members the list had in which the object was found.
@@ -37,6 +40,9 @@ class Terms:
     unguarded: tuple[str, ...] = ()
     is_waived: bool = False
     unguarded_words: tuple[str, ...] = ()
+    sorts_keys: bool = False
+    is_unsteady: bool = False
+    added_to: Mapping[str, int] = field(default_factory=dict)
     location: tuple[str, ...] = ()
     identity: str = ""
     list_length: int = 0
@@ -70,8 +76,9 @@ class Terms:
         document["unguarded_words"] = list(self.unguarded_words)
         if not self.unguarded_words:
             del document["unguarded_words"]
-        if not self.has_declared_undo:
-            del document["has_declared_undo"]
+        for name in ("has_declared_undo", "sorts_keys", "is_unsteady", "added_to"):
+            if not document[name]:
+                del document[name]
         del document["is_former"]
         del document["digests"]  # they have their own field, which plans compare
         return document

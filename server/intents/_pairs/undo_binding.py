@@ -29,7 +29,9 @@ from execution.core._calls.read_back import (
     was_accepted,
 )
 from execution.core._calls.readings import WRITE_NOT_SHOWN, Readings, from_document, is_same_state, to_document
+from execution.core._calls.undo import CHANGED_SINCE
 from execution.core.command import StepContext
+from execution.core.definition import CheckFinding
 from execution.core.outcomes import CannotTell, FailureClass, LookupResult, Present, Receipt, Unprepared
 from execution.core.request import Prepared
 from execution.ports import Ports
@@ -38,6 +40,7 @@ from server.intents._pairs.observation import with_observation
 from server.intents._pairs.read_back import ReadBack
 from server.intents._pairs.watch import PairWatch
 from server.intents.declared._fields.labels import listed
+from server.intents.declared._objects.watch import CHANGED
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -59,6 +62,17 @@ class PairedUndoBinding(UndoBinding):
             if PreviewData.of(former.data).diff == PreviewData.of(signed.data).diff:
                 return former
         return shown
+
+    async def _run_check(
+        self, check: Check, ports: Ports, context: StepContext
+    ) -> tuple[CheckFinding, ...] | Receipt | CannotTell:
+        """The undo finds its object as the original call did, so it has the same doubt."""
+        found = await super()._run_check(check, ports, context)
+        if not isinstance(found, Receipt) or check.name != CHANGED_SINCE:
+            return found
+        ctx, _, _ = await self._load(check.name, ports, context)
+        doubt = PreviewData.of(ctx.results[CHANGED].data).doubt if CHANGED in ctx.results else None
+        return replace(found, data=replace(PreviewData.of(found.data), doubt=doubt).stored()) if doubt else found
 
     async def prepare(
         self, name: str, operation: Step | Compensation, checks: Sequence[Check], ports: Ports, context: StepContext

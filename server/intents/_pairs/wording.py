@@ -11,7 +11,7 @@ from execution.api.redaction import mask_secrets
 from execution.text._lost_text import describe_loss
 from execution.views.titles import shorten_title
 from server.intents._pairs.call import PairedCall
-from server.intents._pairs.guard import WHOLE
+from server.intents._pairs.guard import WHOLE, in_compared_order
 from server.intents._pairs.planned import EarlierCalls
 from server.intents._pairs.state import IDS_LABEL, LOCATION_LABEL, NAME_LABEL, ObjectState
 from server.intents._pairs.terms import UNGUARDED_MAX
@@ -65,6 +65,27 @@ def shifted_positions(state: ObjectState, earlier: EarlierCalls) -> str:
     )
 
 
+def renumbering(state: ObjectState) -> str:
+    """Return the warning for an update whose object Remit could not tell from one that takes its number, if any."""
+    pair = state.call.pair
+    if pair.action != "update" or pair.raw or not state.may_be_renumbered:
+        return ""
+    return (
+        f"The read shows neither a lasting ID nor a name for this {pair.noun}. If the server renumbers its objects "
+        f"before the call runs, the call may change another {pair.noun}."
+    )
+
+
+def unsteady_read_advice(call: PairedCall) -> str:
+    """Return how to go on if a read differs from itself in a way that Remit cannot leave out."""
+    command = f"remit wrap {call.tool.declaration.name} --pair"
+    return (
+        f"If nobody has edited the {call.pair.noun}, `{call.pair.read}` changes by itself, and a new preview will not "
+        f"help. An operator can choose another read with `{command} '{call.tool.name}=READ'`, or give up the preview "
+        f"and the guard with `{command} '{call.tool.name}='`."
+    )
+
+
 def _unknown_effect(call: PairedCall) -> str:
     noun = call.pair.noun
     if call.pair.raw:
@@ -111,6 +132,12 @@ def notes(state: ObjectState, earlier: EarlierCalls) -> Iterator[str]:
     elif terms.is_waived and state.call.is_read_private:
         yield f"Remit does not guard {listed(terms.unguarded, UNGUARDED_MAX)}."
     yield from unguarded_notes(state)
+    if terms.sorts_keys:
+        yield "Remit compares the dictionaries in this text by their values, and does not guard the order of keys."
+    if terms.added_to:
+        yield f"Remit assumes that this only adds to {listed(terms.added_to)}. Other additions there do not stop it."
+    if terms.is_unsteady:
+        yield f"Two reads in a row differed, so the call will probably stop. {unsteady_read_advice(state.call)}"
     yield from declared_values(state)
     if earlier.loose:
         names = _changed_by_earlier_calls(state, earlier)
@@ -123,7 +150,7 @@ def token_notes(state: ObjectState, secrets: Collection[str]) -> Iterator[str]:
     if not addresses:
         return
     places = []
-    for token in tokens_in(state.item):
+    for token in tokens_in(in_compared_order(state.item, state.call.terms)):
         if token.address in addresses:
             # A part of a secret would not be recognized once it is quoted alone.
             can_quote = token.lead and token.lead in mask_secrets(token.word.string, secrets)

@@ -13,6 +13,7 @@ from server.intents._pairs.guard import WHOLE, changed_labels, digests_in_any_sp
 from server.intents._pairs.responses import NotShown
 from server.intents._pairs.state import IDS_LABEL, LOCATION_LABEL, NAME_LABEL, ObjectState
 from server.intents._pairs.watch import PairWatch, not_readable
+from server.intents._pairs.wording import unsteady_read_advice
 from server.intents.declared._fields.labels import listed
 from server.intents.declared._objects.watch import CHANGED
 from server.intents.declared.operations import DeclaredContext
@@ -55,8 +56,11 @@ def _describe_change(state: ObjectState) -> str:
     if state.item is None:
         return f"The {noun} no longer exists."
     changed = changed_labels(state.guarded_with_name, state.call.terms.digests)
-    if state.call.is_read_private or (state.call.pair.raw and changed == [WHOLE]):
-        advice = "If a field there changes by itself, add it to the pair's `ignore`."
+    has_no_fields = changed == [WHOLE] and state.call.terms.is_whole and not isinstance(state.item, dict)
+    if state.call.is_read_private or has_no_fields or (state.call.pair.raw and changed == [WHOLE]):
+        advice = unsteady_read_advice(state.call)
+        if not isinstance(state.item, str):
+            advice = f"If a field there changes by itself, add it to the pair's `ignore`. {advice}"
         return f"The response of `{state.call.pair.read}` has changed. {advice}"
     if LOCATION_LABEL in changed:
         return (
@@ -72,4 +76,6 @@ def _describe_change(state: ObjectState) -> str:
     named = f"What has changed: {listed(changed)}."
     if not state.call.terms.is_whole:
         return named
+    if state.call.terms.is_unsteady:
+        return f"{named} {unsteady_read_advice(state.call)}"
     return f"{named} If that changes by itself, the approver of a new proposal can choose not to guard it."

@@ -8,6 +8,7 @@ from typing import Final
 
 from server.intents._pairs.call import DELETING_VERBS
 from server.intents._pairs.nouns import singular
+from server.intents._pairs.verbs import ADDING_VERBS, UPDATING_VERBS, USING_VERBS
 from server.wrapping._suggestions import split_words
 
 
@@ -16,18 +17,14 @@ def word_set(text: str) -> frozenset[str]:
 
 
 GETS: Final = word_set("describe fetch get inspect load lookup read retrieve show view")
-UPDATES: Final = word_set("change edit modify overwrite patch put rename replace rewrite save set update upsert write")
+UPDATES: Final = UPDATING_VERBS
 MOVES: Final = word_set("assign move reassign reschedule")
 """These set a field if they take one value. Given a list, they may add to it."""
 DELETES: Final = DELETING_VERBS
-ADDS: Final = word_set("add append create increment insert prepend push upload")
+ADDS: Final = ADDING_VERBS
 INSERTS: Final = word_set("append increment insert prepend")
 """These additions go into an object, and not beside it."""
-LEAVES_OBJECT: Final = word_set(
-    "analyze call check clone compare copy count download duplicate execute export filter find fork generate import "
-    "install invoke list ping post preview query render reply request run search send star test trigger validate"
-)
-"""These use an object, and change something else or nothing."""
+LEAVES_OBJECT: Final = USING_VERBS
 _VERBS: Final = GETS | UPDATES | MOVES | DELETES | ADDS | word_set("list manage mark search")
 NUMBERS: Final = word_set("iid index num number")
 OPAQUE_KEYS: Final = NUMBERS | word_set("gid guid id identifier key pk sid uid uuid")

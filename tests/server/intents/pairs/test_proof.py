@@ -1,7 +1,11 @@
 """An unknown outcome is settled only by the sent value in its own field, or by the absence of what was deleted."""
 
+import tomllib
+from importlib.resources import files
+
 import pytest
 
+from server.intents.declared.expressions import condition_holds
 from tests.server.intents.declared.conftest import api as api
 from tests.server.wrapping.conftest import desk as desk
 from tests.server.wrapping.profiled import serving, undo
@@ -101,3 +105,13 @@ async def test_the_second_call_of_an_undo_is_not_settled_by_what_the_first_put_b
     async with serving(desk) as agent:
         undone = await undo(agent, await agent.run(*edit(state="done")))
         assert await outcome(desk, undone) == "review"
+
+
+@pytest.mark.parametrize(
+    ("message", "is_proof"), [("Fix\n", True), ("'Fix\\n'", True), ("Fix the lid\n", False), ("'Revert Fix\\n'", False)]
+)
+def test_a_lost_commit_is_found_only_by_its_whole_message(message, is_proof):
+    profile = tomllib.loads((files("server.intents") / "profiles/git.toml").read_text())
+    head = f"Commit history:\nCommit: 4e1f\nAuthor: Fix Bot\nMessage: {message}\n"
+    scope = {"args": {"message": "Fix"}, "before": {"head": "earlier"}, "after": {"head": head}}
+    assert condition_holds(profile["tools"]["git_commit"]["lookup"]["match"], scope) is is_proof
