@@ -9,6 +9,9 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from execution.catalog import Catalog
+from execution.core._calls.attachments import full_receipt
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.refusals import CONTEXT_SWITCHED
 from execution.core._calls.tools import required_token_action, wrapped_tool_name
 from execution.core._plans.groups import (
@@ -17,7 +20,7 @@ from execution.core._plans.groups import (
     link_of,
     progress_of,
 )
-from execution.core.command import Command, DueSaga, SagaState
+from execution.core.command import Command, DueSaga, SagaState, parse_receipt
 from execution.core.events import FactType
 from execution.core.states import Phase
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
@@ -48,6 +51,28 @@ async def end_waiting_if_switch(env: WorkerContext, server: str, place: str, too
         if root_id != own_id and not await _end_if_waiting(env, root_id, server, place, own_id):
             return False
     return True
+
+
+def has_lost_planned_switch(catalog: Catalog, group: SagaState, position: int, call: SagaState) -> bool:
+    """Whether an earlier call of the plan has switched the MCP session, and this call's checks found no switch.
+
+    The server has then restarted, or this worker has a session of its own.
+    """
+    root = call.root
+    server = catalog.servers.get(root.object_kind)
+    own = server.tools.get(wrapped_tool_name(root.command_type)) if server else None
+    if server is None or own is None or own.switches_context or not own.is_mcp:
+        return False
+    switches = {
+        (f"propose_{root.object_kind}.{name}", root.site)
+        for name, tool in server.tools.items()
+        if tool.switches_context and tool.is_mcp
+    }
+    earlier = calls_to_run(group)[: position - 1]
+    if not any((each["intent"], each["site"]) in switches for each in earlier):
+        return False
+    results = (full_receipt(call, parse_receipt(row.receipt)) for row in call.members if row.receipt)
+    return all(PreviewData.of(result.data).context_switch_id is None for result in results)
 
 
 async def _end_if_waiting(env: WorkerContext, root_id: str, server: str, place: str, switch_id: str) -> bool:

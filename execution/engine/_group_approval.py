@@ -21,6 +21,7 @@ from execution.core._calls.attachments import SALT, SEALED, full_receipt, unseal
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.footprint import previewed_write
 from execution.core._calls.order import outdated_by
+from execution.core._calls.refusals import CONTEXT_SWITCHED
 from execution.core._decisions.apply import record_message
 from execution.core._decisions.schedules import signed_renewal_ms
 from execution.core._plans.groups import (
@@ -41,6 +42,7 @@ from execution.core.next_action import Next
 from execution.core.outcomes import CannotTell, Receipt
 from execution.core.states import ApprovalState, CommandKind
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
+from execution.engine._context_switches import has_lost_planned_switch
 from execution.engine._group_preview import CHANGED, NOTHING_READ, Preview
 from execution.engine._own_changes import find_own_change_in_plan
 from execution.engine._renewals import offer_renewal, with_renewal
@@ -91,6 +93,8 @@ async def approve_by_group(
     evidence, why = await drive.env.store.hot(read_journal)
     if why == _STOPPED:
         return await drive.commit(partial(_end_call, "cancelled", None))
+    if evidence is not None and _has_lost_switch(drive, evidence):
+        return await drive.commit(partial(_end_call, "failed", CONTEXT_SWITCHED))
     if evidence is not None and why is None:
         why = _why_asked_again(drive.saga) or _coverage_problem(drive, evidence, request)
         if why is None:
@@ -102,6 +106,11 @@ async def approve_by_group(
     request = await offer_renewal(drive, request)
     reason = f"The plan's approval does not cover this call: {why}."
     return await drive.commit(lambda draft: record(draft, replace(request, reason=reason)))
+
+
+def _has_lost_switch(leased: LeasedSaga, evidence: _Evidence) -> bool:
+    link = evidence.link
+    return not link.rollback and has_lost_planned_switch(leased.env.catalog, evidence.group, link.position, leased.saga)
 
 
 def _why_asked_again(saga: SagaState) -> str | None:

@@ -7,6 +7,8 @@ import tomlkit
 
 from server.configuration.loader import load_config
 from server.doctor._wrapped_servers import check_server_file
+from server.intents._wrapped import compiler
+from server.intents._wrapped.session_guard import session_state
 from server.intents.declared.systems import SystemConnection
 from tests.server.wrapping.profiled import approved, plan, serving
 from tests.testbeds.tools_mcp import Upstream, tool
@@ -169,6 +171,29 @@ async def test_a_restart_just_before_the_request_is_built_stops_the_call(desk, n
     async with serving(desk) as agent:
         await agent.run("lab_use_notebook", {"text": "sales"})
         assert await ended(agent, await agent.run("lab_delete_cell", {"text": "old"})) == ("FAILED", True)
+    assert called(notebooks) == ["use_notebook sales"]
+
+
+async def test_a_plan_stops_if_a_restart_has_lost_its_own_switch(desk, notebooks):
+    await desk.wrapped("lab", command=notebooks.command)
+    async with serving(desk) as agent:
+        connections = []
+        prepare = SystemConnection.prepare
+
+        async def remember(connection, *others):
+            connections.append(connection.mcp_upstream().connection)
+            return await prepare(connection, *others)
+
+        async def restart_after_the_switch(*arguments):
+            if called(notebooks):
+                connections[0].disconnect()
+            return await session_state(*arguments)
+
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(SystemConnection, "prepare", remember)
+            patch.setattr(compiler, "session_state", restart_after_the_switch)
+            calls = [("lab_use_notebook", {"text": "sales"}), ("lab_delete_cell", {"text": "old"})]
+            assert await ended(agent, await plan(agent, "Clean up", calls)) == ("PARTLY_DONE", True)
     assert called(notebooks) == ["use_notebook sales"]
 
 
