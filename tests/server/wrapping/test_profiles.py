@@ -279,6 +279,22 @@ def test_a_lookup_does_not_take_a_later_change_for_part_of_the_write():
     assert [previewed(after) for after in ("a", "b", "mine")] == [True, False, False]
 
 
+@pytest.mark.parametrize(
+    ("files", "is_found"),
+    [
+        (["app.ini"], False),
+        (["mine.txt", "app.ini"], False),
+        (["doc"], False),
+        (["./mine.txt", "/repo/docs", "文.md", "*.md", "old.txt"], True),
+    ],
+)
+def test_a_colleagues_staged_file_is_not_taken_for_a_lost_git_add(files, is_found):
+    staged = ["new file:   mine.txt", "renamed:    old.txt -> docs/new.txt", r'modified:   "\346\226\207.md"']
+    before = {"staged": None, "index": {"staged": []}}
+    after = {"staged": "diff --git", "index": {"staged": staged}}
+    assert matches("git_add", {"repo_path": "/repo", "files": files}, before, after) is is_found
+
+
 def test_an_existing_file_is_offered_the_profile_and_keeps_the_operators_edits(desk, notes, monkeypatch):
     desk.modes("files", "--no-profile", command=[FILES(), notes])
     plain = tables(desk)

@@ -5,8 +5,10 @@ Digests of their results are stored, so a function must keep returning the same 
 
 from __future__ import annotations
 
+import posixpath
 import re
 from collections.abc import Collection
+from fnmatch import fnmatchcase
 from typing import Any, Final
 
 from jmespath.functions import Functions, signature
@@ -84,6 +86,13 @@ class UndoFunctions(Functions):
             "intended": [line for line in unstaged if line.startswith(("new file:", "renamed:", "copied:"))],
         }
 
+    @signature({"types": ["array-string"]}, {"types": ["array-string"]}, {"types": ["string"]})
+    def _func_git_lists(self, lines: list[str], paths: list[str], repository: str) -> bool:
+        """Whether these lines of `git status` have a file for each of the paths, which may be folders or patterns."""
+        files = [_unquoted(name) for line in lines for name in line.partition(":")[2].strip().split(" -> ")]
+        wanted = (posixpath.relpath(posixpath.join(repository, path), repository) for path in paths)
+        return all(any(_is_selected(file, path) for file in files) for path in wanted)
+
     @signature({"types": ["string"]})
     def _func_git_head(self, text: str) -> dict[str, Any]:
         """Return the branch or commit in the output of `git status`, and whether a merge or the like is unfinished."""
@@ -109,3 +118,14 @@ def _without_fields(value: Any, names: Collection[str]) -> Any:
 def _section(status: str, heading: str) -> list[str]:
     found = re.search(rf"^{heading}:\n((?:[ \t].*\n?)*)", status, re.M)
     return [line.strip() for line in found[1].split("\n") if line.startswith("\t")] if found else []
+
+
+def _unquoted(name: str) -> str:
+    """Git quotes an unusual file name, with C's escapes for its bytes."""
+    if not name.startswith('"'):
+        return name
+    return name[1:-1].encode().decode("unicode_escape").encode("latin-1").decode(errors="replace")
+
+
+def _is_selected(file: str, path: str) -> bool:
+    return path in (".", file) or file.startswith(f"{path}/") or fnmatchcase(file, path)
