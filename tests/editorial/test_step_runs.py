@@ -68,7 +68,10 @@ async def test_steps_that_are_left_out_or_lose_something_are_in_the_risks_the_st
     for sentence in ("drafts: Tables are removed", "short is not sent", "later is not sent"):
         assert sentence in shown
     page = (await chain.screens(article))[0].partition("All signed fields")[0]
-    assert ("Pass its id" in page, page.count("Oolong")) == (False, 1)
+    before, _, rest = page.partition('id="correcting"')
+    correcting, _, after = rest.partition("</section>")
+    assert "Pass its id" not in page
+    assert (correcting.count("Oolong"), (before + after).count("Oolong")) == (1, 1)
     done = await chain.run(article)
     assert "Tables are removed" in str(done["warnings"])
     assert "with a loss or a warning: drafts" in done["say_to_user"]
