@@ -28,9 +28,12 @@ def consequences(fits: Sequence[Fit], number: int) -> Iterator[str]:
             f"{number}({values}). It then shows and guards nothing outside of that."
         )
     if lacked := list(dict.fromkeys(each.path[-1] for fit in fits for each in fit.lacked_selectors)):
+        writes = [fit.write.name for fit in fits if fit.lacked_selectors]
+        whose = f"the write's {name_list(lacked)}"
+        if len(writes) < len(fits):
+            whose = f"the {name_list(lacked)} of {name_list(writes)}"
         yield (
-            f"It is not given the write's {name_list(lacked)}, so the page will say that it may not show what the "
-            "write reaches."
+            f"It is not given {whose}. If a call uses that, its page says that it may not show what the write reaches."
         )
     if any(fit.may_show_more for fit in fits):
         yield "It may return more than the write changes, and an edit of any of that stops the write."

@@ -74,10 +74,16 @@ def test_each_offered_read_says_what_follows_and_how_to_pass_an_argument(desk, t
     _, by_ids, of_box, whole_list = re.split(r" \d (?=\w+\()", text.partition("No preview yet")[2])
     assert by_ids.startswith("get_cards(box_name, ids)")
     assert ("may not show" in by_ids, "more than" in by_ids) == (False, False)
-    assert "not given the write's ids, so the page will say that it may not show what the write reaches" in of_box
+    assert "not given the write's ids. If a call uses that, its page says that it may not show" in of_box
     assert "an edit of any of that stops the write" in whole_list
     assert "3(owner=VALUE)" in whole_list
     assert tables(desk)["update_cards"]["pair"]["arguments"]["owner"] == "ann"
+
+
+def test_an_offered_read_names_the_only_write_whose_argument_it_lacks(desk, tmp_path, answer):
+    answer("", "")
+    command = server(tmp_path, ["peek slot"], ["set_font slot font", "drop_mark slot orphans?:!"])
+    assert "not given the orphans of drop_mark." in setup_text(desk, command=command)
 
 
 def test_only_updates_and_deletions_are_said_to_replace_something(desk, tmp_path, answer):
