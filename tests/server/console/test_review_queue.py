@@ -108,7 +108,7 @@ async def test_high_risk_and_warnings_cannot_be_approved_in_a_selection(world, o
 
 async def test_csv_export_is_complete_and_escapes_spreadsheet_formulas(world, office, olivia, monkeypatch):
     monkeypatch.setattr("execution.store._approvals.log.PAGE_ROWS", 2)
-    titles = ["=1+1", "007", 'Café, "糖";@SUM(1)']
+    titles = ["=1+1", "007", 'Café, 糖 9";@SUM(1)']
     first, second, third, _ = await waiting(world, *titles, "Undecided")
     await world.approve(first)
     await office.asks("reject", second, "--reason", " +1\n-2")
@@ -121,7 +121,7 @@ async def test_csv_export_is_complete_and_escapes_spreadsheet_formulas(world, of
     assert [(row["decision"], row["title"], row["comment"]) for row in csv.DictReader(io.StringIO(table))] == [
         ("approved", "'=1+1", ""),
         ("rejected", "'007", "' +1\n'-2"),
-        ("changes_requested", 'Café, "糖";\'@SUM(1)', "10 more"),
+        ("changes_requested", "Café, 糖 9\";'@SUM(1)", "10 more"),
     ]
     olivia.cookie = ""
     assert (await olivia.get("/approvals.csv")).status_code == 303
