@@ -5,7 +5,7 @@ A pair can be wrong, so its read can show that a write was made, but never that 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, fields, replace
 from functools import partial
 from typing import Any, Final, cast
@@ -42,6 +42,7 @@ from server.intents._pairs.write import Prepare, changed_since_page, prepare_wri
 from server.intents.declared._objects.watch import CHANGED
 from server.intents.declared._previews.call_warnings import with_warnings
 from server.intents.declared._previews.current import CHANGED_MESSAGE
+from server.intents.declared.operations import DeclaredContext
 
 _MESSAGES: Final = {
     NOT_READABLE: "Remit could not read the object again, so it cannot tell whether someone has changed it.",
@@ -52,9 +53,11 @@ _MAY_BE_EARLY: Final = "The server may not have finished its work when Remit rea
 _NOT_SHOWN: Final = CannotTell(code=WRITE_NOT_SHOWN, hopeless=True)
 
 
-def with_pairs(intent: WatchedIntent, tool: Tool, reads: Mapping[str, Tool]) -> WatchedIntent:
+def with_pairs(
+    intent: WatchedIntent, tool: Tool, reads: Mapping[str, Tool], has_left_context: Callable[[DeclaredContext], bool]
+) -> WatchedIntent:
     """`reads` has the server's tools in the mode `read`."""
-    watch = PairWatch(tool, reads)
+    watch = PairWatch(tool, reads, has_left_context)
     inverse = PairInverse(tool, tool.declaration)
     test: Any = partial(preview_call, watch, inverse)
     if tool.declaration.warn:
@@ -138,7 +141,7 @@ class _PairedBinding(WatchedBinding):
     @property
     def _proving(self) -> _PairedBinding:
         """The binding for a write that no response has confirmed."""
-        return replace(self, watch=ProvingWatch(self.watch.tool, self.watch.reads))
+        return replace(self, watch=ProvingWatch(self.watch.tool, self.watch.reads, self.watch.has_left_context))
 
     def adapt(self, action: Action[Ports], name: str, operation: Step | Compensation) -> Action[Ports]:
         """A call that could not be read still needs the probe, which holds it back during an outage."""
@@ -232,6 +235,8 @@ class _PairedBinding(WatchedBinding):
             if error.code == NOT_READABLE:  # unlike an outage, this must not block an operator's ruling
                 return CannotTell(code=WRITE_NOT_SHOWN)
             return CannotTell(code=error.code, retry_after_s=error.retry_after_s, outage=True)
+        if self.watch.has_left_context(ctx):  # the read itself may have restarted the server
+            return _NOT_SHOWN
         read_back = self.watch.read_back(ctx, before, now)
         if is_same_state(before, now):  # unless it had the sent values already, the write may still be on its way
             return replace(_NOT_SHOWN, hopeless=read_back is not None and read_back.shows_write)

@@ -97,8 +97,13 @@ def _changed_without_being_sent(earlier: ObjectState, now: ObjectState) -> list[
 
 
 def _omitted_values(state: ObjectState) -> dict[str, Any]:
-    omitted = [each for each in state.match.fields if each.is_omitted and not is_empty(each.stored)]
-    return {each.label: with_ids_as(str, steady(each.contents, by_id=False), each.label) for each in omitted}
+    """What looks like a reference may be a value with an ID of its own, so the name that the page showed counts too."""
+    values = {}
+    for each in state.match.fields:
+        if each.is_omitted and not is_empty(each.stored):
+            contents = with_ids_as(str, steady(each.contents, by_id=False), each.label)
+            values[each.label] = (contents, str(each.before) if each.is_reference else None)
+    return values
 
 
 def _other_fields(state: ObjectState, written: list[WrittenField]) -> dict[str, Any]:

@@ -100,7 +100,12 @@ class PairedUndoBinding(UndoBinding):
     async def _recover(self, name: str, ports: Ports, context: StepContext) -> LookupResult:
         """An undo whose response was lost is judged like any other."""
         found = await super()._recover(name, ports, context)
-        if not isinstance(found, Present) or name.upper() in context.receipts:
+        if isinstance(found, CannotTell) or not context.unproven or name.upper() in context.receipts:
+            return found
+        ctx, _, _ = await self._load(name, ports, context)
+        if self.watch.has_left_context(ctx):
+            return CannotTell(code=WRITE_NOT_SHOWN, hopeless=True)
+        if not isinstance(found, Present):
             return found
         if not await self._has_changed_object(name, ports, context):
             return CannotTell(code=WRITE_NOT_SHOWN, hopeless=True)
@@ -143,12 +148,12 @@ class PairedUndoBinding(UndoBinding):
         if not found:
             return Present(receipt=receipt)
 
-        if NOTICE in found:
-            found[NOTICE] = mask_secrets(found[NOTICE], secrets_of(ctx.settings))
+        for sentence in found.keys() & {NOTICE, REMARK}:
+            found[sentence] = mask_secrets(found[sentence], secrets_of(ctx.settings))
         differing = replace(whole, data={**whole.data, **found}, observed=receipt.observed)
         if SEALED in context.params:
             differing = seal_receipt(differing, context.params)
-        return Present(receipt=differing, seen=False)
+        return Present(receipt=differing, seen=found.keys() == {REMARK})
 
     def _remaining_differences(self, ctx: UndoContext, now: Readings) -> dict[str, str]:
         """Compare the rest of the object with the reading that preceded the original call."""
@@ -184,3 +189,7 @@ class PairedUndoBinding(UndoBinding):
         if write_changed_others and overall is not None:  # it is no loss if they are now as before the write
             lost = {label: value for label, value in lost.items() if label in overall.changed}
         around_undo.add_losses(found, lost, ctx)
+        unrestored = effects.changed if overall is None else overall.changed
+        replaced = [label for label in effects.changed if label in unrestored and label not in effects.lost]
+        if replaced and around_undo.earlier and around_undo.earlier.compared:  # a declared undo has no such fields
+            found[REMARK] = f"Besides what was approved, {listed(replaced)} changed."

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
@@ -40,10 +40,14 @@ _RESERVED_PATHS: Final = re.compile(r"(?:encode|with)_slashes\(([^,()]+)(?:, '[^
 
 @dataclass(frozen=True)
 class PairWatch:
-    """Implements `Watch`. `reads` has the tools that are now in the mode `read`, also for an older write."""
+    """Implements `Watch`. `reads` has the tools that are now in the mode `read`, also for an older write.
+
+    has_left_context: whether the server's reads now show another context than the one in which the call ran.
+    """
 
     tool: Tool
     reads: Mapping[str, Tool]
+    has_left_context: Callable[[DeclaredContext], bool]
     guard = CHANGED
     recovers = True
     is_exact = True

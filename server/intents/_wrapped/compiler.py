@@ -33,7 +33,7 @@ from server.intents._wrapped.health import SECRET_UNREADABLE, ServerFinding, exa
 from server.intents._wrapped.reads import read_operation
 from server.intents._wrapped.refusals import check_call
 from server.intents._wrapped.repeats import with_repeats
-from server.intents._wrapped.session_guard import prepare_on_same_session, session_state
+from server.intents._wrapped.session_guard import has_left_context, prepare_on_same_session, session_state
 from server.intents._wrapped.undeclared import split_undeclared
 from server.intents.declared._previews.watch_preview import needs_preview
 from server.intents.declared._schemas.tool_updates import ReviewedTools
@@ -217,7 +217,7 @@ class WrappedServer:
         if tool.pairs:
             from server.intents._pairs.intent import with_pairs  # only homes with pairs load this
 
-            intent = with_pairs(intent, tool, self._reads)
+            intent = with_pairs(intent, tool, self._reads, partial(has_left_context, self.file, tool, TURNED_OFF))
         changed = f"The server has changed or removed this tool. An operator must run `remit wrap {self.name}`."
         checks = [replace(each, message=changed) if each.name == SCHEMA_CHANGED else each for each in intent.checks]
         if tool.location:

@@ -48,10 +48,20 @@ async def prepare_on_same_session(
 ) -> Prepared:
     """Wraps the step's `prepare`. That, and the reads after the check, reconnect if the server has just exited."""
     request = await prepare(ctx)
-    signed = ctx.results.get(check)
-    signed_id = PreviewData.of(signed.data).context_switch_id if signed else None
-    if signed_id:
-        upstream = ctx.client[tool.declaration.system_of(tool.declaration.steps[0])].mcp_upstream()
-        if upstream.connection.latest_call_id(file.switch_calls) != signed_id:
-            raise Unprepared(FailureClass.BUSINESS, CONTEXT_SWITCHED)
+    if _signed_switch(check, ctx) and has_left_context(file, tool, check, ctx):
+        raise Unprepared(FailureClass.BUSINESS, CONTEXT_SWITCHED)
     return request
+
+
+def has_left_context(file: WrappedFile, tool: WrappedTool, check: str, ctx: DeclaredContext) -> bool:
+    """Whether the server has switched, or has forgotten a switch, since that check of the call."""
+    call = tool.declaration.steps[0]
+    if not (file.switch_calls and call.tool) or call.tool in file.switch_calls:
+        return False
+    upstream = ctx.client[tool.declaration.system_of(call)].mcp_upstream()
+    return upstream.connection.latest_call_id(file.switch_calls) != _signed_switch(check, ctx)
+
+
+def _signed_switch(check: str, ctx: DeclaredContext) -> str:
+    signed = ctx.results.get(check)
+    return (signed and PreviewData.of(signed.data).context_switch_id) or ""

@@ -31,6 +31,29 @@ async def test_a_put_names_the_fields_that_changed_without_being_sent(desk, api,
     assert (done["state"], said) == ("SUCCESS", named), done
 
 
+async def test_a_put_names_an_unsent_value_that_looks_like_a_reference(desk, api):
+    contact = {"id": "p1", "type": "email", "email": "ann@a.example"}
+    replaced = {"contact": contact | {"email": "bob@b.example"}}
+    Zone(api, BOOKMARK | {"contact": contact}, update=lambda stored, sent: stored | sent | replaced)
+    await wrap_zone(desk, api, "PUT", pair=PAIR)
+    async with serving(desk) as agent:
+        done = await agent.run(*edit(**NEW_URL))
+    assert "`contact`" in done["say_to_user"], done
+
+
+@pytest.mark.parametrize(("second_title", "is_named"), [("Fetched again", True), (BOOKMARK["title"], False)])
+async def test_an_undo_names_a_field_that_it_replaced_unless_that_is_restored(desk, api, second_title, is_named):
+    titles = iter(["Fetched", second_title])
+    stored = BOOKMARK | {"uuid": "a1b2c3d4e5f6a7b8c9"}
+    Zone(api, stored, update=lambda stored, sent: stored | sent | {"title": next(titles)})
+    await wrap_zone(desk, api, pair=PAIR)
+    async with serving(desk) as agent:
+        done = await agent.run(*edit(**NEW_URL))
+        undoing = await agent.settled(await agent.send("propose_undo", {"command_id": done["command_id"]}))
+        undone = await approved(agent, undoing)
+    assert (undone["verified"], "`title`" in undone["say_to_user"]) == (True, is_named), undone
+
+
 async def test_the_neighbours_of_a_mapped_field_are_compared(desk, api):
     Zone(api, {"id": 1, "page": BOOKMARK}, update=lambda stored, _: stored | {"page": {"id": 1, **NEW_URL}})
     await wrap_zone(desk, api, pair=PAIR | {"fields": {"body.link": "page.url"}})
