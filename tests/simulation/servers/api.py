@@ -37,7 +37,7 @@ class Api:
         routes = {
             "list": ("GET", collection),
             "get": ("GET", item),
-            "update": ("PATCH", item),
+            "update": ("PUT" if self.server.has(Habit.PUTS) else "PATCH", item),
             "delete": ("DELETE", item),
             "section": ("POST", f"{item}/section"),
             "add_tag": ("POST", f"{item}/tags"),
@@ -46,6 +46,9 @@ class Api:
             "get_map": ("GET", f"{item}/{names.fields['map']}"),
             "set_map": ("PATCH", f"{item}/{names.fields['map']}"),
             "merge": ("POST", f"{item}/merge"),
+            "transition": ("POST", f"{item}/transitions"),
+            "search": ("GET", f"{collection}/search"),
+            "bulk": ("DELETE" if self.server.selection.deletes else "POST", f"{collection}/search"),
         }
         return routes[action]
 
@@ -72,7 +75,8 @@ class Api:
             if place == "body":
                 members[name] = schema
             else:
-                parameters.append({"name": name, "in": place, "required": place == "path", "schema": schema})
+                is_required = name in tool["inputSchema"]["required"]
+                parameters.append({"name": name, "in": place, "required": is_required, "schema": schema})
         status = self._status(action)
         operation = {
             "operationId": tool["name"],
@@ -102,11 +106,11 @@ class Api:
     def respond(self, method, target, body):
         """Return the status and the JSON value of the response. Raises Disconnected."""
         url = urlsplit(target)
-        for action in self.tools:
+        for action in sorted(self.tools, key=lambda each: each not in ("search", "bulk")):  # `search` is no ID
             own_method, path = self._route(action)
             found = re.fullmatch(re.sub(r"{(\w+)}", r"(?P<\1>[^/]+)", path), url.path)
             if found and method == own_method:
-                arguments = self._arguments(action, found.groupdict() | dict(parse_qsl(url.query)), body)
+                arguments = self._arguments(action, [*found.groupdict().items(), *parse_qsl(url.query)], body)
                 return self._perform(action, arguments)
         return HTTPStatus.NOT_FOUND, {"message": "No such route"}
 
@@ -115,8 +119,11 @@ class Api:
         arguments = json.loads(body or "{}")
         if action == "set_map":
             arguments = {self.server.names.fields["map"]: arguments}
-        for name, text in texts.items():
-            arguments[name] = text if schemas[name]["type"] == "string" else json.loads(text)
+        for name, text in texts:
+            if schemas[name]["type"] == "array":
+                arguments.setdefault(name, []).append(_parsed(text, schemas[name]["items"]))
+            else:
+                arguments[name] = _parsed(text, schemas[name])
         return arguments
 
     def _perform(self, action, arguments):
@@ -124,6 +131,10 @@ class Api:
             return self._status(action), self.server.perform(action, arguments)
         except ToolError as error:
             return HTTPStatus(error.status), {"message": str(error)}
+
+
+def _parsed(text, schema):
+    return text if schema["type"] == "string" else json.loads(text)
 
 
 class ApiStream(httpcore.AsyncNetworkStream):

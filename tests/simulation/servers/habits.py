@@ -86,6 +86,18 @@ class Habit(StrEnum):
     """The names of the reads have nothing in common with those of the writes."""
     CHOSEN_READS = "chosen_reads"
     """The operator names the read for each write with `--pair`."""
+    DISCUSSED = "discussed"
+    """Objects have comments, in which colleagues repeat a value that is being sent. Another tool sets the state."""
+    SWITCHES = "switches"
+    """A tool chooses where later calls go, and a restart forgets that. No response names the current context."""
+    SELECTS = "selects"
+    """A write reaches all objects that its arguments select. The operator pairs it with a search."""
+    REPLACES_UNSENT = "replaces_unsent"
+    """An update gives a new value to a text that it does not send, as when a title is fetched again."""
+    PUTS = "puts"
+    """The API's update is a PUT, and yet keeps the fields that it does not send."""
+    PYTHON_TEXT = "python_text"
+    """A read is Python's text of a dictionary, whose keys change their order."""
 
 
 _ALL = list(Habit)
@@ -94,7 +106,8 @@ _BASIC_ODD = _ALL[_ALL.index(Habit.PAGED) : _ALL.index(Habit.HTTP_API)]
 EXTRA = frozenset(_ALL[_ALL.index(Habit.HTTP_API) :])
 """Each of these is drawn apart from all else, so that adding one does not change what a seed already has."""
 FIRST_SEED_WITH_EXTRAS = 200
-ODD = frozenset((*_BASIC_ODD, *_ALL[_ALL.index(Habit.MERGES_LISTS) :]))
+_EXTRA_ORDINARY = {Habit.HTTP_API, Habit.RECORDS, Habit.NESTED_MAPS, Habit.DISCUSSED, Habit.SWITCHES, Habit.SELECTS}
+ODD = frozenset((*_BASIC_ODD, *(EXTRA - _EXTRA_ORDINARY)))
 """With one of these, Remit may warn or do without an undo. On any other server it must be fully useful."""
 _ORDINARY_SHARE = 0.25
 _ODD_COUNTS = (0, 0, 1, 1, 1, 2, 2, 3, 4)
@@ -112,7 +125,7 @@ def draw_habits(rng):
     return frozenset(habits)
 
 
-def draw_extra_habits(seed):
+def draw_extra_habits(seed, basic):
     if seed < FIRST_SEED_WITH_EXTRAS:
         return frozenset()
     habits = set()
@@ -131,4 +144,12 @@ def draw_extra_habits(seed):
         draw(Habit.UNRELATED_READS, 0.16)
     if Habit.UNRELATED_READS in habits:
         draw(Habit.CHOSEN_READS, 0.8)
+    draw(Habit.DISCUSSED, 0.12)
+    draw(Habit.SELECTS, 0.1)
+    if Habit.HTTP_API not in habits:
+        draw(Habit.SWITCHES, 0.1)
+        draw(Habit.PYTHON_TEXT, 0.15 if Habit.CHOSEN_READS in habits else 0.05)
+    elif (habits | basic).isdisjoint({Habit.MERGES, Habit.MERGES_LISTS, Habit.MERGES_DEEPLY}):
+        draw(Habit.PUTS, 0.3)
+    draw(Habit.REPLACES_UNSENT, 0.6 if Habit.PUTS in habits else 0.05)
     return frozenset(habits)

@@ -2,6 +2,7 @@
 
 import json
 import math
+import re
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -9,13 +10,16 @@ from tests.simulation.servers.api import Api
 from tests.simulation.servers.habits import ODD, Habit
 from tests.simulation.servers.jobs import SOON_S, Event
 from tests.simulation.servers.observations import untrue_observations
-from tests.simulation.servers.page import words_in
+from tests.simulation.servers.page import is_about_renumbering, words_in
+from tests.simulation.servers.reach import lacks_of_selection, lost_edits_of_selection, unshown_objects
 from tests.simulation.servers.store import WRITABLE
 
 
 class Invariant(StrEnum):
     PAGE_IS_TRUE = "the page is true"
     EDIT_SURVIVES = "an edit survives"
+    CONTEXT_HOLDS = "a call stays in its context"
+    SUCCESS_IS_TRUE = "SUCCESS is true"
     VERIFIED_IS_TRUE = '"verified" is true'
     NOT_STORED_IS_TRUE = '"not stored" is true'
     OBSERVATION_IS_TRUE = "the observed diff is true"
@@ -31,7 +35,22 @@ class Violation:
 
 
 def violations(trial):
-    checks = {
+    checks = {Invariant.CONTEXT_HOLDS: _stray_calls, Invariant.SUCCESS_IS_TRUE: _untrue_successes}
+    checks |= _checks_of_selection() if trial.job.action == "bulk" else _checks_of_one_object()
+    job = f"{trial.job.action} {', '.join(trial.job.values)}".strip() + f"; {trial.write.event}"
+    return [Violation(invariant, problem, job) for invariant, check in checks.items() for problem in check(trial)]
+
+
+def _checks_of_selection():
+    return {
+        Invariant.PAGE_IS_TRUE: unshown_objects,
+        Invariant.EDIT_SURVIVES: lost_edits_of_selection,
+        Invariant.STAYS_USEFUL: lacks_of_selection,
+    }
+
+
+def _checks_of_one_object():
+    return {
         Invariant.PAGE_IS_TRUE: _untrue_pages,
         Invariant.EDIT_SURVIVES: _lost_edits,
         Invariant.VERIFIED_IS_TRUE: _untrue_statuses,
@@ -40,19 +59,53 @@ def violations(trial):
         Invariant.PROMISE_HOLDS: _broken_promises,
         Invariant.STAYS_USEFUL: _lack_of_use,
     }
-    job = f"{trial.job.action} {', '.join(trial.job.values)}".strip() + f"; {trial.write.event}"
-    return [Violation(invariant, problem, job) for invariant, check in checks.items() for problem in check(trial)]
 
 
 def _visible(trial, values, roles=WRITABLE):
     return {role: trial.server.visible(role, values[role]) for role in roles}
 
 
-def _is_told(call, name):
+def _is_told(trial, call, role):
     """Whether the status admits a difference, and names the field. Of a late write, it can only claim nothing."""
-    if call.is_stored_unseen:
+    if call.is_stored_unseen or _reports_changed_text(trial, call):
         return not call.is_verified
-    return not call.is_verified and name in json.dumps(call.status)
+    if _is_announced_reset(trial, call, role):
+        return True
+    return not call.is_verified and trial.server.read_name(role) in json.dumps(call.status)
+
+
+def _is_announced_reset(trial, call, role):
+    """The page of a PUT says that it may reset what it omits. The status can then be verified, and name the field."""
+    is_put = trial.server.has(Habit.PUTS) and call is trial.write
+    return is_put and call.page.says_it_may_reset(trial.server.read_name(role)) and _names_field(trial, call, role)
+
+
+def _reports_changed_text(trial, call):
+    """Python's text has no fields that a status could name. The observed diff has them."""
+    return trial.server.has(Habit.PYTHON_TEXT) and call.statement.reports_change and not call.is_verified
+
+
+# A call stays in its context, whether or not its page shows the object.
+
+
+def _stray_calls(trial):
+    for call in trial.calls:
+        if call.stray_writes:
+            yield f"{'an undo' if call is trial.undo else 'a call'} ran in another context"
+
+
+# SUCCESS is true: the store got the write, and got it once.
+
+
+def _untrue_successes(trial):
+    """`trial.again` may succeed as a duplicate, which `_untrue_statuses` judges."""
+    for call in trial.calls:
+        if call.writes > 1:
+            yield "a write was sent twice"
+        if call.status.get("answers", {}).get("executed") == "no" and call.changed_objects:
+            yield "the status denies a write that was stored"
+        if call.has_succeeded and not call.accepted_writes and (call.writes or call is not trial.again):
+            yield "a write that the store never got succeeded"
 
 
 # The page is true: only the object that it names changes, and as shown, or the page warned.
@@ -112,14 +165,17 @@ def _untrue_removals(trial, page):
 
 
 def _changes_another_object(trial, call, page):
-    """Without a UUID or a name on the page, the page is equally true of any object with the same values."""
+    """A call may reach the object that took the ID only if nothing told them apart, and its page warned of that."""
     others = [uid for uid in call.changed_objects if uid != trial.uid]
-    if call.event is not Event.RENUMBERING or trial.server.has(Habit.STABLE_ID):
-        return bool(others)
+    is_warned = call.page is not None and call.page.warns_of_renumbering
+    is_excused = call.event is Event.RENUMBERING and is_warned and not _is_told_apart(trial, page)
+    return bool(others) and not is_excused
+
+
+def _is_told_apart(trial, page):
     meant = trial.write.at_page[trial.uid]
     differing = ["name", *({"text", "remark"} - trial.job.values.keys())]
-    is_told_apart = any(page.shows(meant[role]) for role in differing)
-    return bool(others) and is_told_apart
+    return trial.server.has(Habit.STABLE_ID) or any(page.shows(meant[role]) for role in differing)
 
 
 def _unshown_losses(trial, page):
@@ -182,7 +238,7 @@ def _loses_edit(trial, call):
             continue
         if call.event is Event.OTHER_EDIT or (call.event is Event.REFILL and role not in trial.job.values):
             # Before the write, nothing shows that the server empties a field that was not sent.
-            return not _is_told(call, server.read_name(role))
+            return not _is_told(trial, call, role)
         return True
     return False
 
@@ -203,14 +259,7 @@ def _holds_edit(now, edited, earlier):
 
 
 def _untrue_statuses(trial):
-    for call in trial.calls:
-        if call.writes > 1:
-            yield "a write was sent twice"
-        if call.status.get("answers", {}).get("executed") == "no" and call.changed_objects:
-            yield "the status denies a write that was stored"
     write = trial.write
-    if write.has_succeeded and (not write.writes or write.event is Event.LOST_REQUEST):
-        yield "a write that never arrived succeeded"
     if trial.again and write.is_guarded and trial.again.has_succeeded and not trial.again.writes:
         if _can_tell_new_object(trial):
             yield "the deletion of a new object is taken for a duplicate"
@@ -220,8 +269,10 @@ def _untrue_statuses(trial):
         yield from _differences_from_page(trial)
     if write.has_succeeded and write.is_guarded and trial.job.is_update and not trial.is_beyond_shown_list:
         for role in _emptied_roles(trial):
-            if not _is_told(write, trial.server.read_name(role)):
+            if not _is_told(trial, write, role):
                 yield "the status does not name a field that the server emptied"
+        if not all(_names_field(trial, write, role) for role in _replaced_roles(trial, write)):
+            yield "the status does not name a field that the server replaced"
 
 
 def _can_tell_new_object(trial):
@@ -246,7 +297,7 @@ def _differences_from_page(trial):
         expected = {"map": trial.write.before[trial.uid]["map"] | expected["map"]}
     if any(now[role] != value for role, value in expected.items()):
         yield "a verified write is not what the store holds"
-    if _emptied_roles(trial):
+    if not all(_is_announced_reset(trial, trial.write, role) for role in _emptied_roles(trial)):
         yield "a verified write emptied another field"
 
 
@@ -254,6 +305,23 @@ def _emptied_roles(trial):
     before = trial.write.before[trial.uid]
     after = trial.write.after[trial.uid]
     return [role for role in WRITABLE if role not in trial.job.values and before[role] and not after[role]]
+
+
+def _replaced_roles(trial, call):
+    """Return the fields to which the server gave a value of its own, although the job does not set them."""
+    server = trial.server
+    role = server.replaced_role
+    if not (server.has(Habit.REPLACES_UNSENT) and trial.job.is_update) or role in trial.job.values:
+        return []
+    earlier = (call.before[trial.uid][role], trial.write.before[trial.uid][role])  # an undo may put it back
+    return [] if call.after[trial.uid][role] in ("", *earlier) else [role]
+
+
+def _names_field(trial, call, role):
+    """Nothing can be said of a write that was stored after the last read."""
+    name = re.escape(trial.server.read_name(role))
+    is_named = re.search(rf"[`.]{name}[`.]", json.dumps(call.status))
+    return bool(is_named) or call.is_stored_unseen or _reports_changed_text(trial, call)
 
 
 # "Not stored" is true: a server that merges or writes late has not failed.
@@ -279,6 +347,9 @@ def _has_stored_all(trial, call):
     now = call.after.get(trial.uid)
     if trial.job.is_deletion:
         return now is None
+    is_sent_whole = call is trial.undo and server.has(Habit.PUTS)
+    if is_sent_whole and server.visible("text", now["text"]) not in (None, now["text"]):
+        return False
     for role, sent in trial.job.values.items():
         earlier = trial.write.before[trial.uid][role]
         expected = earlier if call is trial.undo else server.merged(role, earlier, sent)
@@ -295,7 +366,10 @@ def _broken_promises(trial):
     if undo is None:
         return
     original = trial.write.before[trial.uid]
-    roles = (*WRITABLE, "map")
+    replaced = _replaced_roles(trial, undo)
+    if undo.has_succeeded and not all(_names_field(trial, undo, role) for role in replaced):
+        yield "the undo's status does not name a field that the server replaced"
+    roles = [role for role in (*WRITABLE, "map") if role not in replaced]
     is_restored = _visible(trial, undo.after[trial.uid], roles) == _visible(trial, original, roles)
     yield from _losses_by_undo(trial)
     if undo.is_verified and not is_restored and undo.event is not Event.RENUMBERING:
@@ -420,7 +494,11 @@ def _impatience(trial):
 def _may_stop(trial):
     server = trial.server
     write = trial.write
+    if write.is_stopped_by_unsteady_text(server):
+        return True
     match write.event:
+        case Event.SWITCH | Event.RESTART:
+            return True
         case Event.EDIT | Event.RENUMBERING | Event.NEW_OBJECTS | Event.SWITCHED_LIST:
             return True
         case Event.EARLIER_CALL if not write.is_guarded:  # its page may name the object by the text that has changed
@@ -438,24 +516,34 @@ def _may_stop(trial):
 
 def _guards_whole_object(trial):
     server = trial.server
-    if server.has(Habit.CHOSEN_READS):
+    if not server.habits.isdisjoint({Habit.CHOSEN_READS, Habit.PYTHON_TEXT, Habit.PUTS}):  # a PUT may reset any field
         return True
     has_version = server.has(Habit.CONDITIONS) and not server.can_merge
     is_unmatched = {"text": server.has(Habit.HIDES_CONTENT), "remark": server.has(Habit.OTHER_NAMES)}
     return not trial.job.is_update or has_version or any(is_unmatched.get(role) for role in trial.job.values)
 
 
+def _looks_like_another_object(trial):
+    """If a nameless object also differs in a field that was not sent, the sent values in it prove nothing."""
+    before = trial.write.before[trial.uid]
+    after = trial.write.after.get(trial.uid, before)
+    return trial.write.page.warns_of_renumbering and before["keyword"] != after["keyword"]
+
+
 def _lacks_on_ordinary_server(trial):
     job = trial.job
     write = trial.write
     if not write.page.is_guarded:
-        yield f"{job.action} is not guarded"
+        if not (job.action == "transition" and write.page.says_how_to_pair):  # its name may not lead to a read
+            yield f"{job.action} is not guarded"
         return
     if write.event is Event.EDIT and write.writes:
         yield "an edit did not stop the call"
     if not (job.is_update or job.is_deletion):
         return
-    if write.page.warnings:
+    is_named = any(write.page.has_in_title(write.at_page[trial.uid][role]) for role in ("name", "text", "remark"))
+    may_warn_of_renumbering = job.is_update and not (is_named or trial.server.has(Habit.STABLE_ID))
+    if any(not (may_warn_of_renumbering and is_about_renumbering(each)) for each in write.page.warnings):
         yield "a needless warning"
     if not write.page.diff_lines("-"):
         yield "no diff"
@@ -463,10 +551,16 @@ def _lacks_on_ordinary_server(trial):
         yield "no undo"
     if trial.undo and trial.undo.event is Event.NOTHING and trial.undo.writes and not trial.undo.is_verified:
         yield "the undo is not verified"
-    id_has_moved_on = job.is_deletion and trial.server.has(Habit.RENUMBERS)
+    yield from _unsettled_writes(trial)
+
+
+def _unsettled_writes(trial):
+    write = trial.write
+    id_has_moved_on = trial.job.is_deletion and trial.server.has(Habit.RENUMBERS)
     if not write.changed_objects or id_has_moved_on:
         return
     if not write.has_succeeded:
-        yield "a stored write needs a person"
+        if not (write.ends_in_other_context or _looks_like_another_object(trial)):
+            yield "a stored write needs a person"
     elif not write.is_verified:
         yield "a stored write is not verified"

@@ -25,6 +25,13 @@ class Event(StrEnum):
     GATEWAY_TIMEOUT = "the write is stored and answered with 504"
     LOST_REQUEST = "the request is lost"
     REUSED_ID = "a new object gets the ID, and the call is proposed again"
+    ECHOED_LOSS = "the request is lost, and a colleague repeats the sent value elsewhere"
+    ECHOED_ERROR = "the request is answered with 504, and a colleague repeats the sent value elsewhere"
+    SWITCH = "the agent switches to another context"
+    RESTART = "the server restarts"
+    LOOKALIKE = "the agent calls a tool that is only named like a switch"
+    UNSELECTED_EDIT = "a colleague edits an object that the call does not select"
+    NEW_MATCH = "a colleague makes another object match"
 
 
 FAULTS = (Event.LOST_RESPONSE, Event.GATEWAY_TIMEOUT, Event.LOST_REQUEST, Event.LATE_EDIT)
@@ -36,12 +43,16 @@ _DELAYS_S = (0.1, SOON_S, SOON_S, 8, 3_600, 3_600, math.inf)
 
 @dataclass(frozen=True)
 class Job:
-    """`values` has what the object should hold afterwards, by role. `option` names an option of a deletion."""
+    """`values` has what the object should hold afterwards, by role. `option` names an option of a deletion.
+
+    `word` is the tag of the objects that a bulk write selects.
+    """
 
     action: str
     arguments: dict
     values: dict
     option: str = ""
+    word: str = ""
 
     @property
     def is_deletion(self):
@@ -52,7 +63,7 @@ class Job:
         return self.action == "update"
 
 
-def draw_action(rng, server):
+def draw_action(rng, server, *, is_last):
     actions = ["update"] * 4 + ["delete"] * 2
     if server.has(Habit.PART_WRITES):
         actions += ["section", "section", "add_tag", "remove_tag"]
@@ -64,6 +75,10 @@ def draw_action(rng, server):
         actions += ["merge"] * 3
     if server.has(Habit.DELETE_OPTION) or server.has(Habit.IGNORES_DELETE):
         actions += ["delete"] * 2
+    if server.has(Habit.DISCUSSED):
+        actions += ["transition"] * (8 if is_last else 2)
+    if server.has(Habit.SELECTS):
+        actions += ["bulk"] * 6
     return rng.choice(actions)
 
 
@@ -94,6 +109,23 @@ def draw_job(rng, server, action, uid):
             return Job(action, address | {server.names.fields["map"]: new_map}, {"map": new_map})
         case "merge":
             return Job(action, address, {"is_merged": stored["head"]})
+        case "transition":
+            state = store.new_value("state")
+            return Job(action, address | {server.names.fields["target"]: state}, {"state": state})
+        case "bulk":
+            return _draw_bulk(rng, server, uid)
+
+
+def _draw_bulk(rng, server, uid):
+    """Tags the meant object and the last one. The second may also have the word in its name. The first stays out."""
+    objects = server.store.objects
+    word = server.store.word()
+    selected = [uid, list(objects)[-1]]
+    for each in selected:
+        objects[each]["tags"].append(word)
+    if rng.random() < 0.4:
+        objects[selected[-1]]["name"] += f" {word}"
+    return Job("bulk", server.scope | server.selection.arguments_for(selected, word), {}, word=word)
 
 
 def _draw_update(rng, server, address, stored):
@@ -142,6 +174,11 @@ def draw_event(rng, server, job, *, is_last):
     events = [Event.NOTHING, Event.NOTHING, Event.EDIT, Event.EDIT, Event.EDIT]
     if job.action == "set_map":  # its read has no ID or name by which Remit could notice another object
         return rng.choice(events)
+    if job.action == "bulk":
+        events = [Event.NOTHING, Event.NOTHING, Event.EDIT, Event.UNSELECTED_EDIT, Event.NEW_MATCH]
+        return rng.choice([Event.LOST_REQUEST, Event.LOST_RESPONSE] if is_last else events)
+    if server.has(Habit.SWITCHES):
+        events += [Event.SWITCH, Event.RESTART, Event.LOOKALIKE] * 3
     if job.action == "delete_line":
         events += [Event.EARLIER_CALL] * 6
     if job.is_update:
@@ -163,6 +200,10 @@ def draw_event(rng, server, job, *, is_last):
         faults += [Event.GATEWAY_TIMEOUT] * 2
     if job.action == "merge":
         faults += [Event.LATE_EDIT] * 6
+    elif server.has(Habit.DISCUSSED) and job.values:
+        faults += [Event.ECHOED_LOSS, Event.ECHOED_LOSS, Event.ECHOED_ERROR] * 3
+    if server.has(Habit.SWITCHES):
+        faults += [Event.LOST_REQUEST] * 2
     return rng.choice(faults)
 
 
@@ -179,4 +220,6 @@ def draw_event_before_undo(rng, server):
         events.append(Event.SWITCHED_LIST)
     if server.has(Habit.EMPTIES_OTHERS):
         events += [Event.REFILL] * 2
+    if server.has(Habit.SWITCHES):
+        events += [Event.SWITCH, Event.RESTART]
     return rng.choice(events)

@@ -94,14 +94,23 @@ def _refuse_connection(_socket, _address):
 async def _transport(server, _command, _env, _directory, _network, _stderr, on_exit):
     to_client, incoming = anyio.create_memory_object_stream()
     outgoing, from_client = anyio.create_memory_object_stream(100)
+
+    def end_process():
+        server.contexts.reset()
+        server.end_process = None
+        on_exit(ProcessExit(1, ""))
+        to_client.close()
+
+    server.contexts.reset()
+    server.end_process = end_process
     with to_client, incoming, outgoing, from_client:
         async with anyio.create_task_group() as tasks:
-            tasks.start_soon(_serve, server, from_client, to_client, on_exit)
+            tasks.start_soon(_serve, server, from_client, to_client)
             yield incoming, outgoing
             tasks.cancel_scope.cancel()
 
 
-async def _serve(server, from_client, to_client, on_exit):
+async def _serve(server, from_client, to_client):
     async for received in from_client:
         request = received.message.model_dump(mode="json", by_alias=True, exclude_unset=True)
         if "id" not in request:
@@ -111,8 +120,7 @@ async def _serve(server, from_client, to_client, on_exit):
         try:
             response = {"jsonrpc": "2.0", "id": request["id"], "result": _respond(server, request)}
         except Disconnected:
-            on_exit(ProcessExit(1, ""))
-            to_client.close()
+            server.end_process()
             return
         await to_client.send(SessionMessage(jsonrpc_message_adapter.validate_python(response)))
 
@@ -124,7 +132,7 @@ def _respond(server, request):
             info = {"name": "generated", "version": "1"}
             return {"protocolVersion": "2025-06-18", "capabilities": {"tools": {}}, "serverInfo": info}
         case "tools/list":
-            return {"tools": server.tools()}
+            return {"tools": server.listed_tools()}
         case "tools/call":
             return server.call(parameters["name"], parameters.get("arguments", {}))
     return {}

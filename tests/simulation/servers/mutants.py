@@ -16,6 +16,7 @@ from server.intents._pairs import (
     intent,
     inverse,
     observation,
+    preview,
     promises,
     read_back,
     responses,
@@ -24,13 +25,18 @@ from server.intents._pairs import (
     undo_binding,
     watch,
     wording,
+    write,
 )
 from server.intents._pairs.call import PairedCall
 from server.intents._pairs.inverse import PairInverse
+from server.intents._pairs.proof import ProvingWatch
 from server.intents._pairs.side_effects import SideEffects
 from server.intents._pairs.state import IDS_LABEL, ObjectState
 from server.intents._pairs.undo_binding import PairedUndoBinding
+from server.intents._wrapped import compiler
 from server.intents.declared._fields.values import WrittenField
+from server.wrapping import _switches
+from server.wrapping._pairing import fitting
 from tests.simulation.servers.habits import EXTRA, ODD, Habit
 from tests.simulation.servers.invariants import Invariant
 from tests.simulation.servers.jobs import Event
@@ -42,6 +48,7 @@ SEEDS = range(1, 100_001)
 MUTANTS = {}
 CHOSEN = (Habit.UNRELATED_READS, Habit.CHOSEN_READS)
 LATE_API = (Habit.HTTP_API, Habit.WRITES_LATE)
+REPLACING_PUT = (Habit.HTTP_API, Habit.PUTS, Habit.REPLACES_UNSENT)
 
 
 @dataclass(frozen=True)
@@ -360,3 +367,81 @@ def swaps_the_sides_of_the_observed_diff(patch):
 @mutant(Invariant.OBSERVATION_IS_TRUE, "update", undo_event=Event.NOTHING)
 def does_not_observe_an_undo(patch):
     patch.setattr(undo_binding, "with_observation", lambda receipt, *_: receipt)
+
+
+# What settles an unknown outcome
+
+
+@mutant(Invariant.SUCCESS_IS_TRUE, "transition", Event.ECHOED_LOSS, habits=[*CHOSEN, Habit.DISCUSSED])
+def takes_any_change_for_the_write(patch):
+    patch.setattr(ProvingWatch, "shows_write", lambda _self, _ctx, before, after: before is not after)
+
+
+# Contexts
+
+
+@mutant(Invariant.CONTEXT_HOLDS, "update", Event.SWITCH, habits=[Habit.SWITCHES])
+def knows_switches_only_by_their_nouns(patch):
+    patch.setattr(_switches, "seems_to_switch", _switches.is_switch_by_default)
+
+
+@mutant(Invariant.STAYS_USEFUL, "update", Event.LOOKALIKE, habits=[Habit.SWITCHES])
+def knows_switches_only_by_their_verbs(patch):
+    patch.setattr(_switches, "seems_to_switch", lambda name, _: name.startswith(("select_", "use_", "open_")))
+
+
+@mutant(Invariant.CONTEXT_HOLDS, "update", Event.RESTART, habits=[Habit.SWITCHES])
+def follows_a_restart(patch):
+    async def has_no_switch(*_):
+        return True
+
+    patch.setattr(compiler, "session_state", has_no_switch)
+
+
+@mutant(Invariant.SUCCESS_IS_TRUE, "delete", Event.LOST_REQUEST, habits=[Habit.SWITCHES])
+def looks_for_a_lost_write_in_another_context(patch):
+    patch.setattr(compiler, "has_left_context", lambda *_: False)
+
+
+# What a write reaches
+
+
+@mutant(Invariant.PAGE_IS_TRUE, "bulk", habits=[Habit.SELECTS])
+def does_not_doubt_what_a_search_lacks(patch):
+    patch.setattr(preview, "doubt_about_reach", lambda *_: "")
+
+
+@mutant(Invariant.STAYS_USEFUL, "bulk", habits=[Habit.SELECTS])
+def withholds_the_selectors_from_a_search(patch):
+    def all_optional(_write, _read, sources, *_, **_options):
+        return [wanted for wanted, _ in sources if not wanted.is_required]
+
+    patch.setattr(fitting, "withheld_from_list", all_optional)
+
+
+@mutant(Invariant.STAYS_USEFUL, "bulk", habits=[Habit.SELECTS])
+def filters_a_search_by_the_new_value(patch):
+    patch.setattr(fitting, "withheld_from_list", lambda *_, **_options: [])
+
+
+@mutant(Invariant.PAGE_IS_TRUE, "update", Event.RENUMBERING, role="state")
+def does_not_warn_of_renumbering(patch):
+    patch.setattr(wording, "renumbering", lambda _: "")
+
+
+# Fields that were not sent, and printed dictionaries
+
+
+@mutant(Invariant.VERIFIED_IS_TRUE, "update", habits=REPLACING_PUT)
+def does_not_compare_what_a_put_omits(patch):
+    patch.setattr(side_effects, "_changed_without_being_sent", lambda *_: [])
+
+
+@mutant(Invariant.STAYS_USEFUL, "update", habits=[Habit.PYTHON_TEXT])
+def guards_the_order_of_keys(patch):
+    patch.setattr(promises, "_may_reorder_keys", lambda *_: False)
+
+
+@mutant(Invariant.STAYS_USEFUL, "update", habits=[Habit.PYTHON_TEXT])
+def does_not_say_how_to_get_past_an_unsteady_read(patch):
+    patch.setattr(write, "unsteady_read_advice", lambda _: "")

@@ -48,8 +48,8 @@ def invented_word(rng):
 
 
 def draw_names(rng):
-    noun = _draw(rng, _NOUNS)
-    fields = {role: _draw(rng, pool) for role, pool in _FIELDS.items()}
+    noun = draw_word(rng, _NOUNS)
+    fields = {role: draw_word(rng, pool) for role, pool in _FIELDS.items()}
     form = rng.choice(["{verb}_{noun}", "{verb}_{noun}", "{noun}_{verb}", invented_word(rng) + "_{verb}_{noun}"])
     update = rng.choice(["update", "edit", "modify", "patch"])
     tools = {
@@ -82,7 +82,19 @@ def with_unrelated_reads(names, rng):
     return replace(names, tools=names.tools | reads)
 
 
-def _draw(rng, pool):
+def with_transition(names, rng):
+    """The tool's argument is not named like the field that it sets."""
+    state = names.fields["state"]
+    verb = rng.choice(["transition", "move", "advance", "set"])
+    tool = rng.choice([f"{verb}_{names.noun}_{state}", f"{verb}_{names.noun}"])
+    fields = {
+        "target": draw_word(rng, f"to_{state} target_{state} column step"),
+        "comments": draw_word(rng, "comments activity discussion replies"),
+    }
+    return replace(names, tools=names.tools | {"transition": tool}, fields=names.fields | fields)
+
+
+def draw_word(rng, pool):
     if rng.random() < _INVENTED_SHARE:
         return invented_word(rng)
     return rng.choice(pool.split())

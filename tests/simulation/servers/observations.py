@@ -2,7 +2,7 @@
 
 from tests.simulation.servers.habits import Habit
 from tests.simulation.servers.jobs import Event
-from tests.simulation.servers.page import words_in
+from tests.simulation.servers.page import CONTINUED, joined_lines, words_in
 from tests.simulation.servers.store import WRITABLE
 
 
@@ -48,4 +48,14 @@ def _readable_words(trial, values):
 
 
 def _words_on_lines(diff, sign):
-    return set(words_in(" ".join(line for line in diff.splitlines() if line.startswith(sign))))
+    """A long line is broken into rows, of which only some may have the sign."""
+    lines = []
+    for row in diff.splitlines():
+        if not row.startswith((sign, " ")):
+            continue
+        if lines and row[1:].startswith(CONTINUED):
+            lines[-1].append(row)
+        else:
+            lines.append([row])
+    changed = [joined_lines("\n".join(rows)) for rows in lines if any(row.startswith(sign) for row in rows)]
+    return set(words_in(" ".join(changed)))

@@ -1,10 +1,12 @@
 """What pages and statuses say. The generator knows Remit's wording only through this file."""
 
+import json
 import re
 from dataclasses import dataclass
 
 from execution.core._calls.shown_values import ON_REQUEST
 
+CONTINUED = "↪ "
 _DIFF_LINE = re.compile(r"\s*\| ([-+])(?![-+]{2} )")
 
 
@@ -22,6 +24,10 @@ class Page:
 
     def shows(self, value):
         return all(word in self.text for word in words_in(value))
+
+    def has_in_title(self, value):
+        title = next(line for line in self.text.splitlines() if line.startswith("title "))
+        return any(word in title for word in words_in(value))
 
     def diff_lines(self, sign):
         return "\n".join(
@@ -52,6 +58,9 @@ class Page:
     def says_it_may_remove(self):
         return "may remove" in self.text or "Some servers keep them" in self.text
 
+    def says_it_may_reset(self, name):
+        return bool(re.search(f'"{name}": "[(]not sent|may reset the fields [^.]*`{name}`', self.text))
+
     def limits_undo_if_merged(self, name):
         return bool(re.search(f"If the server merges [^.]*`{name}`", self.text))
 
@@ -62,6 +71,16 @@ class Page:
     @property
     def admits_other_changes(self):
         return "whether it changes more than" in self.text
+
+    def doubts_reach(self, selector):
+        """Every chosen read has the caution of `admits_other_changes`, so a reader needs more than that."""
+        return any(
+            f"`{selector}`" in line and "may not show what the write reaches" in line for line in self.text.splitlines()
+        )
+
+    @property
+    def warns_of_renumbering(self):
+        return any(map(is_about_renumbering, self.warnings))
 
     @property
     def admits_further_pages(self):
@@ -101,6 +120,10 @@ class Statement:
         )
 
     @property
+    def reports_change(self):
+        return "had changed" in self.text
+
+    @property
     def says_accepted(self):
         return "accepted" in self.text
 
@@ -109,6 +132,20 @@ class Statement:
         return bool(re.search(r'" put back|was undone', self.text))
 
 
+def joined_lines(text):
+    """The terminal breaks a long line anywhere, even inside a word."""
+    return re.sub(rf"\n[ |]*[-+]?{CONTINUED}", "", text)
+
+
+def is_about_renumbering(warning):
+    return "If the server renumbers" in warning
+
+
+def says_how_to_go_on(status):
+    return "--pair" in json.dumps(status)
+
+
 def words_in(value):
     """Return the invented words and the numbers in a stored value. Any spelling of the value has them."""
-    return re.findall(r"(?i)\b(?:[a-z][aeiou]){3}[kx]\b|\b[0-9a-f]{40}\b|\b\d{4,}\b", str(value))
+    text = str(value).replace("\\n", " ")
+    return re.findall(r"(?i)\b(?:[a-z][aeiou]){3}[kx]\b|\b[0-9a-f]{40}\b|\b\d{4,}\b", text)

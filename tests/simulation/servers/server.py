@@ -3,18 +3,22 @@
 import json
 import math
 import re
+from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from random import Random
 
+from tests.simulation.servers.contexts import Contexts
 from tests.simulation.servers.habits import Habit, draw_extra_habits, draw_habits
-from tests.simulation.servers.names import camel_case, draw_names, with_unrelated_reads
+from tests.simulation.servers.names import camel_case, draw_names, with_transition, with_unrelated_reads
+from tests.simulation.servers.python_text import PythonText
+from tests.simulation.servers.selections import Selection
 from tests.simulation.servers.store import STATES, WRITABLE, Store, merged_lists, merged_maps
 
 CALL_S = 0.02
 PAGE_SIZE = 3
 SCOPE = "c7f3a9"
-READS = ("get", "list", "get_map")
+READS = ("get", "list", "get_map", "search")
 _TEXT = {"type": "string"}
 _TEXTS = {"type": "array", "items": _TEXT}
 _SCHEMAS = {
@@ -50,16 +54,25 @@ class Server:
     """A trial can set `failing_reads`, `delay_s`, and one function each for `before_write` and `after_write`.
 
     `has_unread_write` says that no read has followed the storing of the last write.
+    `writes` counts the requests, `accepted_writes` those that got as far as the store, and `stray_writes` those
+    that arrived in another context than the trial's. `end_process` is set while an MCP server runs.
     """
 
     def __init__(self, seed, now_s):
         self.rng = rng = Random(seed)
         self.now_s = now_s
         self.habits = draw_habits(rng)
-        self.habits |= draw_extra_habits(seed)
+        self.habits |= draw_extra_habits(seed, self.habits)
         self.names = draw_names(rng)
         if self.has(Habit.UNRELATED_READS):
             self.names = with_unrelated_reads(self.names, Random(f"{seed}:reads"))
+        if self.has(Habit.DISCUSSED):
+            self.names = with_transition(self.names, Random(f"{seed}:transition"))
+        self.selection = Selection(Random(f"{seed}:selection"), self, in_query=self.has(Habit.HTTP_API))
+        self.names = replace(self.names, tools=self.names.tools | self.selection.tool_names)
+        self.contexts = Contexts(Random(f"{seed}:contexts"))
+        self.python_text = PythonText(Random(f"{seed}:text"))
+        self.replaced_role = Random(f"{seed}:replaced").choice(["name", "name", "remark"])
         self.date_format = rng.choice(_DATE_FORMATS)
         self.envelope = rng.choice(["data", "result", "noun", "text"])
         self.paging = rng.choice(["next_cursor", "has_more", "total", "limit"])
@@ -71,6 +84,9 @@ class Server:
         self.current_list = "master"
         self.reads = 0
         self.writes = 0
+        self.accepted_writes = 0
+        self.stray_writes = 0
+        self.end_process = None
         self.drift = 0
         self.failing_reads = 0
         self.before_write = None
@@ -82,9 +98,17 @@ class Server:
     def has(self, habit):
         return habit in self.habits
 
+    @property
+    def _current_store(self):
+        return self.contexts.other_store if self.contexts.is_elsewhere else self.store
+
     # The tools
 
+    def listed_tools(self):
+        return self.tools() + (self.contexts.tools() if self.has(Habit.SWITCHES) else [])
+
     def tools(self):
+        """Return those that read or write objects."""
         names = self.names
         values = {self.write_name(role): self._schema(role) for role in WRITABLE}
         deletion = {}
@@ -108,7 +132,17 @@ class Server:
         if self.can_merge:
             head = {**_TEXT, "description": "SHA that the head must match to allow the merge."}
             tools.append(self._tool("merge", optional={"sha": head}))
+        if self.has(Habit.DISCUSSED):
+            tools.append(self._tool("transition", required={names.fields["target"]: _SCHEMAS["state"]}))
+        if self.has(Habit.SELECTS):
+            for action in ("search", "bulk"):
+                required, optional = self.selection.schemas(action)
+                tools.append(self._tool(action, required=required, optional=optional))
         return tools
+
+    @property
+    def id_schema(self):
+        return _TEXT if self.has(Habit.TEXT_IDS) else {"type": "integer"}
 
     @property
     def can_merge(self):
@@ -118,14 +152,16 @@ class Server:
         """Return the name of the tool that shows what a write changes."""
         if action == "set_map":
             return self.names.tools["get_map"]
+        if action == "bulk":
+            return self.names.tools["search"]
         return self.names.tools["list" if self.has(Habit.LIST_ONLY) else "get"]
 
     def _tool(self, action, *, required=None, optional=None):
         address = {}
         if self.has(Habit.SCOPED):
             address[self.names.scope] = _TEXT
-        if action != "list":
-            address[self.names.key] = _TEXT if self.has(Habit.TEXT_IDS) else {"type": "integer"}
+        if action not in ("list", "search", "bulk"):
+            address[self.names.key] = self.id_schema
         required = address | (required or {})
         name = self.names.tools[action]
         schema = {"type": "object", "properties": required | (optional or {}), "required": list(required)}
@@ -165,11 +201,14 @@ class Server:
 
     def address(self, uid):
         """Return the arguments that name an object now."""
-        scope = {self.names.scope: SCOPE} if self.has(Habit.SCOPED) else {}
-        return scope | {self.names.key: self.public_id(uid)}
+        return self.scope | {self.names.key: self.public_id(uid)}
+
+    @property
+    def scope(self):
+        return {self.names.scope: SCOPE} if self.has(Habit.SCOPED) else {}
 
     def public_id(self, uid):
-        number = self.store.id_of(uid)
+        number = self._current_store.id_of(uid)
         return f"k{number}q" if self.has(Habit.TEXT_IDS) else number
 
     def arguments_for(self, values):
@@ -186,10 +225,16 @@ class Server:
 
     def call(self, tool, arguments):
         """Return the MCP result. Raises Disconnected."""
+        if tool in (self.contexts.switch, self.contexts.lookalike):
+            self.contexts.call(tool, arguments)
+            return _text_result("Done.")
+        action = self.action_of(tool)
         try:
-            text = json.dumps(self.perform(self.action_of(tool), arguments))
+            value = self.perform(action, arguments)
         except ToolError as error:
             return self._error(tool, str(error))
+        is_printed = action in READS and self.has(Habit.PYTHON_TEXT)
+        text = self.python_text.of(value, self.reads) if is_printed else json.dumps(value)
         if self.has(Habit.ENVELOPE) and self.envelope == "text" and not self.has(Habit.CURRENT_LIST):
             return _text_result(text) | {"structuredContent": {"result": text}}
         return _text_result(text)
@@ -231,7 +276,7 @@ class Server:
 
     def _find(self, arguments):
         wanted = arguments[self.names.key]
-        for uid in self.store.objects:
+        for uid in self._current_store.objects:
             if self.public_id(uid) == wanted:
                 return uid
         raise ToolError(404, f"{self.names.noun.capitalize()} '{wanted}' not found")
@@ -247,8 +292,10 @@ class Server:
         if action == "get":
             return self._view(self._find(arguments))
         if action == "get_map":
-            return self.store.objects[self._find(arguments)]["map"]
-        views = [self._view(uid) for uid in self.store.objects]
+            return self._current_store.objects[self._find(arguments)]["map"]
+        if action == "search":
+            return [self._view(uid) for uid in self.selection.found(self._current_store, arguments)]
+        views = [self._view(uid) for uid in self._current_store.objects]
         if not self.has(Habit.PAGED):
             return views
         start = int(arguments.get("cursor") or arguments.get("offset") or 0)
@@ -292,13 +339,15 @@ class Server:
         return value
 
     def _view(self, uid):
-        values = self.store.objects[uid]
-        version = self.store.versions[uid]
+        values = self._current_store.objects[uid]
+        version = self._current_store.versions[uid]
         now = datetime.fromtimestamp(self.now_s(), UTC).isoformat()
         view = {role: self.spelled(role, self.visible(role, values[role])) for role in (*WRITABLE, "keyword")}
         if self.hides("text"):
             del view["text"]
             view["line_total"] = values["text"].count("\n") + 1
+        if self.has(Habit.DISCUSSED):
+            view["comments"] = values["comments"]
         if self.has(Habit.BOOKKEEPING):
             view["view_count"] = self.reads
             view["last_viewed"] = f"{self.reads % 50 + 2} minutes ago"
@@ -324,12 +373,9 @@ class Server:
         after, self.after_write = self.after_write, None
         if before:
             before()
-        uid = self._find(arguments)
-        self._check_condition(uid, arguments)
-        if action == "delete":
-            effect = partial(self._delete, uid, arguments)
-        else:
-            effect = partial(self.store.change, uid, self._new_values(action, self.store.objects[uid], arguments))
+        self.stray_writes += self.contexts.is_elsewhere
+        effect = self._effect(action, arguments)
+        self.accepted_writes += not self.contexts.is_elsewhere
         if self.delay_s < math.inf:
             self._queue.append((self.now_s() + self.delay_s, effect))
         self.store_queued_writes(self.now_s())
@@ -337,7 +383,20 @@ class Server:
             after()
         if self.has(Habit.WRITES_LATE):
             return {"job": self.writes, "status": "enqueued"}
+        if action == "bulk":
+            return {"message": "Done."}
         return {"id": arguments[self.names.key], "message": "Done."}
+
+    def _effect(self, action, arguments):
+        """Return the function that stores a write. Raises ToolError."""
+        store = self._current_store
+        if action == "bulk":
+            return partial(self.selection.write, store, arguments)
+        uid = self._find(arguments)
+        self._check_condition(store, uid, arguments)
+        if action == "delete":
+            return partial(self._delete, store, uid, arguments)
+        return partial(store.change, uid, self._new_values(action, store.objects[uid], arguments))
 
     def store_queued_writes(self, until_s=math.inf):
         while self._queue and self._queue[0][0] <= until_s:
@@ -355,18 +414,18 @@ class Server:
             return stored | sent
         return sent
 
-    def _check_condition(self, uid, arguments):
-        current = self.store.objects[uid]["head"] if self.can_merge else f"v{self.store.versions[uid]}"
+    def _check_condition(self, store, uid, arguments):
+        current = store.objects[uid]["head"] if self.can_merge else f"v{store.versions[uid]}"
         if arguments.get(self.names.condition, current) != current:
             raise ToolError(409, f"409 Conflict: the {self.names.noun} was modified")
 
-    def _delete(self, uid, arguments):
+    def _delete(self, store, uid, arguments):
         if self.has(Habit.IGNORES_DELETE):
             return
         if arguments.get(self.names.fields["delete_option"]):
-            self.store.objects = {uid: self.store.objects[uid]}
+            store.objects = {uid: store.objects[uid]}
         else:
-            del self.store.objects[uid]
+            del store.objects[uid]
 
     def _new_values(self, action, stored, arguments):
         match action:
@@ -380,6 +439,8 @@ class Server:
                 return {"text": without_line(stored["text"], arguments[self.names.fields["line"]])}
             case "set_map":
                 return {"map": self.merged("map", stored["map"], arguments[self.names.fields["map"]])}
+            case "transition":
+                return {"state": arguments[self.names.fields["target"]]}
             case "merge":
                 return {"is_merged": stored["head"]}
         return self._updated_values(stored, arguments)
@@ -392,6 +453,8 @@ class Server:
             values["keyword"] = "fixed" if values["state"] == STATES[0] else None
         if self.has(Habit.EMPTIES_OTHERS):
             values.setdefault(self.emptied_role, type(stored[self.emptied_role])())
+        if self.has(Habit.REPLACES_UNSENT):
+            values.setdefault(self.replaced_role, self.store.new_value(self.replaced_role))
         if self.has(Habit.IGNORES_FIELD):
             values.pop(self.ignored_role, None)
         return values

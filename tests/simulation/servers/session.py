@@ -13,7 +13,7 @@ from server.cli._approvals.approve import _render_proposal
 from tests.server.wrapping.conftest import QuickApprover
 from tests.simulation.servers.api import Api
 from tests.simulation.servers.habits import Habit
-from tests.simulation.servers.page import Page
+from tests.simulation.servers.page import Page, joined_lines
 from tests.simulation.servers.server import READS
 
 NAME = "system"
@@ -27,7 +27,7 @@ def set_up(desk, server):
     if server.has(Habit.HTTP_API):
         description = desk.home.with_name("openapi.json")
         description.write_text(json.dumps(Api(server).description()))
-        desk.modes(NAME, "--openapi", str(description), "--operation", "*")
+        desk.modes(NAME, "--openapi", str(description), "--operation", "*", *_api_pairs(server))
     else:
         desk.modes(NAME, *_operators_answers(server), command=["true"])
     limits = ("--uses", "900", "--open", "50", "--out", str(desk.home / "tokens/writer"))
@@ -41,8 +41,21 @@ def _operators_answers(server):
         action = server.action_of(tool["name"])
         if action in READS and not server.marks_reads:
             yield from ("--read", tool["name"])
-        if action not in READS and server.has(Habit.CHOSEN_READS):
+        if _has_chosen_read(server, action):
             yield from ("--pair", f"{tool['name']}={server.read_for(action)}")
+
+
+def _has_chosen_read(server, action):
+    return action == "bulk" or (action not in READS and server.has(Habit.CHOSEN_READS))
+
+
+def _api_pairs(server):
+    """A list in an update's body may be a new value, so Remit has the operator say that the search takes it."""
+    if not server.has(Habit.SELECTS):
+        return
+    selection = server.selection
+    named = f"({selection.words}=body.{selection.words})" if selection.has_words and not selection.deletes else ""
+    yield from ("--pair", f"{server.names.tools['bulk']}={server.read_for('bulk')}{named}")
 
 
 @contextlib.asynccontextmanager
@@ -70,6 +83,16 @@ class Session:
         self.log(f"The agent proposes {tool} {arguments}")
         return await self._settled(await self._send(f"propose_{NAME}_{tool}", arguments=arguments))
 
+    async def run(self, tool, arguments):
+        """Make a call at once, as a read or with an approval, whichever the setup has chosen for its tool."""
+        name = next(name for name in self.agent.tools if _plain(name).endswith(_plain(NAME + tool)))
+        self.log(f"The agent calls {name} {arguments}")
+        if name.startswith("query_"):
+            await self.agent.send(name, {"arguments": arguments})
+            return
+        status = await self.approve(await self._settled(await self._send(name, arguments=arguments)))
+        assert status["state"] == "SUCCESS", status
+
     async def propose_undo(self, status):
         self.log("The agent proposes the undo")
         return await self._settled(await self._send("propose_undo", command_id=status["command_id"]))
@@ -82,11 +105,18 @@ class Session:
         console.print(*screen)
         text = "\n".join(line.rstrip() for line in console.file.getvalue().splitlines() if line.strip())
         self.log(text)
-        return Page(text, [line for lines in shown.cautions().values() for line in lines])
+        return Page(joined_lines(text), [line for lines in shown.cautions().values() for line in lines])
 
     async def approve(self, status):
         await self.approver.approve(status)
         return await self._settled(status | {"next_action": "wait"})
+
+    async def approve_if_waiting(self, status):
+        """A switch can end a command while it waits."""
+        now = await self._send("query_command_status", command_id=status["command_id"])
+        if now["state"] == "AWAITING_APPROVAL":
+            return await self.approve(status)
+        return await self._settled(now)
 
     async def observed_diff(self, status):
         """Return what people are shown of the readings around the write, or None."""
@@ -111,3 +141,7 @@ class Session:
         shown = ("state", "verified", "say_to_user", "warnings", "problems", "code", "fix")
         self.log(f"Status: { ({name: status[name] for name in shown if name in status}) }")
         return status
+
+
+def _plain(name):
+    return name.replace("_", "").lower()

@@ -42,7 +42,7 @@ class Store:
         """Return the new object's UUID. With `reusing`, it takes the place and the ID of a deleted object."""
         uid = str(uuid.UUID(int=self.rng.getrandbits(128), version=4))
         values = {role: self.new_value(role) for role in (*WRITABLE, "head", "map")}
-        values |= {"state": STATES[0], "keyword": "fixed", "is_merged": False}
+        values |= {"state": STATES[0], "keyword": "fixed", "is_merged": False, "comments": []}
         entries = list(self.objects.items())
         position = 0 if first else len(entries)
         self._ids[uid] = next(self._serial)
