@@ -43,6 +43,7 @@ NAME_LABEL: Final = "(name)"
 LOCATION_LABEL: Final = "(location)"
 NAME_CHARS_MAX: Final = 72
 _POSITION: Final = re.compile(r"#?-?\d{1,6}([./:#]\d{1,6})*")
+_ID_WORD: Final = re.compile(r"(\w?u)?id")
 _OWN_LINK: Final = re.compile(r"(html|avatar|api|web)_url|_links|self")
 
 
@@ -195,12 +196,18 @@ class ObjectState:
     @property
     def may_be_renumbered(self) -> bool:
         """Whether its address may be a position, and it has neither a lasting ID nor a name."""
-        if self.item is None or not self.guarded_name:
+        if self.item is None or not self.guarded_name or any(map(self._names_own_uuid, self._steady_ids)):
             return False
         if self.name != shorten_title(name_of(self.call, None), NAME_CHARS_MAX):
             return False
         addresses = (str(each) for each in self.call.identity.values())
         return any(_POSITION.fullmatch(each) and each in self.name for each in addresses)
+
+    def _names_own_uuid(self, name: str) -> bool:
+        """`guid` and `article_uuid` say that a guarded UUID is the article's own, unlike `project_uuid`."""
+        *owner, kind = snake_case(name).split("_")
+        is_own = not owner or owner == self.call.pair.noun.lower().split()
+        return is_own and bool(_ID_WORD.fullmatch(kind)) and is_opaque_id(self.ids[name])
 
     @cached_property
     def declared_values(self) -> dict[str, Any]:

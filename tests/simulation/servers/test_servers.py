@@ -15,6 +15,7 @@ REGRESSIONS = {
     "a chosen read is Python's text on a server that renumbers": 271,
     "a lost deletion is looked for after a restart has reset the context": 337,
     "an undo replaces a field that it does not send": 522,
+    "an object without a name has its UUID under another key": 183,
     "an API sanitizes a text": 371,
     "a new key replaces a whole map": 553,
     "a field is emptied in a chosen list": 566,

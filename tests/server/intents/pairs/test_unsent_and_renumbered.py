@@ -10,6 +10,7 @@ from tests.support.wrapping.one_resource import PAIR, Zone, edit, page_of, wrap_
 pytestmark = pytest.mark.slow
 BOOKMARK = {"id": 1, "url": "https://a.example", "title": "My title", "note": "Mine"}
 NEW_URL = {"url": "https://b.example"}
+UUID = "ebf9c694-9bbb-42cf-a040-e15c173e9fec"
 ROW = {"id": 1, "state": "open"}
 
 
@@ -64,7 +65,13 @@ async def test_the_neighbours_of_a_mapped_field_are_compared(desk, api):
 
 @pytest.mark.parametrize(
     ("stored", "is_warned"),
-    [(ROW, True), (ROW | {"title": "Login"}, False), (ROW | {"uuid": "a1b2c3d4e5f6a7b8c9"}, False)],
+    [
+        (ROW, True),
+        (ROW | {"title": "Login"}, False),
+        (ROW | {"uuid": "a1b2c3d4e5f6a7b8c9"}, False),
+        (ROW | {"guid": UUID}, False),
+        (ROW | {"project_uuid": UUID}, True),
+    ],
 )
 async def test_only_an_object_without_a_lasting_id_or_a_name_has_the_warning(desk, api, stored, is_warned):
     Zone(api, stored)
