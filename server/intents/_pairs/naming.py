@@ -144,6 +144,16 @@ def readable_address(call: PairedCall, item: Any) -> str:
     return address if is_excerpt and len(address) >= _ADDRESS_CHARS_MAX else ""
 
 
+def text_used_as_name(call: PairedCall, item: Any) -> str:
+    """Return the text by which `name_of` names an object that has no title, or else nothing."""
+    if call.pair.title or not isinstance(item, dict):
+        return ""
+    title = _title(call, item)
+    places = _places_of_title(item)
+    is_text = not any(map(title_of, places)) and any(title in values_at(place, _TEXT_KEYS) for place in places)
+    return title if is_text else ""
+
+
 def _whole_address(call: PairedCall) -> str:
     return "/".join(str(call.identity[name]) for name in sorted(call.identity))
 
@@ -182,7 +192,7 @@ def _title(call: PairedCall, item: Any) -> str:
 
 def _title_of_record(item: dict[str, Any], noun: str) -> str:
     """An object without a title, such as a comment, is named by its text."""
-    places = [item, *(item.get(name) for name in (*FIELD_GROUPS, "data", "metadata"))]
+    places = _places_of_title(item)
     for place in places:
         if title := title_of(place):
             return title
@@ -190,3 +200,7 @@ def _title_of_record(item: dict[str, Any], noun: str) -> str:
         if texts := values_at(place, (f"{noun}name", f"{noun}title", *_TEXT_KEYS)):
             return str(texts[0])
     return ""
+
+
+def _places_of_title(item: dict[str, Any]) -> list[Any]:
+    return [item, *(item.get(name) for name in (*FIELD_GROUPS, "data", "metadata"))]

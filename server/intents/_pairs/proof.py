@@ -98,7 +98,8 @@ def _may_be_other_object(read_back: ReadBack, earlier: ObjectState, now: ObjectS
     """Without a lasting ID, an object that already had the sent values may have moved to this address."""
     if earlier.may_be_renumbered:
         effects = read_back.side_effects()
-        return effects is None or bool(effects.changed)
+        versions = earlier.call.pair.condition.values()  # the write itself changes these
+        return effects is None or any(label not in versions for label in effects.changed)
     if earlier.guarded_name == now.guarded_name:
         return False
     return name_of(now.call, _with_written_fields(earlier, now)) != name_of(now.call, now.item)

@@ -15,7 +15,7 @@ from server.intents._pairs.call import PairedCall, is_version
 from server.intents._pairs.former import formerly_guarded
 from server.intents._pairs.guard import WHOLE, counted_content, value_digest, whole_values
 from server.intents._pairs.matching import Match, match_fields
-from server.intents._pairs.naming import child_number, name_of
+from server.intents._pairs.naming import child_number, name_of, text_used_as_name
 from server.intents._pairs.terms import Terms
 from server.intents.declared._fields.numeric_ids import spellings
 from server.intents.declared._fields.references import (
@@ -198,7 +198,10 @@ class ObjectState:
         """Whether its address may be a position, and it has neither a lasting ID nor a name."""
         if self.item is None or not self.guarded_name or any(map(self._names_own_uuid, self._steady_ids)):
             return False
-        if self.name != shorten_title(name_of(self.call, None), NAME_CHARS_MAX):
+        # A text that the call replaces tells two objects apart no better than the other written fields do.
+        text = text_used_as_name(self.call, self.item)
+        is_named_by_written_text = bool(text) and any(each.stored == text for each in self.match.fields)
+        if self.name != shorten_title(name_of(self.call, None), NAME_CHARS_MAX) and not is_named_by_written_text:
             return False
         addresses = (str(each) for each in self.call.identity.values())
         return any(_POSITION.fullmatch(each) and each in self.name for each in addresses)

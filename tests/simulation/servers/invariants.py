@@ -174,8 +174,12 @@ def _changes_another_object(trial, call, page):
 
 def _is_told_apart(trial, page):
     meant = trial.write.at_page[trial.uid]
-    differing = ["name", *({"text", "remark"} - trial.job.values.keys())]
-    return trial.server.has(Habit.STABLE_ID) or any(page.shows(meant[role]) for role in differing)
+    return trial.server.has(Habit.STABLE_ID) or any(page.shows(meant[role]) for role in _roles_that_differ(trial))
+
+
+def _roles_that_differ(trial):
+    """Another object may have the same value in a text that the job replaces."""
+    return ["name", *({"text", "remark"} - trial.job.values.keys())]
 
 
 def _unshown_losses(trial, page):
@@ -541,7 +545,7 @@ def _lacks_on_ordinary_server(trial):
         yield "an edit did not stop the call"
     if not (job.is_update or job.is_deletion):
         return
-    is_named = any(write.page.has_in_title(write.at_page[trial.uid][role]) for role in ("name", "text", "remark"))
+    is_named = any(write.page.has_in_title(write.at_page[trial.uid][role]) for role in _roles_that_differ(trial))
     may_warn_of_renumbering = job.is_update and not (is_named or trial.server.has(Habit.STABLE_ID))
     if any(not (may_warn_of_renumbering and is_about_renumbering(each)) for each in write.page.warnings):
         yield "a needless warning"

@@ -16,6 +16,8 @@ REGRESSIONS = {
     "a lost deletion is looked for after a restart has reset the context": 337,
     "an undo replaces a field that it does not send": 522,
     "an object without a name has its UUID under another key": 183,
+    "an object that is named by the text that the call replaces is renumbered": 343,
+    "a lost write changes the version of an object without a name": 1384,
     "an API sanitizes a text": 371,
     "a new key replaces a whole map": 553,
     "a field is emptied in a chosen list": 566,
