@@ -141,7 +141,8 @@ class _Reach:
         has_written_field = is_flat and any(self._is_field(path) for path, _ in _members(self.call.given, self.call))
         if self._is_one_resource or has_written_field:
             return False
-        return names_several(_words(self._subject)[-1]) or self.item == []
+        has_only_objects = isinstance(self.item, list) and all(map(ids_of, self.item))
+        return names_several(_words(self._subject)[-1]) or has_only_objects
 
     def _is_field(self, path: FieldPath) -> bool:
         records = [each for each in (self.item, *members_of(self.item)) if isinstance(each, dict)]

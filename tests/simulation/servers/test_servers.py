@@ -18,6 +18,7 @@ REGRESSIONS = {
     "an object without a name has its UUID under another key": 183,
     "an object that is named by the text that the call replaces is renumbered": 343,
     "a lost write changes the version of an object without a name": 1384,
+    "a search returns a bare list, and its path names no objects": 1976,
     "an API sanitizes a text": 371,
     "a new key replaces a whole map": 553,
     "a field is emptied in a chosen list": 566,
