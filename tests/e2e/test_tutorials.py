@@ -13,7 +13,7 @@ from tests.e2e.http_world import http_agent
 from tests.e2e.real import fresh_name, statuses_of
 from tests.e2e.world import Agent, Home, answer
 from tests.repo.tree import ROOT, text
-from tests.support.manual import LOGIN_LINK, claude_desktop, connector_block, percents, printed
+from tests.support.manual import LOGIN_LINK, claude_code, connector_block, percents, printed
 from tests.support.services import wait_until
 from tests.testbeds.third_party.servers import installed
 
@@ -44,7 +44,7 @@ async def test_getting_started_publishes_on_a_real_site_and_installs_a_service(t
     editor, name, home = wordpress.users["editor"], fresh_name(), Home(terminal.folder / "remit-home")
     terminal.run(init, [editor.login, editor.application_password])
     running = terminal.start(up, LOGIN_LINK)
-    async with claude_desktop(terminal) as client:
+    async with claude_code(terminal) as client:
         article = {"article_id": name, "version": 1, "site": "blog", "title": name, "content": "Hello."}
         command_id = answer(await client.call_tool("propose_publish", article))["command_id"]
         assert (await Agent(client).settled(command_id))["state"] == "AWAITING_APPROVAL"
@@ -71,7 +71,7 @@ async def test_wrapping_puts_a_server_behind_approvals_and_then_a_rule(terminal)
     home = Home(terminal.folder / "remit-home")
 
     async def write(file):
-        async with claude_desktop(terminal) as client:
+        async with claude_code(terminal) as client:
             call = {"arguments": {"path": str(file), "content": "Buy coffee\n"}}
             return json.loads((await client.call_tool("propose_files_write_file", call)).content[0].text)["command_id"]
 
@@ -134,7 +134,7 @@ async def test_the_connector_follows_its_rule_then_asks_and_undoes(terminal):
     terminal.run(check)
     terminal.run(rule)
     running = terminal.start(up, LOGIN_LINK)
-    async with claude_desktop(terminal) as client:
+    async with claude_code(terminal) as client:
 
         async def settled(command_id):
             call = {"command_id": command_id, "wait_seconds": 20, "detail": "detailed"}

@@ -33,9 +33,8 @@ def installed_client(file):
     return Client(StdioServerParameters(**json.loads(file.read_text())["mcpServers"]["remit"]))
 
 
-def claude_desktop(terminal):
-    (file,) = terminal.folder.rglob("claude_desktop_config.json")
-    return installed_client(file)
+def claude_code(terminal):
+    return installed_client(terminal.folder / ".claude.json")
 
 
 def connector_block(language):
