@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from execution.core.command import DueSaga
     from execution.engine.observer import Observer
     from execution.engine.throttle import Throttle, ThrottleRules
-    from execution.engine.worker import Worker
+    from execution.worker import Worker
     from server.agent_api.callers import TokenFile
     from server.agent_api.tools import GatewayTools
 
@@ -91,7 +91,7 @@ class Installation:
 
     def worker(self, ports: Ports, bus: Bus) -> Worker:
         """Build a worker. `bus` announces the commands that need work."""
-        from execution.engine.worker import Worker
+        from execution.worker import Worker
         from server._permissions.operators import ConfiguredOperators, approvers_of, known_operators
         from server._permissions.person_limits import PersonLimits
         from server._permissions.size_limits import ConfiguredSizeLimits

@@ -514,7 +514,7 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
         "Throttle.news": "take_new_pauses",
         "Throttle.share": "adopt_pauses",
     },
-    "execution.engine.worker": {"Worker.relay": "relay_outbox", "Worker.thaw": "wake_unfrozen"},
+    "execution.worker": {"Worker.relay": "relay_outbox", "Worker.thaw": "wake_unfrozen"},
     "execution.integrity.checkpoint": {
         "Contradicted": "CheckpointMismatch",
         "Contradiction": "MismatchKind",

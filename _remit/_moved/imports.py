@@ -28,7 +28,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.policy._resends:is_computed_resend",
     ),
     "execution.engine.throttle": ("execution.bus.fair_queue:FairQueue",),
-    "execution.engine.worker": ("collections:Counter",),
+    "execution.worker": ("collections:Counter",),
     "execution.sagas.publishing._site.verification": (
         "execution.text.html_tokens:HtmlTag",
         "execution.text.html_tokens:tokenize_html",

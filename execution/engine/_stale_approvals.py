@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 
+from execution._plans.gates import preview_plan_again
 from execution.core._calls.waivers import waiving
 from execution.core._decisions.apply import gate_of, record_message, record_receipt, void_approvals
 from execution.core._decisions.stale_approvals import STALE, WAIVED, has_stale_approval, is_untouched, needs_new_preview
@@ -17,7 +18,6 @@ from execution.core.outcomes import CannotTell, FailureClass, Receipt
 from execution.core.states import Blocker
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine._groups import preview_plan_again
 from execution.engine._long_previews import run_preview
 from execution.engine._stale_reads.previews import check_with_reads
 from execution.engine._write_limits import preview_limit_finding

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final
 
+from execution._plans.preview import Preview
 from execution.core._calls.attachments import full_subject, unsealed_plan
 from execution.core._calls.undo import undoes
 from execution.core._decisions.apply import gate_of
@@ -21,7 +22,6 @@ from execution.core._plans.groups import (
 from execution.core.command import Approval, Command, parse_params
 from execution.core.outcomes import Receipt
 from execution.core.states import ApprovalState
-from execution.engine._group_preview import Preview
 from execution.engine.leased_saga import LeasedSaga
 from execution.policy._people import is_built_in, system_of
 from execution.policy._size_limits import CallSize, measure_call, why_two_approvers

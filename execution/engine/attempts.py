@@ -26,6 +26,7 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
+from execution._plans.approval import verify_group_approval
 from execution.core._calls.attachments import AttachmentKind
 from execution.core._calls.batches import reported_progress, since_last_batch
 from execution.core._calls.order import SHIFTED_BY
@@ -76,7 +77,6 @@ from execution.core.states import AttemptCause, AttemptSettlement, Blocker, Effe
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import Authorization, Fence, UnitOfWork
 from execution.engine._context_switches import end_waiting_for_write
-from execution.engine._group_approval import verify_group_approval
 from execution.engine._long_previews import run_preview
 from execution.engine._own_changes import preview_after_own_change
 from execution.engine._renewals import renewed_until_ms, should_ask_again
@@ -396,7 +396,7 @@ async def _read_post_of_added_step(leased: LeasedSaga, command_id: str) -> Mappi
     """Return what the fence of an added step must know about its article's post. Other writes need nothing."""
     if step_link_of(leased.saga.root) is None or leased.saga.member(command_id).compensates is not None:
         return None
-    from execution.engine._outdated_steps.live_post import read_live_post  # most sites have no added steps
+    from execution._added_steps.outdated.live_post import read_live_post  # most sites have no added steps
 
     return await read_live_post(leased, command_id)
 
@@ -415,7 +415,7 @@ async def _load_new_authorization(leased: LeasedSaga, attempt: Attempt, refused:
 async def _handle_refusal(leased: LeasedSaga, step_id: str, refused: FenceRefused) -> Next:
     """Ask for a new approval if that can renew an expired grant. Otherwise journal the refusal."""
     if step_link_of(leased.saga.root):
-        from execution.engine._outdated_steps.fence import handle_article_refusal  # most sites have no added steps
+        from execution._added_steps.outdated.fence import handle_article_refusal  # most sites have no added steps
 
         handled = await handle_article_refusal(leased, step_id, refused)
         if isinstance(handled, Refused):
@@ -472,8 +472,8 @@ async def _commit_attempt_before_sending(
     if link_of(leased.saga.root):
         derived_approval_id, guard = await verify_group_approval(leased)
     elif step_link_of(leased.saga.root):
-        from execution.engine._added_step_approval import verify_article_approval  # most sites have no added steps
-        from execution.engine._outdated_steps.fence import with_article_check
+        from execution._added_steps.approval import verify_article_approval  # most sites have no added steps
+        from execution._added_steps.outdated.fence import with_article_check
 
         derived_approval_id, guard = await verify_article_approval(leased)
         guard = with_article_check(leased, attempt.command_id, guard, post)

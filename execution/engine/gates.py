@@ -17,6 +17,8 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
+from execution._plans.approval import approve_by_group
+from execution._plans.restored_state import ask_person
 from execution.core._calls.attachments import AGENT_REASON, SEALED, full_params, split_off_erasable_subject
 from execution.core._calls.preview_limit import TOO_LARGE
 from execution.core._calls.requests import REQUEST_FIELDS
@@ -42,9 +44,7 @@ from execution.core.outcomes import Absent, CannotTell, FailureClass, Receipt, R
 from execution.core.states import ApprovalState, Blocker, CommandKind, Phase, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine._group_approval import approve_by_group
 from execution.engine._long_previews import run_preview
-from execution.engine._restored_state import ask_person
 from execution.engine._revisions import read_revision
 from execution.engine._stale_reads.previews import check_with_reads
 from execution.engine._two_approvers import reason_for_two
@@ -238,7 +238,7 @@ async def _create_approval_request(leased: LeasedSaga, command_id: str) -> Next:
     _report_read_to_throttle(leased, command_id, subject)
     await _store_attached_texts(leased, subject)
     if ADDED_STEPS in leased.plan:
-        from execution.engine._added_step_preview import preview_added_steps  # most sites have none
+        from execution._added_steps.preview import preview_added_steps  # most sites have none
 
         intent = leased.env.catalog.intents[leased.definition.intent]
         steps = await leased.with_heartbeat(preview_added_steps(leased.env, leased.saga.root, intent, context, subject))
@@ -261,7 +261,7 @@ async def _create_approval_request(leased: LeasedSaga, command_id: str) -> Next:
     if link_of(leased.saga.root) is not None:
         return await approve_by_group(leased, request, _record_request)
     if step_link_of(leased.saga.root) is not None:
-        from execution.engine._added_step_approval import approve_by_article
+        from execution._added_steps.approval import approve_by_article
 
         decided = await approve_by_article(leased, request, _record_request)
         return await retry_approval_request(leased, command_id, decided) if isinstance(decided, CannotTell) else decided

@@ -20,6 +20,8 @@ from functools import partial
 from typing import Final, assert_never
 
 from _remit.trace_context import passing_on
+from execution._plans.gates import run_group_gate
+from execution._plans.restored_state import settle_restored_plan
 from execution._trace_forwarding import traceparent_for
 from execution.core._decisions.apply import is_aborting, landed_receipt, void_approvals
 from execution.core._decisions.progress import advance, is_resolved_by_late_result
@@ -51,10 +53,8 @@ from execution.core.next_action import (
 from execution.core.states import IN_DOUBT, ApprovalState, Blocker, CommandKind, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine._groups import run_group_gate
 from execution.engine._long_previews import PreviewStopped
 from execution.engine._renewals import renewed_until_ms, should_ask_again
-from execution.engine._restored_state import settle_restored_plan
 from execution.engine._stale_approvals import preview_again
 from execution.engine._turns import check_turn, next_poll_ms, resume_after_turn, wake_next_in_line
 from execution.engine.attempts import execute
@@ -123,7 +123,7 @@ async def run_saga(
     _announce_change(env, leased.saga)
     await wake_next_in_line(env, leased.saga.root)
     if may_outdate_steps and pivot_done(leased.saga):
-        from execution.engine._outdated_steps.requests import wake_earlier_versions  # most sites have no added steps
+        from execution._added_steps.outdated.requests import wake_earlier_versions  # most sites have no added steps
 
         await wake_earlier_versions(env, leased.saga.root)
     if leased.saga.root.is_terminal and next_action.until_ms is None:
@@ -240,7 +240,7 @@ async def dispatch(drive: LeasedSaga, following: Next) -> Next:
         case Watch(command_ids=command_ids):
             return await recheck_steps(drive, command_ids)
         case RunAddedSteps():
-            from execution.engine._added_steps import run_added_steps  # most sites have none
+            from execution._added_steps.runner import run_added_steps  # most sites have none
 
             return await run_added_steps(drive)
         case Wait():

@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
+from execution._plans.restored_state import objection_to_continuing
 from execution.core import nested
 from execution.core._decisions.apply import (
     REBASED,
@@ -54,7 +55,6 @@ from execution.core.states import (
 )
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine._restored_state import objection_to_continuing
 from execution.engine.leased_saga import LeasedSaga
 from execution.policy import _permissions as permissions
 from execution.policy import signed_acts

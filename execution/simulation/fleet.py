@@ -14,7 +14,6 @@ from execution.bus.memory import MemoryBus
 from execution.catalog import Catalog
 from execution.core.command import DueSaga, SagaState
 from execution.engine.after_restore import freeze_after_restore
-from execution.engine.worker import Worker
 from execution.simulation.environment import ScheduleEnvironment
 from execution.simulation.journal_io import CommitSide, SimulatedDisk, simulated_store
 from execution.simulation.loop import SimulatedProcess, VirtualLoop
@@ -27,6 +26,7 @@ from execution.store._commands import registry
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from execution.views.status import StatusReader
+from execution.worker import Worker
 
 BACK_S: Final = 1.0
 """The delay before a supervisor restarts a dead process."""

@@ -6,9 +6,9 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from execution._plans.preview import Preview
 from execution.core._calls.all_changes import count_cut_values
 from execution.core._calls.changes import Change, field_json
-from execution.engine._group_preview import Preview
 from execution.store._commands.groups import load_document
 from execution.store.connection import Connection
 from server._approvals.plan_screen import PlanApprovalScreen

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from execution._added_steps.outdated.article_state import compare_with_edit, version_of
 from execution.admission._groups import StoredCall
 from execution.admission.history import load_object_state
 from execution.catalog import Catalog
@@ -16,7 +17,6 @@ from execution.core._root_context import root_context
 from execution.core.command import SagaState, StepContext, parse_params
 from execution.core.follow_up import ADDED_STEPS, StepLink, is_step_run, step_link_of
 from execution.core.states import EffectClass, State
-from execution.engine._outdated_steps.article_state import compare_with_edit, version_of
 from execution.store._commands import registry
 from execution.store._commands.added_steps import load_listed_steps, load_runs, versions_with_open_steps
 from execution.store._commands.groups import load_documents

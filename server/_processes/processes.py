@@ -35,8 +35,8 @@ if TYPE_CHECKING:
 
     from execution.engine.leased_saga import WorkerContext
     from execution.engine.throttle import Throttle
-    from execution.engine.worker import Worker
     from execution.ports import Ports
+    from execution.worker import Worker
     from server.agent_api.tools import GatewayTools
     from server.transport.mcp_stdio import ProtocolStreams
 

@@ -11,6 +11,13 @@ from functools import partial
 
 from _remit.error_codes import ErrorCode
 from capabilities.issuer import RiskClass
+from execution._added_steps.outdated.article_state import unsettled_write
+from execution._added_steps.outdated.earlier_steps import (
+    EarlierStep,
+    end_earlier_steps,
+    load_earlier_steps,
+    may_still_land,
+)
 from execution.admission._insertion import insert_command, locks_to_admit
 from execution.admission.history import load_object_state, load_previous_version
 from execution.admission.intake import PLAN_TRIES
@@ -24,13 +31,6 @@ from execution.core.events import canonical
 from execution.core.follow_up import STEP_RUN_INTENT, frozen_step_names, has_steps_to_run, is_step_run, step_link_of
 from execution.core.identity import ARTICLE
 from execution.core.states import State
-from execution.engine._outdated_steps.article_state import unsettled_write
-from execution.engine._outdated_steps.earlier_steps import (
-    EarlierStep,
-    end_earlier_steps,
-    load_earlier_steps,
-    may_still_land,
-)
 from execution.policy._permissions import Action
 from execution.policy.approvers import approvers_needed
 from execution.proposal import AcceptedProposal, IntakeRefused, Proposal

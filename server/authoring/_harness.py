@@ -30,7 +30,6 @@ from execution.core.request import Prepared
 from execution.core.states import Blocker, CommandKind, EffectClass, Verdict
 from execution.engine.observer import Observer
 from execution.engine.orchestrator import run_saga
-from execution.engine.worker import Worker
 from execution.policy import signed_acts
 from execution.policy.approvers import Approver, approval_statement
 from execution.ports import Ports
@@ -41,6 +40,7 @@ from execution.store._commands.registry import load_saga
 from execution.store.incarnation import establish_identity
 from execution.store.opening import open_store
 from execution.views.status import StatusReader
+from execution.worker import Worker
 from server.intents.ports import StoredArtifacts
 from server.machine import SystemClock, SystemJitter, UlidGenerator
 

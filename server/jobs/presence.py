@@ -14,9 +14,9 @@ from typing import Any, Final
 
 from capabilities.errors import KeyFileError
 from capabilities.jwks import load_key_set
-from execution.engine.worker import Worker
 from execution.store._fleet import workers
 from execution.store.errors import StoreError
+from execution.worker import Worker
 from server.configuration.loader import ConfigError, load_config
 from server.installation import Installation
 from server.intents import sharing

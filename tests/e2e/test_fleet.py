@@ -62,7 +62,7 @@ def host(desk, name, *files, declaration=REFUND):
 
 
 def run_worker(home):
-    with patch("execution.engine.worker.RELEASE_S", 50):  # for an overloaded machine
+    with patch("execution.worker.RELEASE_S", 50):  # for an overloaded machine
         main(["worker", "--home", str(home)])
 
 

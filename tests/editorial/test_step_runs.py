@@ -93,7 +93,7 @@ async def test_a_failed_check_or_an_outage_warns_and_holds_nothing_up(chain, sta
 
 
 async def test_a_system_that_never_responds_does_not_hold_up_the_approval(chain, monkeypatch):
-    monkeypatch.setattr("execution.engine._added_step_checks.CHECKS_S_MAX", 0.2)
+    monkeypatch.setattr("execution._added_steps.checks.CHECKS_S_MAX", 0.2)
     await chain.restart(chain.copy("news", TEXT, COPY + CHECK))
     released = threading.Event()
     chain.social.respond = lambda request: (200, {"open": released.wait(60)})

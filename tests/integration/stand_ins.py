@@ -24,12 +24,12 @@ from execution.core.outcomes import Absent, Landed, LookupResult, Lost, Receipt,
 from execution.core.quiescence import Bounds
 from execution.core.states import EffectClass, ResendPolicy, State
 from execution.engine.throttle import Throttle, ThrottleRules
-from execution.engine.worker import Worker
 from execution.ports import Ports
 from execution.proposal import Proposal
 from execution.store._commands import registry
 from execution.store.opening import open_store
 from execution.store.writer import Store
+from execution.worker import Worker
 from tests.integration.world import (
     INSTALLATION,
     PROPOSER,

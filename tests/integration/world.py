@@ -41,7 +41,6 @@ from execution.engine.after_restore import mark_all_outcomes_unknown
 from execution.engine.orchestrator import run_saga
 from execution.engine.reauthorization import authorization_texts, steps_left
 from execution.engine.throttle import Throttle, ThrottleRules
-from execution.engine.worker import Worker
 from execution.policy.signed_acts import REAUTHORIZE
 from execution.ports import Ports
 from execution.proposal import AcceptedProposal, CommandView, Proposal, Proposer
@@ -62,6 +61,7 @@ from execution.store.opening import open_store
 from execution.store.writer import Store
 from execution.text._images import IMAGE_BYTES_MAX
 from execution.views.status import StatusReader
+from execution.worker import Worker
 from server.intents.ports import StoredArtifacts
 from tests.integration.honesty import Reality, check_honest, check_honest_service
 from tests.integration.passage import Archive, Cache, Checks, Customers, Mail, Passage, Publications, Site

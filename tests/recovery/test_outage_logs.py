@@ -9,10 +9,10 @@ import psycopg
 import pytest
 
 from execution.bus import network
-from execution.engine.worker import Worker
 from execution.store._batches.outage_log import REMINDER_S, OutageLog
 from execution.store._sql.driver_errors import from_driver_error
 from execution.store.errors import StoreUnavailable
+from execution.worker import Worker
 from server.jobs import heartbeat, restore_check
 from server.machine import SystemClock
 

@@ -103,7 +103,7 @@ async def test_an_altered_plan_of_a_run_covers_no_step(stepped_home):
 
 async def test_the_step_of_a_run_asks_again_after_a_restore(stepped_home, monkeypatch):
     write = await step_of_a_run(stepped_home)
-    monkeypatch.setattr("execution.engine._outdated_steps.article_state.current_incarnation", lambda *_: "restored")
+    monkeypatch.setattr("execution._added_steps.outdated.article_state.current_incarnation", lambda *_: "restored")
     (request,) = (await write.run()).approvals
     assert ("may have been sent" in request.reason, stepped_home.effects()) == (True, [])
 

@@ -12,6 +12,8 @@ import pytest
 from adapters._database import markers
 from adapters._database.batches.job import Job
 from adapters._database.write import repeats
+from execution import worker
+from execution._plans import restored_state
 from execution.admin import operations
 from execution.admission import _insertion, _requests, intake
 from execution.api._connectors.calls import ConnectorBinding
@@ -40,7 +42,6 @@ from execution.core.states import AttemptSettlement, CommandKind, Phase, ResendP
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine import (
-    _restored_state,
     after_restore,
     gates,
     orchestrator,
@@ -48,7 +49,6 @@ from execution.engine import (
     reauthorization,
     reconciliation,
     rulings,
-    worker,
 )
 from execution.engine import attempts as attempting
 from execution.engine import late_results as evidence
@@ -735,13 +735,13 @@ def continues_after_a_reversed_call(patch: Patch) -> None:
     async def stands(env: object, call: object) -> bool:
         return False
 
-    patch.setattr(_restored_state, "_was_reversed", stands)
-    patch.setattr(_restored_state, "_is_as_before", lambda *_: False)
+    patch.setattr(restored_state, "_was_reversed", stands)
+    patch.setattr(restored_state, "_is_as_before", lambda *_: False)
 
 
 def runs_a_rolled_back_plan_again(patch: Patch) -> None:
     """An approved plan continues after a restore without a ruling, if its objects look unchanged."""
-    patch.setattr(_restored_state, "_needs_ruling", lambda saga: False)
+    patch.setattr(restored_state, "_needs_ruling", lambda saga: False)
 
 
 def makes_a_batch_for_every_request(patch: Patch) -> None:

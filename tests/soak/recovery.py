@@ -20,11 +20,11 @@ from execution.bus.memory import MemoryBus
 from execution.core.quiescence import Bounds
 from execution.core.states import State
 from execution.engine.throttle import ThrottleRules
-from execution.engine.worker import Worker
 from execution.settings import EngineSettings
 from execution.store import schema
 from execution.store._commands.due_work import DueWork
 from execution.store.connection import Connection
+from execution.worker import Worker
 from tests.integration.world import World, world_at
 from tests.stage.clones import clone
 

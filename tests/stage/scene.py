@@ -21,13 +21,13 @@ from execution.bus.memory import MemoryBus
 from execution.core.command import Review, SagaState
 from execution.core.states import ApprovalState, CompensationState, Verdict
 from execution.engine.performer import Performer
-from execution.engine.worker import Worker
 from execution.ports import Ports
 from execution.proposal import CommandView, Proposal, Proposer
 from execution.settings import EngineSettings
 from execution.store._commands import artifacts, journal
 from execution.text._images import IMAGE_BYTES_MAX
 from execution.views.status import build_status
+from execution.worker import Worker
 from server._approvals import approvals
 from server._permissions.operators import approvers_of, known_operators
 from server._setup.init_home import create_home

@@ -18,11 +18,11 @@ import sqlalchemy as sa
 from execution.bus.memory import MemoryBus
 from execution.core._calls.attachments import sealed_digest
 from execution.core.events import canonical
-from execution.engine.worker import Worker
 from execution.store import schema
 from execution.store._commands import registry
 from execution.store._commands.search_query import storable
 from execution.store._objects.search import text_of_command
+from execution.worker import Worker
 from server._history.names import resolve_id
 from server._processes import processes
 from server.agent_api.callers import TokenFile

@@ -6,6 +6,7 @@ import asyncio
 from contextlib import suppress
 from dataclasses import replace
 
+from execution._plans.preview import OTHER_DIFF, CallRefusal, find_change
 from execution.api._reads.write_checks import run_write_check
 from execution.core._calls.attachments import full_receipt, opened_receipt
 from execution.core._calls.batches import runs_in_batches
@@ -18,7 +19,6 @@ from execution.core.command import Command, SagaState, parse_params, parse_recei
 from execution.core.definition import CheckGate, SagaDefinition
 from execution.core.outcomes import CannotTell, Receipt
 from execution.core.states import CommandKind
-from execution.engine._group_preview import OTHER_DIFF, CallRefusal, find_change
 from execution.engine._revisions import has_revisions, renew_if_revised
 from execution.engine.leased_saga import WorkerContext
 from execution.engine.observer import Observer, step_context

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, runtime_chec
 
 from pydantic import BaseModel
 
+from execution._plans.rollback_promises import NOT_READ, Footprint
 from execution.api import planning
 from execution.api._objects.saved_secrets import stored_undo
 from execution.api._undo.calls import CALLS, UndoBinding, chosen_call, slot_name
@@ -47,7 +48,6 @@ from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, Receipt
 from execution.core.request import Prepared
 from execution.core.states import AttemptSettlement, CompensationState, State
-from execution.engine._rollback_promises import NOT_READ, Footprint
 from execution.ports import Ports
 from execution.proposal import IntakeRefused, Proposal
 from execution.store._commands.registry import load_saga

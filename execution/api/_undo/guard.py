@@ -8,6 +8,8 @@ from functools import partial
 from typing import Any, Protocol, runtime_checkable
 
 from _remit.error_codes import ErrorCode
+from execution._plans.rollback_promises import Footprint
+from execution._plans.snapshots import AS_LEFT, load_snapshots
 from execution.api._objects.saved_secrets import decrypted
 from execution.api._watch import Inverse, Watch
 from execution.api.calls import BoundIntent
@@ -22,8 +24,6 @@ from execution.core._root_context import root_context
 from execution.core.command import Command, SagaState, StepContext, parse_params, parse_receipt
 from execution.core.nested import failed_names
 from execution.core.outcomes import Absent, CannotTell, Foreign, Present, Receipt, require_value
-from execution.engine._group_snapshots import AS_LEFT, load_snapshots
-from execution.engine._rollback_promises import Footprint
 from execution.ports import Ports
 from execution.store._commands import registry
 from execution.store._commands.saved_values import load_saved_values

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from execution._plans.snapshots import AS_LEFT, load_snapshots
 from execution.api._undo.guard import load_call_readings
 from execution.core._calls.readings import is_same_state
 from execution.core._plans.undo_projection import CallReadings
 from execution.core.command import SagaState
-from execution.engine._group_snapshots import AS_LEFT, load_snapshots
 from execution.store.connection import Connection
 from execution.views.titles import command_title
 

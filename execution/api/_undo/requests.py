@@ -6,6 +6,7 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from execution._plans.snapshots import pivot_of
 from execution.admission._groups import group_proposal
 from execution.api._undo.obstacles import StandingCall, find_obstacle
 from execution.api._undo.original import bound_to_original
@@ -36,7 +37,6 @@ from execution.core._plans.undo_order import undo_order
 from execution.core.command import Command, SagaState
 from execution.core.identity import ARTICLE, workflow_id
 from execution.core.states import State
-from execution.engine._group_snapshots import pivot_of
 from execution.proposal import GroupCall, IntakeRefused, Proposal, Proposer
 from execution.store._commands import registry
 from execution.store._commands.saved_values import saved_at_ms

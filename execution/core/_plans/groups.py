@@ -351,7 +351,7 @@ def next_move(state: GroupState) -> Move:
 
 
 async def _run_by_engine(ports: object, context: StepContext) -> tuple[CheckFinding, ...]:
-    raise AssertionError("a group's gates need the journal, so execution.engine._groups runs them")
+    raise AssertionError("a group's gates need the journal, so execution._plans.gates runs them")
 
 
 def _planned_subject(params: Mapping[str, Any]) -> dict[str, Any]:

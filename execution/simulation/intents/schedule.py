@@ -25,7 +25,6 @@ from execution.core._calls.attachments import unsealed_plan
 from execution.core.command import Review, SagaState
 from execution.core.states import ApprovalState, CommandKind, Phase, ReviewKind, Verdict
 from execution.core.unit_of_work import CommitUnit
-from execution.engine.worker import Worker
 from execution.policy import signed_acts
 from execution.policy._signed_undos import UNDO
 from execution.policy.approvers import Approver, approval_statement
@@ -44,6 +43,7 @@ from execution.store._commands import journal
 from execution.store._commands.acts import OperatorAct
 from execution.store._commands.registry import load_saga
 from execution.store.writer import Store
+from execution.worker import Worker
 
 FAULTS_END_S: Final = 900.0
 END_S: Final = 6_000.0

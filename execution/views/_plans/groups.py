@@ -11,6 +11,7 @@ from dataclasses import replace
 from enum import StrEnum
 from typing import Any
 
+from execution._plans.preview import Preview
 from execution.admission._groups import StoredCall
 from execution.core._calls.attachments import unsealed_plan
 from execution.core._calls.check_fields import PreviewData
@@ -36,7 +37,6 @@ from execution.core._plans.same_finding import has_only_own_fields
 from execution.core._plans.selection import is_work_undo
 from execution.core.command import SagaState
 from execution.core.states import IN_DOUBT, Blocker, ReviewKind
-from execution.engine._group_preview import Preview
 from execution.proposal import CallView, GroupView
 from execution.store._commands import registry
 from execution.store._commands.groups import load_documents

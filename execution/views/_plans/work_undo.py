@@ -13,6 +13,7 @@ from enum import StrEnum
 from typing import Final
 
 from capabilities.scope import WITHDRAW_ACTION
+from execution._plans.preview import Preview
 from execution.catalog import Catalog
 from execution.core._calls.attachments import full_receipt
 from execution.core._calls.changes import ChangeAction
@@ -32,7 +33,6 @@ from execution.core._plans.selection import (
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.identity import ARTICLE
 from execution.core.states import ApprovalState
-from execution.engine._group_preview import Preview
 from execution.policy._people import system_of
 from execution.ports._site_parts import SEARCH_FIELD
 from execution.proposal import CallView

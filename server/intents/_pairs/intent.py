@@ -10,6 +10,7 @@ from dataclasses import dataclass, fields, replace
 from functools import partial
 from typing import Any, Final, cast
 
+from execution._plans.approval import planned_results
 from execution.api._objects.restored_calls import has_only_placeholders, read_for_restore
 from execution.api._objects.watched_calls import WatchedBinding, whole_receipt, with_readings
 from execution.api._objects.write_guard import require_approved_state
@@ -25,7 +26,6 @@ from execution.core._decisions.restored_steps import STATE_NOT_RECORDED
 from execution.core.command import StepContext
 from execution.core.definition import Action, CheckFinding
 from execution.core.outcomes import CannotTell, LookupResult, Present, Receipt, Unprepared
-from execution.engine._group_approval import planned_results
 from execution.ports import Ports
 from server.intents._pairs.additions import as_on_page
 from server.intents._pairs.inverse import PairInverse

@@ -8,6 +8,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
+from execution._plans.rollback_promises import NOT_READ, Footprint
 from execution.api._undo.compiler import outlook_of
 from execution.api._watch import InversePlan, UndoContext
 from execution.api.model import Compensation
@@ -15,7 +16,6 @@ from execution.catalog import UndoOutlook
 from execution.core._calls.readings import CURRENT, Reading, Readings, is_same_state
 from execution.core._calls.shown_values import AS_SHOWN, ON_REQUEST
 from execution.core.outcomes import require_value
-from execution.engine._rollback_promises import NOT_READ, Footprint
 from server.intents._pairs.call import PairedCall, paired_call
 from server.intents._pairs.restore import inexact_reason, plan_restore, unknown_content
 from server.intents._pairs.state import ROUND_TRIP, ObjectState

@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
 
+from execution._plans.rollback_promises import NOT_READ
 from execution.api._previews.change_results import stored_changes
 from execution.api._previews.compare import describe_object, describe_response, describe_write, own_result
 from execution.api._watch import for_journal
@@ -21,7 +22,6 @@ from execution.core._calls.refusals import CUT_TEXT, has_cut_text
 from execution.core._plans.projection import active_projection
 from execution.core._stale_reads.replacements import report_replacements
 from execution.core.outcomes import FailureClass, Unprepared
-from execution.engine._rollback_promises import NOT_READ
 from execution.text._plurals import plural
 from execution.views.titles import shorten_title
 from server.intents._pairs import wording

@@ -8,11 +8,11 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from execution._plans.rollback_promises import NOT_READ, Footprint
 from execution.api._watch import InversePlan, UndoContext
 from execution.api.model import Compensation
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.readings import CURRENT, Reading, Readings, is_same_state
-from execution.engine._rollback_promises import NOT_READ, Footprint
 from server.intents.declared._objects.changes import named_changes, value_change, watched_changes
 from server.intents.declared._objects.renames import RENAMED, has_left_path
 from server.intents.declared._objects.watch import DeclaredWatch, missing_value

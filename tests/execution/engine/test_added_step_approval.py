@@ -8,11 +8,11 @@ from functools import partial
 
 import pytest
 
+from execution._added_steps import approval as checks
+from execution._added_steps.outdated import article_state, fence
 from execution.core._plans.added_steps import STEPS, Occasion
 from execution.core._plans.groups import APPROVAL_SUFFIX
 from execution.core.states import ApprovalState, EffectClass, Phase, State
-from execution.engine import _added_step_approval as checks
-from execution.engine._outdated_steps import article_state, fence
 from execution.proposal import IntakeRefused
 from tests.execution.engine import sagas
 from tests.support.access.waiting_writes import added_step

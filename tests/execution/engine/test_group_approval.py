@@ -10,13 +10,13 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from execution._plans import approval as checks
+from execution._plans.preview import CHANGED
 from execution.catalog import GroupSupport
 from execution.core._calls.order import CHANGED_BY
 from execution.core._plans.groups import APPROVAL_SUFFIX, RESTORED, Reversibility
 from execution.core.events import canonical
 from execution.core.states import ApprovalState, CommandKind, ReviewKind, State
-from execution.engine import _group_approval as checks
-from execution.engine._group_preview import CHANGED
 from execution.engine._two_approvers import _measure_plan, reason_for_two
 from execution.policy._size_limits import SizeLimit
 from execution.store.errors import FenceRefused

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from execution.engine import worker as worker_module
+from execution import worker as worker_module
 from execution.engine._scheduling import sweep_range
 from execution.engine.orchestrator import run_saga
 from execution.store._batches.idle_poll import IDLE_MAX_MS, SETTLED_MS, IdlePoll

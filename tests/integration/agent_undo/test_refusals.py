@@ -5,9 +5,9 @@ import sys
 
 import pytest
 
+from execution._plans.work_undo.sorting import _Sorter
 from execution.core._plans.groups import progress_of
 from execution.core._plans.selection import JOB, NEEDS
-from execution.engine._work_undo.sorting import _Sorter
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app

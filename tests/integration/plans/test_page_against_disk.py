@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from execution.engine import _groups
+from execution._plans import gates as plan_gates
 from execution.text._line_diff import mark_tabs_and_crlf
 from execution.text.invisible_chars import escape_invisible
 from tests.integration.plans.conftest import call, planning
@@ -234,8 +234,8 @@ async def test_the_page_tells_the_truth_about_the_disk(desk, tmp_path, monkeypat
         played.before_command()
         return await real_admit(*arguments)
 
-    real_admit = _groups._admit
-    monkeypatch.setattr(_groups, "_admit", admit)
+    real_admit = plan_gates._admit
+    monkeypatch.setattr(plan_gates, "_admit", admit)
     monkeypatch.setenv("API_TOKEN", SECRET)
     (root := tmp_path / "notes").mkdir()
     newest = installed("mcp-servers", "mcp-server-filesystem")

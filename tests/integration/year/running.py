@@ -6,7 +6,7 @@ from unittest import mock
 
 from _remit import platform
 from adapters.desktop import DesktopNotifier
-from execution.engine.worker import Worker
+from execution.worker import Worker
 from server._children.child_processes import ChildSupervisor
 from server._processes import processes
 from server.app import open_installation

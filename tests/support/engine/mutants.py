@@ -7,6 +7,11 @@ from adapters._database.markers import Marker
 from adapters._database.stale_reads import assignments
 from adapters._database.stale_reads.tracing import WrittenTable
 from adapters._database.undo import reversal
+from execution._added_steps import approval as step_approval
+from execution._added_steps.outdated import article_state, fence, requests
+from execution._plans import approval as plan_approval
+from execution._plans import gates as plan_gates
+from execution._plans.work_undo.later_writes import WrittenFields
 from execution.admin import operations
 from execution.api._connectors import undo as connector_undo
 from execution.api._undo import compiler as undo_compiler
@@ -20,20 +25,9 @@ from execution.core._plans import groups
 from execution.core._plans.step_notices import StepNotice
 from execution.core.quiescence import Bounds
 from execution.core.transitions import Trigger
-from execution.engine import (
-    _added_step_approval,
-    _group_approval,
-    _groups,
-    _own_changes,
-    _turns,
-    after_restore,
-    attempts,
-    rule_approval,
-)
-from execution.engine._outdated_steps import article_state, fence, requests
+from execution.engine import _own_changes, _turns, after_restore, attempts, rule_approval
 from execution.engine._stale_reads import check as read_check
 from execution.engine._stale_reads import search
-from execution.engine._work_undo.later_writes import WrittenFields
 from execution.policy._signed_undos import SignedUndo
 from execution.sagas.publishing._steps.added_steps import ArticleSteps
 from execution.simulation.intents._added_steps import AddedStepWorld
@@ -134,11 +128,11 @@ def carries_on_after_a_failure(patch):
 
 
 def trusts_the_row_of_a_call(patch):
-    patch.setattr(_group_approval, "_call_problem", lambda *_: None)
+    patch.setattr(plan_approval, "_call_problem", lambda *_: None)
 
 
 def trusts_the_row_of_a_step(patch):
-    patch.setattr(_added_step_approval, "has_same_values", lambda *_: True)
+    patch.setattr(step_approval, "has_same_values", lambda *_: True)
 
 
 def announces_a_withdrawn_article(patch):
@@ -183,7 +177,7 @@ def leaves_a_withdrawn_article_s_step_in_the_inbox(patch):
 
 
 def repeats_a_step_after_a_restore(patch):
-    patch.setattr(_added_step_approval, "_reason_to_ask_again", lambda *_: None)
+    patch.setattr(step_approval, "_reason_to_ask_again", lambda *_: None)
 
 
 def replaces_move(patch, change):
@@ -260,11 +254,11 @@ def undoes_an_agents_work_again(patch):
 
 
 def stops_at_a_refused_undo(patch):
-    patch.setattr(_groups, "_certain_refusal", lambda call: None)
+    patch.setattr(plan_gates, "_certain_refusal", lambda call: None)
 
 
 def undoes_what_a_refused_undo_blocks(patch):
-    patch.setattr(_groups, "staying_positions", lambda steps, refused: frozenset(refused))
+    patch.setattr(plan_gates, "staying_positions", lambda steps, refused: frozenset(refused))
 
 
 def undoes_below_a_change_that_stays(patch):

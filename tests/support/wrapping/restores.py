@@ -5,7 +5,7 @@ import contextlib
 import shutil
 import sqlite3
 
-from execution.engine import _groups
+from execution._plans import gates as plan_gates
 from tests.server.wrapping.profiled import serving, until
 
 
@@ -78,7 +78,7 @@ async def propose_plan(agent, *calls):
 
 def back_up_before_second_call(desk, monkeypatch):
     """Make the backup when a plan's first call has finished and its second was just admitted."""
-    admit = _groups._admit
+    admit = plan_gates._admit
 
     async def back_up_after_admission(drive, now, link):
         result = await admit(drive, now, link)
@@ -86,4 +86,4 @@ def back_up_before_second_call(desk, monkeypatch):
             back_up(desk)
         return result
 
-    monkeypatch.setattr(_groups, "_admit", back_up_after_admission)
+    monkeypatch.setattr(plan_gates, "_admit", back_up_after_admission)

@@ -8,6 +8,7 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
+from execution._added_steps.outdated.article_state import load_origin, support_of, version_of
 from execution.admission.history import load_object_state
 from execution.catalog import AddedStepSupport, Catalog
 from execution.core._decisions.outage import outage_s
@@ -16,7 +17,6 @@ from execution.core._plans.step_runs import article_workflow
 from execution.core._read_scope import forget_read_objects
 from execution.core.command import SagaState, StepContext
 from execution.core.outcomes import CannotTell
-from execution.engine._outdated_steps.article_state import load_origin, support_of, version_of
 from execution.engine.leased_saga import LeasedSaga
 from execution.store._commands import registry
 from execution.store.connection import Connection

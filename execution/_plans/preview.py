@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from _remit.error_codes import ErrorCode
 from _remit.progress import report_progress
+from execution._plans.rollback_promises import RollbackPromises
 from execution.admission._groups import StoredCall
 from execution.catalog import CatalogEntry
 from execution.core._calls.attachments import SALT, unsealed_plan
@@ -30,7 +31,6 @@ from execution.core.definition import CheckFinding, CheckGate
 from execution.core.events import canonical
 from execution.core.follow_up import ADDED_STEPS
 from execution.core.outcomes import CannotTell, Receipt
-from execution.engine._rollback_promises import RollbackPromises
 from execution.policy._write_limits import OUTSIDE_ACCESS
 from execution.store._commands.groups import load_documents
 from execution.store.connection import Connection
@@ -277,7 +277,7 @@ async def _described_call(
     preview = Preview(diff=shown.diff, fields=shown.fields, warnings=shown.warnings)
     if ADDED_STEPS not in call.params:
         return preview
-    from execution.engine._added_step_preview import preview_added_steps  # most sites have none
+    from execution._added_steps.preview import preview_added_steps  # most sites have none
 
     steps = await preview_added_steps(env, group, intent, _context(env, group, call, {}), call.proposal)
     return steps if isinstance(steps, CannotTell) else replace(preview, added_steps=steps)

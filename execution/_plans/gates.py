@@ -13,6 +13,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, assert_never
 
 from _remit.error_codes import ErrorCode
+from execution._plans.preview import DAMAGED, CallRefusal, Preview, find_change, preview_calls, salt_of
+from execution._plans.snapshots import pivot_of, save_snapshot, take_snapshot
+from execution._plans.waits import Holdup, find_holdup
 from execution.admission._call_intake import CallIntake
 from execution.admission._groups import StoredCall, argument_pointer, as_own_run
 from execution.admission._insertion import locks_to_admit
@@ -55,9 +58,6 @@ from execution.core.outcomes import CannotTell, FailureClass, Receipt
 from execution.core.states import Blocker, Phase
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine._group_preview import DAMAGED, CallRefusal, Preview, find_change, preview_calls, salt_of
-from execution.engine._group_snapshots import pivot_of, save_snapshot, take_snapshot
-from execution.engine._group_waits import Holdup, find_holdup
 from execution.engine._long_previews import run_preview
 from execution.engine._own_changes import find_own_change_in_plan
 from execution.engine._readiness import attach_observation
@@ -73,7 +73,7 @@ from execution.store.connection import Connection
 from execution.store.errors import Stale
 
 if TYPE_CHECKING:  # most workers never undo an agent's work
-    from execution.engine._work_undo.sorting import SortedUndos
+    from execution._plans.work_undo.sorting import SortedUndos
 
 _EVERYTHING_STAYS: Final = CallRefusal(0, NOTHING_TO_UNDO)
 
@@ -125,7 +125,7 @@ async def _preview(drive: LeasedSaga, gate_id: str) -> Next:
 async def _read_previews(leased: LeasedSaga) -> list[Preview] | SortedUndos | CallRefusal | CannotTell:
     root = leased.saga.root
     if is_work_undo(root):
-        from execution.engine._work_undo.sorting import sort_undos
+        from execution._plans.work_undo.sorting import sort_undos
 
         return await sort_undos(leased.env, root)
     return await preview_calls(leased.env, root, groups.listed_calls(root), reads=read_check_of(leased))
@@ -379,7 +379,7 @@ async def _cancel_call(drive: LeasedSaga, call: SagaState | None) -> None:
 async def _admit(drive: LeasedSaga, now: _Situation, link: GroupLink) -> Next:
     env = drive.env
     if PLAN_ENDS_AT in now.signed["steps"][link.position - 1]:
-        from execution.engine._work_undo.sorting import check_whole_plan
+        from execution._plans.work_undo.sorting import check_whole_plan
 
         check = check_whole_plan(env, drive.saga.root, now.signed, link.position, now.staying)
         refusal = await drive.with_heartbeat(check)

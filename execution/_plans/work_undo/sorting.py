@@ -11,6 +11,8 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
+from execution._plans.preview import DAMAGED, CallPreviewer, CallRefusal, Preview, preview_calls
+from execution._plans.work_undo.later_writes import WrittenFields
 from execution.admission._groups import StoredCall
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.undo import CHANGED_SINCE
@@ -33,8 +35,6 @@ from execution.core._plans.selection import (
 from execution.core._plans.undo_notes import UndoNotes, merge_diffs, taking_notes
 from execution.core.command import Command
 from execution.core.outcomes import CannotTell
-from execution.engine._group_preview import DAMAGED, CallPreviewer, CallRefusal, Preview, preview_calls
-from execution.engine._work_undo.later_writes import WrittenFields
 from execution.engine.leased_saga import WorkerContext
 from execution.store._commands.groups import load_document, load_documents
 from execution.store.connection import Connection

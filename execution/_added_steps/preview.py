@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 
 from pydantic import BaseModel
 
+from execution._added_steps.checks import StepProblems, check_step
 from execution.admission._added_steps import check_known_arguments, render_arguments, step_proposal, step_proposer
 from execution.admission._planner import Planner, business_key
 from execution.admission.history import was_ever_live
@@ -32,13 +33,12 @@ from execution.core.command import Command, StepContext
 from execution.core.follow_up import ADDED_STEPS, is_step_run
 from execution.core.identity import fingerprint, workflow_id
 from execution.core.outcomes import CannotTell
-from execution.engine._added_step_checks import StepProblems, check_step
 from execution.proposal import IntakeRefused, Proposal, Proposer
 from execution.store._commands import artifacts
 from execution.store.connection import Connection
 
 if TYPE_CHECKING:
-    from execution.engine._step_copies import ReadPicture
+    from execution._added_steps.copies import ReadPicture
     from execution.engine.leased_saga import WorkerContext
 
 _DESCRIPTIONS: Final = {"html": "(the article's HTML)", "picture": "(the article's featured image)"}
@@ -138,7 +138,7 @@ async def _make_copy(
     limits = intent.argument_limits(step.place) if intent and step.place in intent.places else {}
     if not limits:
         return {}, []
-    from execution.engine._step_copies import CopyMaker  # few intents have limits
+    from execution._added_steps.copies import CopyMaker  # few intents have limits
 
     arguments = arguments_before_results(env.catalog, step, article)
     known = {name: value for name, value in arguments.items() if _is_known(env.catalog, step, article, name, value)}

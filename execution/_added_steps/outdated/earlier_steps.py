@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
+from execution._added_steps.outdated.article_state import predates_restore
 from execution.core._calls.tools import has_tool_error
 from execution.core._decisions.apply import is_refusal_unconfirmed
 from execution.core._plans.added_steps import Occasion, StepProgress
@@ -15,7 +16,6 @@ from execution.core.events import FactType
 from execution.core.follow_up import frozen_step_names, has_reached_steps, has_steps_to_run
 from execution.core.states import AttemptSettlement, Phase, State
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine._outdated_steps.article_state import predates_restore
 from execution.store._commands import registry
 from execution.store._commands.added_steps import load_listed_steps
 from execution.store._commands.units import apply_unit

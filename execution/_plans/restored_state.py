@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final, Protocol, runtime_checkable
 
+from execution._plans.preview import find_change
 from execution.admission._groups import StoredCall
 from execution.core._calls.attachments import AttachmentKind
 from execution.core._calls.readings import Reading, Readings, from_document, to_document
@@ -33,7 +34,6 @@ from execution.core.next_action import Next, close_reviews
 from execution.core.outcomes import CannotTell
 from execution.core.states import ApprovalState, State, Verdict
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine._group_preview import find_change
 from execution.engine._renewals import offer_renewal
 from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.ports import Ports

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
+from execution._added_steps.preview import arguments_before_results, load_article_values
 from execution.admission.history import load_object_state
 from execution.catalog import AddedStepSupport, Catalog
 from execution.core._calls.attachments import document_digest
@@ -19,7 +20,6 @@ from execution.core.events import canonical
 from execution.core.follow_up import has_reached_steps, is_step_run, step_link_of
 from execution.core.outcomes import Receipt
 from execution.core.states import ApprovalState, AttemptCause, EffectClass, Phase, State
-from execution.engine._added_step_preview import arguments_before_results, load_article_values
 from execution.engine.leased_saga import WorkerContext
 from execution.policy.approvers import is_withdrawn
 from execution.proposal import IntakeRefused

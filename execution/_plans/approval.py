@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
+from execution._plans.preview import CHANGED, NOTHING_READ, Preview
 from execution.admission._groups import StoredCall, argument_pointer
 from execution.admission.history import load_object_history
 from execution.catalog import Catalog, PreviousVersion
@@ -43,7 +44,6 @@ from execution.core.outcomes import CannotTell, Receipt
 from execution.core.states import ApprovalState, CommandKind
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine._context_switches import has_lost_planned_switch
-from execution.engine._group_preview import CHANGED, NOTHING_READ, Preview
 from execution.engine._own_changes import find_own_change_in_plan
 from execution.engine._renewals import offer_renewal, with_renewal
 from execution.engine.leased_saga import Guard, LeasedSaga

@@ -10,6 +10,10 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import assert_never
 
+from execution._added_steps.approval import load_scope
+from execution._added_steps.outdated.article_state import lapse_reason, was_restored
+from execution._added_steps.outdated.requests import void_outdated_requests
+from execution._added_steps.preview import plan_step, refusal_reason
 from execution.admission._added_steps import step_proposer
 from execution.admission._insertion import insert_command, locks_to_admit
 from execution.admission.new_saga import PlannedProposal
@@ -33,10 +37,6 @@ from execution.core.follow_up import STEP_FAILED, StepLink
 from execution.core.next_action import Next, open_review
 from execution.core.states import Blocker, EffectClass, ReviewKind
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine._added_step_approval import load_scope
-from execution.engine._added_step_preview import plan_step, refusal_reason
-from execution.engine._outdated_steps.article_state import lapse_reason, was_restored
-from execution.engine._outdated_steps.requests import void_outdated_requests
 from execution.engine._renewals import renewed_until_ms
 from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.policy._schedules import approved_until_ms

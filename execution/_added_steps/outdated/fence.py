@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any
 
 from _remit.error_codes import ErrorCode
+from execution._added_steps.outdated.article_state import load_objection, load_origin, unsettled_write
 from execution.admission.history import load_object_state
 from execution.core._decisions.apply import void_approvals
 from execution.core._plans.step_notices import StepNotice
@@ -22,7 +23,6 @@ from execution.core.outcomes import CannotTell, FailureClass, Refused
 from execution.core.states import EffectClass, Phase, Verdict
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
-from execution.engine._outdated_steps.article_state import load_objection, load_origin, unsettled_write
 from execution.engine.leased_saga import Guard, LeasedSaga
 from execution.store._commands import journal
 from execution.store.connection import Connection

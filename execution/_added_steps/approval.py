@@ -14,6 +14,10 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
+from execution._added_steps.outdated.article_state import final_values, load_notice, was_restored
+from execution._added_steps.outdated.live_post import read_live_post
+from execution._added_steps.preview import described_arguments, load_article_values, load_copy, plan_step
+from execution._plans.approval import frozen_values, has_same_values
 from execution.admission._added_steps import step_proposer
 from execution.catalog import Catalog
 from execution.core._plans.added_steps import ARTICLE, COPY, MAY_HAVE_RUN, STEPS, ShownStep, StepProgress
@@ -27,10 +31,6 @@ from execution.core.next_action import Next
 from execution.core.outcomes import CannotTell
 from execution.core.states import ApprovalState, Phase
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
-from execution.engine._added_step_preview import described_arguments, load_article_values, load_copy, plan_step
-from execution.engine._group_approval import frozen_values, has_same_values
-from execution.engine._outdated_steps.article_state import final_values, load_notice, was_restored
-from execution.engine._outdated_steps.live_post import read_live_post
 from execution.engine._renewals import offer_renewal
 from execution.engine.leased_saga import Guard, LeasedSaga
 from execution.policy.approvers import approval_problem, approvers_needed, is_withdrawn, matches_shown_text

@@ -10,13 +10,13 @@ from contextlib import suppress
 from functools import partial
 
 from _remit.error_codes import ErrorCode
+from execution._added_steps.outdated.article_state import load_notice
 from execution.core._decisions.apply import void_approvals
 from execution.core._plans.added_steps import StepProgress
 from execution.core._plans.step_notices import StepNotice
 from execution.core.command import Command, DueSaga, SagaState
 from execution.core.states import ApprovalState, Blocker
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine._outdated_steps.article_state import load_notice
 from execution.engine.leased_saga import WorkerContext
 from execution.store._commands import registry
 from execution.store._commands.added_steps import versions_with_open_steps
