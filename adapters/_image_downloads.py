@@ -21,7 +21,7 @@ from adapters.transport.responses import NoReply, Reply
 from execution.core.outcomes import Refused, Unsent
 from execution.core.quiescence import Bounds
 from execution.ports.media import DownloadFailed
-from execution.sagas.publishing._content.image_hosts import has_origin, is_allowed
+from execution.text._image_hosts import has_origin, is_allowed
 from execution.text._images import EXTENSIONS, IMAGE_BYTES_MAX, image_type, is_complete_image
 
 DOWNLOAD_S: Final = 10.0

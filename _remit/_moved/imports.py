@@ -30,13 +30,17 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "execution.engine.throttle": ("execution.bus.fair_queue:FairQueue",),
     "execution.worker": ("collections:Counter",),
     "execution.sagas.publishing._site.verification": (
-        "execution.text.html_tokens:HtmlTag",
-        "execution.text.html_tokens:tokenize_html",
+        "execution.text._articles.html_tokens:HtmlTag",
+        "execution.text._articles.html_tokens:tokenize_html",
         "html:escape",
     ),
     "execution.sagas.publishing.saga": ("execution.sagas.publishing._undo.proposals:ArticleUndo as EditUndo",),
-    "execution.text.markdown_syntax": ("collections.abc:Callable", "unicodedata:"),
-    "execution.text.sanitizer": ("execution.text.html_tokens:tokenize_with_source", "html:escape", "re:"),
+    "execution.text._articles.markdown_syntax": ("collections.abc:Callable", "unicodedata:"),
+    "execution.text._articles.sanitizer": (
+        "execution.text._articles.html_tokens:tokenize_with_source",
+        "html:escape",
+        "re:",
+    ),
     "server._backup.move_to_postgresql": ("capabilities.keyfile:PRIVATE_MODE",),
     "server._clients.config": (
         "capabilities.keyfile:read_token_file",

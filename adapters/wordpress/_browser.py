@@ -38,8 +38,8 @@ from execution.ports._post_fields import TEXTS, parse_footnotes
 from execution.ports._reads import ReadFailed
 from execution.ports._search import SOCIAL, readable_seo
 from execution.ports._site_parts import MEDIA, UNSAVABLE, part_kind
-from execution.text._search import TextSearch, searchable_text
-from execution.text._visible_text import fold
+from execution.text._articles.search import TextSearch, searchable_text
+from execution.text._articles.visible_text import fold
 
 T = TypeVar("T")
 Row = dict[str, Any]

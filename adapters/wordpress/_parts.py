@@ -36,8 +36,8 @@ from execution.ports._site_parts import (
     part_kind,
     writable_fields,
 )
-from execution.text._visible_text import DELIMITER
-from execution.text.html_tokens import HtmlTag, tokenize_with_source
+from execution.text._articles.html_tokens import HtmlTag, tokenize_with_source
+from execution.text._articles.visible_text import DELIMITER
 
 Row = dict[str, Any]
 LISTED_MAX: Final = 500

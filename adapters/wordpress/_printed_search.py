@@ -16,7 +16,7 @@ from execution.ports._reads import AS_PRINTED
 from execution.ports._search import CANONICAL, DESCRIPTION, INDEX, SEO, TITLE, SearchSettings, readable_seo
 from execution.sagas.publishing._site.search.foreign_tags import foreign_values
 from execution.sagas.publishing._site.search.public_head import title_text
-from execution.text._page_head import PageHead, parse_head
+from execution.text._articles.page_head import PageHead, parse_head
 
 _FOREIGN: Final = "The page prints {} from the theme or a plugin. Remit cannot change that."
 _TIMES_OUT: Final = "public pages time out"

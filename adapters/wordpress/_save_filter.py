@@ -19,9 +19,9 @@ from typing import Final
 from _remit.error_codes import ErrorCode
 from adapters.wordpress.rest import API, NOT_OFFERED, WordPressReader
 from execution.core.outcomes import CannotTell
-from execution.text._markup_loss import describe_attribute, describe_style, list_markup, style_declarations
-from execution.text._visible_text import DELIMITER
-from execution.text.html_tokens import HtmlTag, tokenize_with_source
+from execution.text._articles.html_tokens import HtmlTag, tokenize_with_source
+from execution.text._articles.markup_loss import describe_attribute, describe_style, list_markup, style_declarations
+from execution.text._articles.visible_text import DELIMITER
 
 
 def _elements(attributes: Mapping[str, str], common: str = "") -> dict[str, frozenset[str]]:

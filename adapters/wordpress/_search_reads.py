@@ -27,7 +27,7 @@ from execution.core.outcomes import CannotTell, Landed, WriteOutcome
 from execution.core.request import Prepared
 from execution.ports._search import RANK_MATH, SAVED_TWICE, SearchResult, SearchSettings
 from execution.ports.wordpress import PublicPage
-from execution.text._page_head import parse_head
+from execution.text._articles.page_head import parse_head
 
 _RANK_MATH_RESULT: Final = "/wp-json/wp-abilities/v1/abilities/rank-math/get-post-seo-meta/run"
 _UNUSABLE: Final = frozenset(

@@ -16,11 +16,17 @@ from execution.core.outcomes import CannotTell
 from execution.ports.artifacts import WritableArtifacts
 from execution.ports.media import DownloadFailed
 from execution.proposal import IntakeRefused
-from execution.text._copies.markup import PlainMarkup, absolute_url, plain_markup, without_optional_end_tags
-from execution.text._copies.metadata import without_metadata
-from execution.text._copies.pictures import UnusablePicture, convert_picture, picture_problem
-from execution.text._copies.shortening import shorten
-from execution.text._copies.sources import hosted_url, length_with_urls, picture_sources, stored_sources, text_length
+from execution.text._articles.copies.markup import PlainMarkup, absolute_url, plain_markup, without_optional_end_tags
+from execution.text._articles.copies.metadata import without_metadata
+from execution.text._articles.copies.pictures import UnusablePicture, convert_picture, picture_problem
+from execution.text._articles.copies.shortening import shorten
+from execution.text._articles.copies.sources import (
+    hosted_url,
+    length_with_urls,
+    picture_sources,
+    stored_sources,
+    text_length,
+)
 from execution.text._images import image_type
 from execution.text._plurals import list_first, plural
 

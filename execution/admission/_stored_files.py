@@ -12,7 +12,7 @@ from execution.proposal import IntakeRefused, Proposal, StoredArtifact
 from execution.store._commands import artifacts
 from execution.store.connection import Connection
 from execution.store.writer import Store
-from execution.text.lint import STORED_IMAGE
+from execution.text._articles.lint import STORED_IMAGE
 
 CONTENT_REFS_MAX: Final = 200
 HEAD_BYTES: Final = 64

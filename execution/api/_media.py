@@ -13,7 +13,7 @@ from execution.catalog import Plan
 from execution.core._calls.attachments import MEDIA
 from execution.core._plans.step_copies import PICTURES_MAX, ArgumentLimits
 from execution.proposal import IntakeRefused, Proposal
-from execution.text._copies.sources import stored_sources, with_sources
+from execution.text._articles.copies.sources import stored_sources, with_sources
 from execution.text._picture_advice import HOW_TO_UPLOAD
 
 BY_HASH: Final = "artifact://sha256/"

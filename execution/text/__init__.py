@@ -1,1 +1,1 @@
-"""Pure text functions: Markdown and block rendering, HTML checks and comparison, invisible characters, timestamps."""
+"""Pure text functions: diffs, invisible characters, timestamps and phrases. `_articles` has those for articles."""

@@ -23,7 +23,7 @@ from execution.core.states import IN_DOUBT, CommandKind, EffectClass, Phase, Sta
 from execution.proposal import IntakeRefused, StatusMessage
 from execution.store._commands import journal
 from execution.store.connection import Connection
-from execution.text._article_advice import NOT_A_DRAFT
+from execution.text._articles.advice import NOT_A_DRAFT
 from execution.text._phrases import ForAgent, join_phrases, phrase, with_agent_advice, with_review_hint
 from execution.text._plurals import list_first
 from execution.views._kept_drafts import kept_draft_note, public_duplicate
@@ -413,7 +413,7 @@ def _appendix_notes(saga: SagaState) -> Iterator[str]:
             "Readers do not see `sources`.", "To list them below the article, send show_sources=true."
         )
     if data := arguments.get("structured_data"):
-        from execution.text._json_ld.essentials import rich_result_notes
+        from execution.text._articles.json_ld.essentials import rich_result_notes
 
         yield from rich_result_notes([data])
 

@@ -6,7 +6,7 @@ from typing import Final
 
 from markdown_it.token import Token
 
-from execution.text import markdown
+from execution.text._articles import markdown
 
 TERMS_MAX: Final = 30
 """The limit on tags and categories is now enforced when a proposal is accepted."""

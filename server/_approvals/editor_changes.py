@@ -10,9 +10,15 @@ from execution.core._editor_changes import corrected_fields, latest_revision
 from execution.core.command import SagaState
 from execution.engine.gates import approval_subject
 from execution.store.connection import Connection
-from execution.text._json_ld.documents import all_nodes, documents_in, short_name, values_of, without_plain_scripts
-from execution.text._json_ld.page_text import readable
-from execution.text.notices import quote_excerpt
+from execution.text._articles.json_ld.documents import (
+    all_nodes,
+    documents_in,
+    short_name,
+    values_of,
+    without_plain_scripts,
+)
+from execution.text._articles.json_ld.page_text import readable
+from execution.text._articles.notices import quote_excerpt
 from server._approvals.diff import GONE
 from server._approvals.html_text import readable_lines
 from server._approvals.live_article import content_as_saved, read_referenced_text, with_revision

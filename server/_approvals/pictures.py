@@ -9,7 +9,7 @@ from typing import Any
 from capabilities.details import GrantAction
 from execution.ports._site_parts import KEPT_FEATURED, PICTURE_FIELD
 from execution.proposal import CallView
-from execution.text.lint import ARTIFACT
+from execution.text._articles.lint import ARTIFACT
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

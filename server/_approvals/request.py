@@ -396,7 +396,7 @@ class RequestScreen:
 
     def links(self) -> list[str]:
         """Return where the content's links lead."""
-        from execution.text._reading.view import link_targets
+        from execution.text._articles.reading.view import link_targets
 
         return link_targets(self.proposed)
 
@@ -543,7 +543,7 @@ class ApprovalScreen(RequestScreen):
 
     def _content_cautions(self) -> dict[str, list[str]]:
         """The plan's warning of claims is made again, because an editor may have changed the draft since."""
-        from execution.text._json_ld.claims import claim_warnings
+        from execution.text._articles.json_ld.claims import claim_warnings
 
         subject = self.subject
         title = subject.get("title") or ""
@@ -557,7 +557,7 @@ class ApprovalScreen(RequestScreen):
 
     def _rating_warnings(self) -> list[str]:
         """A rating that only a draft or a withdrawn post had is new to readers."""
-        from execution.text._json_ld.figures import rating_warnings
+        from execution.text._articles.json_ld.figures import rating_warnings
 
         becomes_public = self.action in ("publish_draft", "republish") or self.subject.get("visibility_change")
         if self.live is None or becomes_public:
@@ -577,7 +577,7 @@ class ApprovalScreen(RequestScreen):
                 yield f"In the {field_label(name)}, it {loss}."
 
     def _removed_structured_data(self) -> list[str]:
-        from execution.text._json_ld.documents import removed_types
+        from execution.text._articles.json_ld.documents import removed_types
 
         if self.live is None or "tags" not in self.subject:
             return []
@@ -697,7 +697,7 @@ class CustomApprovalScreen(RequestScreen):
         names = self.subject.get(MEDIA, {}).get("pictures", ())
         given = {name: source for name in names if (source := self.arguments.get(name))}
         for name in self.subject.get(MEDIA, {}).get("illustrated", ()):
-            from execution.text._copies.sources import stored_sources
+            from execution.text._articles.copies.sources import stored_sources
 
             sources = stored_sources(self.arguments.get(name) or "")
             given |= {f"{name}, picture {number}": source for number, source in enumerate(sources, start=1)}

@@ -15,7 +15,7 @@ from execution.store._batches.lockstep import read_each
 from execution.store._commands import registry
 from execution.store._objects import history as object_history
 from execution.store.connection import Connection
-from execution.text.notices import quote_excerpt
+from execution.text._articles.notices import quote_excerpt
 from server._approvals.diff import GONE
 from server._approvals.editor_changes import (
     COVER,

@@ -10,11 +10,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, Final
 
-from execution.text._json_ld.documents import documents_in
-from execution.text._json_ld.essentials import rich_result_notes
-from execution.text._json_ld.figures import figures_in
-from execution.text._json_ld.words import DataLine, in_words
-from execution.text.outline import parse_outline
+from execution.text._articles.json_ld.documents import documents_in
+from execution.text._articles.json_ld.essentials import rich_result_notes
+from execution.text._articles.json_ld.figures import figures_in
+from execution.text._articles.json_ld.words import DataLine, in_words
+from execution.text._articles.outline import parse_outline
 from server._approvals.diff import collapse_whitespace
 
 _DROPPED: Final = (

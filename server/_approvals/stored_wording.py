@@ -32,7 +32,7 @@ def is_exception(summary: str) -> bool:
 
 def is_claim_warning(warning: str) -> bool:
     """Whether an article's warning is about a claim that only its structured data makes."""
-    from execution.text._json_ld.claims import CLAIM_WARNING  # only articles need it
+    from execution.text._articles.json_ld.claims import CLAIM_WARNING  # only articles need it
 
     return warning.startswith(CLAIM_WARNING)
 

@@ -71,7 +71,7 @@ async def serve_upload(visit: OperatorRequest) -> Response:
 
 async def prepare_upload(visit: OperatorRequest) -> dict[str, str]:
     """Return the message to sign. The name ends with part of the hash, so files with the same name do not clash."""
-    from execution.sagas.publishing._content.slugs import slugify
+    from execution.text._slugs import slugify
 
     query = visit.request.query_params
     sha256, stem = query.get("sha256", ""), PurePosixPath(query.get("name", "")).stem

@@ -388,8 +388,8 @@ def _with_picture_names(shown: approvals.RequestScreen) -> str:
 
 def _content_diffs(before: str, after: str) -> dict[str, list[DiffPassage]]:
     """Compare the structured data in words, apart from the text in which it is stored."""
-    from execution.text._json_ld.documents import documents_in, without_plain_scripts
-    from execution.text._json_ld.words import in_words
+    from execution.text._articles.json_ld.documents import documents_in, without_plain_scripts
+    from execution.text._articles.json_ld.words import in_words
 
     old, new = ("\n".join(str(line).lstrip() for line in in_words(documents_in(html))) for html in (before, after))
     if not old and not new:

@@ -4,8 +4,8 @@ import pytest
 
 from adapters import _image_downloads
 from adapters._image_downloads import REDIRECTS_MAX, ImageDownloads
-from execution.sagas.publishing._content import image_hosts
-from execution.sagas.publishing._content.image_hosts import is_allowed
+from execution.text import _image_hosts
+from execution.text._image_hosts import is_allowed
 from execution.text._images import IMAGE_BYTES_MAX
 from tests.adapters.raw_server import answering, reply, self_signed, serving
 from tests.support.pictures import png
@@ -72,7 +72,7 @@ async def test_a_host_allowed_by_name_must_have_a_public_address(tmp_path, monke
 
     tls, trusted = self_signed(tmp_path)
     async with serving(answering(reply(200, png(1))), tls) as server:
-        monkeypatch.setitem(image_hosts._PORTS, "https", server.port)
+        monkeypatch.setitem(_image_hosts._PORTS, "https", server.port)
         downloads, url = ImageDownloads(["*"], ca_file=trusted, look_up=look_up), f"https://localhost:{server.port}/"
         assert ("private" in (await downloads.download(url)).reason, server.connects) == (True, 0)
         monkeypatch.setattr(_image_downloads, "is_public", lambda address: True)

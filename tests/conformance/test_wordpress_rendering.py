@@ -9,8 +9,8 @@ import pytest
 
 from execution.sagas.publishing._content.content import render, with_structured_data
 from execution.sagas.publishing._content.inline_images import UploadedImage, with_uploaded_images
-from execution.text.comparison import compare_rendering, same_text
-from execution.text.escaping import escape_text
+from execution.text._articles.comparison import compare_rendering, same_text
+from execution.text._articles.escaping import escape_text
 from tests.e2e.real import fresh_name, page
 from tests.support.articles import EVERYTHING, RandomArticle, Shown
 from tests.support.availability import require_services

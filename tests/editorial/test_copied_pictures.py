@@ -6,7 +6,7 @@ import pytest
 from PIL import Image, ImageOps, PngImagePlugin
 
 from execution.sagas.publishing._site import downloads
-from execution.text._copies.metadata import without_metadata
+from execution.text._articles.copies.metadata import without_metadata
 from tests.support.added_steps import states
 from tests.support.pictures import png
 from tests.support.wechat_articles import Article, picture

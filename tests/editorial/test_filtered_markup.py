@@ -4,7 +4,7 @@ import httpx
 import pytest
 
 from adapters.wordpress._save_filter import CONTENT, TERM_DESCRIPTION, TITLE, removed_markup
-from execution.text._markup_loss import lost_markup
+from execution.text._articles.markup_loss import lost_markup
 from tests.e2e.real import fresh_name
 from tests.editorial.steps import applied, approve, edit, edit_of, paragraph, plugin, stored, swap
 

@@ -9,7 +9,7 @@ from html.parser import HTMLParser
 
 import pytest
 
-from execution.text._replacements import TextReplacement, apply_replacements
+from execution.text._articles.replacements import TextReplacement, apply_replacements
 
 pytestmark = pytest.mark.services
 PATTERNS = """

@@ -4,7 +4,7 @@
 
 import pytest
 
-from execution.text import markdown
+from execution.text._articles import markdown
 from server.console.app import console_app
 from tests.server.console.visitor import Visitor
 from tests.support.console.signing import selection

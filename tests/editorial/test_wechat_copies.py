@@ -11,9 +11,9 @@ import pytest
 from PIL import Image
 
 from execution.sagas.publishing._content.content import render
-from execution.text._copies import pictures
-from execution.text._copies.markup import plain_markup
-from execution.text._copies.shortening import shorten
+from execution.text._articles.copies import pictures
+from execution.text._articles.copies.markup import plain_markup
+from execution.text._articles.copies.shortening import shorten
 from server.console.app import console_app
 from tests.e2e.real import WorkerProcess
 from tests.e2e.world import Home

@@ -8,7 +8,7 @@ from collections import Counter
 from urllib.parse import unquote
 
 from execution.sagas.publishing._content.content import ContentRefused, render
-from execution.text.comparison import compare_rendering
+from execution.text._articles.comparison import compare_rendering
 from tests.support.articles import EVERYTHING, RandomArticle, Shown
 
 LINE_STARTS = (

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from execution.text._replacements import (
+from execution.text._articles.replacements import (
     ReplacementRefused,
     TextReplacement,
     append_html,

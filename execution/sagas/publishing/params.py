@@ -28,7 +28,7 @@ from execution.sagas.frozen_params import frozen_fields, frozen_json, params_dig
 from execution.sagas.publishing._content.inline_images import UploadedImage, with_uploaded_images
 from execution.sagas.publishing._content.picture_markup import with_pictures
 from execution.sagas.publishing._content.pictures import featured_item
-from execution.text.escaping import escape_text
+from execution.text._articles.escaping import escape_text
 
 REF: Final = "artifact://sha256/"
 DRAFT: Final = "CREATE_WORDPRESS_DRAFT"

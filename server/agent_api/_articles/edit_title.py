@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from html import unescape
 from typing import Final
 
+from execution.text._articles.html_tokens import tokenize_html
 from execution.text._plurals import list_few
 from execution.text._whole_words import has_words
-from execution.text.html_tokens import tokenize_html
 from execution.text.invisible_chars import escape_invisible
 from server.agent_api.arguments import TITLE_CHARS_MAX, ProposePublish
 

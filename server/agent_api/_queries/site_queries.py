@@ -31,7 +31,7 @@ from execution.ports._site_parts import ALT_TEXT_REACH, MEDIA, PART_NAMES, TERM_
 from execution.proposal import CommandView
 from execution.store._commands import registry
 from execution.store.connection import Connection
-from execution.text._phone_numbers import is_number
+from execution.text._articles.phone_numbers import is_number
 from server.agent_api._queries.earlier_edits import describe_edit, earlier_edits
 from server.agent_api._queries.reads import UNTRUSTED, CompletedRead, ReadService
 from server.agent_api.arguments import QueryCommandStatus
@@ -329,7 +329,7 @@ def _visible_post_fields(done: CompletedRead) -> CompletedRead:
 
 def _own_draft_id(tenant: str, agent: str, site: str, reference: str, conn: Connection) -> str | None:
     """Return the ID of the agent's only draft with the slug that a slug, URL or title stands for."""
-    from execution.sagas.publishing._content.slugs import slugify
+    from execution.text._slugs import slugify
 
     last_segment = unquote(reference).strip("/ ").rpartition("/")[2].lower()
     slug = slugify(reference) if " " in last_segment else quote(last_segment).lower()
@@ -342,7 +342,7 @@ def _own_draft_id(tenant: str, agent: str, site: str, reference: str, conn: Conn
 
 def _owning_article(tenant: str, site: str, post_id: str, conn: Connection) -> _KnownArticle:
     """Return the article that owns a post, or a free article ID for a post that Remit has never written."""
-    from execution.sagas.publishing._content.slugs import slugify
+    from execution.text._slugs import slugify
 
     for workflow in registry.workflows_with_post(conn, tenant, site, post_id):
         previous = load_object_history(conn, tenant, workflow).previous

@@ -62,7 +62,7 @@ def requested_origins(visit: OperatorRequest, shown: RequestScreen) -> tuple[str
 
 def _site_origins(visit: OperatorRequest, shown: RequestScreen) -> tuple[str, ...]:
     """Only remit.toml or an intent's file names them, so no agent has a say."""
-    from execution.text._reading.markup import origins_of
+    from execution.text._articles.reading.markup import origins_of
 
     if hosts := _picture_hosts(shown):
         return origins_of(*(f"https://{host}" for host in hosts))
@@ -103,7 +103,7 @@ def _replaced_picture_url(visit: OperatorRequest, shown: RequestScreen) -> str:
 
 def framed_article(shown: RequestScreen, origins: Sequence[str], call: str | None) -> FramedArticle:
     """Return what the frame shows. `call` is the position of a plan's call. Raises CommandFailed."""
-    from execution.text._json_ld.documents import without_plain_scripts
+    from execution.text._articles.json_ld.documents import without_plain_scripts
 
     if isinstance(shown, PlanApprovalScreen):
         texts = {str(position): edit.text for position, edit in shown.post_edits().items() if edit.text}
@@ -116,7 +116,7 @@ def framed_article(shown: RequestScreen, origins: Sequence[str], call: str | Non
 
 
 def _header(shown: RequestScreen) -> str:
-    from execution.text._reading.view import picture_html, visible_text
+    from execution.text._articles.reading.view import picture_html, visible_text
 
     if "arguments" in shown.subject:  # a call's title need not be that of its article
         return ""
@@ -130,8 +130,8 @@ def _header(shown: RequestScreen) -> str:
 
 def _picture_urls(shown: RequestScreen, html: str, origins: Sequence[str]) -> dict[str, str]:
     """Remit's copy comes first, because that is what the signature covers."""
-    from execution.text._copies.sources import hosted_url, picture_sources
-    from execution.text._reading.markup import site_picture_url
+    from execution.text._articles.copies.sources import hosted_url, picture_sources
+    from execution.text._articles.reading.markup import site_picture_url
 
     copies = {each.source: each.sha256 for each in shown.pictures() if each.sha256}
     urls = {}

@@ -124,7 +124,7 @@ async def isolated_response(article: FramedArticle, origins: Sequence[str] = ())
 def build_preview_html(html: str, pictures: Mapping[str, str] | None = None, header: str = "") -> str:
     """Build the preview page. `header` is Remit's own markup. Content that is too complex is shown as source."""
     from execution.sagas.publishing._content.content import ContentRefused, inert_preview_html
-    from execution.text._reading.view import text_direction
+    from execution.text._articles.reading.view import text_direction
 
     try:
         content = inert_preview_html(html, pictures)

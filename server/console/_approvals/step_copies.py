@@ -9,8 +9,8 @@ from _remit.error_codes import ErrorCode
 from execution.admission.new_saga import ARTIFACT
 from execution.core._plans.step_copies import StepCopy
 from execution.store._commands import artifacts
-from execution.text._copies.markup import SCROLLING_SECTION
-from execution.text._reading.view import picture_html
+from execution.text._articles.copies.markup import SCROLLING_SECTION
+from execution.text._articles.reading.view import picture_html
 from server._approvals.approvals import RequestScreen
 from server.console._approvals.article import FramedArticle, picture_url
 from server.console.rendering import OperatorRequest

@@ -6,8 +6,8 @@ from typing import Any, Literal
 
 from execution.api.model import Context
 from execution.core._plans.step_copies import URL_CHARS, ArgumentLimits
-from execution.text._copies.pictures import picture_problem
-from execution.text._copies.sources import length_with_urls, stored_sources, text_length
+from execution.text._articles.copies.pictures import picture_problem
+from execution.text._articles.copies.sources import length_with_urls, stored_sources, text_length
 from server.intents.declared.expressions import Scope, render_templates, template_references
 from server.intents.declared.schema import Declaration, require
 

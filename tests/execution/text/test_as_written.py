@@ -7,7 +7,7 @@ from html import unescape
 import pytest
 
 from execution.sagas.publishing._content.content import ContentRefused, parse_content, plain_text, render
-from execution.text._as_written.quotes import curl_plain_text
+from execution.text._articles.as_written.quotes import curl_plain_text
 from server._approvals.html_text import readable_lines
 
 PROSE = (

@@ -2,7 +2,7 @@
 
 import pytest
 
-from execution.text.comparison import compare_rendering, leftover_passages, same_text, shows_text
+from execution.text._articles.comparison import compare_rendering, leftover_passages, same_text, shows_text
 
 
 @pytest.mark.parametrize(

@@ -4,11 +4,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from execution.text._json_ld.claims import claim_warnings
-from execution.text._json_ld.documents import documents_in
-from execution.text._json_ld.essentials import problems_of, rich_result_notes
-from execution.text._json_ld.figures import figures_in, rating_warnings
-from execution.text._json_ld.words import in_words
+from execution.text._articles.json_ld.claims import claim_warnings
+from execution.text._articles.json_ld.documents import documents_in
+from execution.text._articles.json_ld.essentials import problems_of, rich_result_notes
+from execution.text._articles.json_ld.figures import figures_in, rating_warnings
+from execution.text._articles.json_ld.words import in_words
 from tests.support.wordpress.structured_data import RATED, document, faq, node, script
 
 KEEPS = faq("How long does plum jam keep?", "<p>Sealed jars keep for 6 months in a cool cupboard.</p>")

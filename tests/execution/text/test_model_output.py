@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from execution.sagas.publishing._content.content import plain_text, render
-from execution.text.comparison import compare_rendering
+from execution.text._articles.comparison import compare_rendering
 
 LONG = "The market opens early and stays open until the last of the plum jam has been sold."
 

@@ -3,9 +3,9 @@
 import pytest
 
 from execution.sagas.publishing._content.content import plain_text, render, with_structured_data
-from execution.text._reading.harmless import is_harmless_rendering, is_harmless_source
-from execution.text._reading.view import INDENTS_MAX, reading_html, text_direction
-from execution.text.html_tokens import HtmlTag, tokenize_html
+from execution.text._articles.html_tokens import HtmlTag, tokenize_html
+from execution.text._articles.reading.harmless import is_harmless_rendering, is_harmless_source
+from execution.text._articles.reading.view import INDENTS_MAX, reading_html, text_direction
 
 SITE = "https://blog.example"
 PICTURE = f"{SITE}/wp-content/uploads/2027/01/plums-1024x768.jpg"

@@ -14,18 +14,24 @@ from typing import Any, Final
 
 from execution.core.events import canonical
 from execution.sagas.publishing._content.data_urls import hide_data_urls, restore_data_urls
-from execution.text._as_written.quotes import curl_blocks
-from execution.text._elements import replace_elements
-from execution.text._json_ld.documents import START_TAG, find_scripts
-from execution.text.blocks import text_to_blocks, to_blocks, wrap_block
-from execution.text.front_matter import split_front_matter
-from execution.text.html_tokens import BLOCK_LEVEL, HtmlTag, decode_entities, tokenize_html
-from execution.text.lint import lint
-from execution.text.markdown_cost import COST_MAX, DELIMITER_COST, LINE_COST, RAW_TAGS_MAX, estimated_cost
-from execution.text.notices import ContentNotice, ContentRefused, notice_listing
-from execution.text.outline import parse_outline
-from execution.text.sanitizer import DEPTH_MAX, REFERENCES_MAX, inert_preview_html, removed_by_clean, sanitize_html
-from execution.text.titles import title_warnings, without_title_heading
+from execution.text._articles.as_written.quotes import curl_blocks
+from execution.text._articles.blocks import text_to_blocks, to_blocks, wrap_block
+from execution.text._articles.elements import replace_elements
+from execution.text._articles.front_matter import split_front_matter
+from execution.text._articles.html_tokens import BLOCK_LEVEL, HtmlTag, decode_entities, tokenize_html
+from execution.text._articles.json_ld.documents import START_TAG, find_scripts
+from execution.text._articles.lint import lint
+from execution.text._articles.markdown_cost import COST_MAX, DELIMITER_COST, LINE_COST, RAW_TAGS_MAX, estimated_cost
+from execution.text._articles.notices import ContentNotice, ContentRefused, notice_listing
+from execution.text._articles.outline import parse_outline
+from execution.text._articles.sanitizer import (
+    DEPTH_MAX,
+    REFERENCES_MAX,
+    inert_preview_html,
+    removed_by_clean,
+    sanitize_html,
+)
+from execution.text._articles.titles import title_warnings, without_title_heading
 
 __all__ = [
     "COST_MAX",
@@ -84,7 +90,7 @@ def render(content: bytes, content_format: str, *, title: str = "") -> RenderedC
 
 
 def _render_markdown(text: str, title: str) -> RenderedContent:
-    from execution.text import markdown  # Slow to import, and most processes render nothing.
+    from execution.text._articles import markdown
 
     keys, body = split_front_matter(text)
     body, hidden = hide_data_urls(body)

@@ -8,11 +8,11 @@ from typing import Final
 
 from execution.proposal import IntakeRefused
 from execution.sagas.publishing._content.picture_markup import image_sources
+from execution.text._articles.html_tokens import HtmlTag, tokenize_with_source
+from execution.text._articles.lint import ARTIFACT
+from execution.text._articles.notices import ContentRefused
 from execution.text._images import image_in_data_url
 from execution.text._picture_advice import HOW_TO_UPLOAD
-from execution.text.html_tokens import HtmlTag, tokenize_with_source
-from execution.text.lint import ARTIFACT
-from execution.text.notices import ContentRefused
 
 RESTORED_CHARS_MAX: Final = 4 * 1_048_576
 _DATA_URL: Final = re.compile(

@@ -10,9 +10,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from execution.text.escaping import escape_attribute
-from execution.text.html_tokens import HtmlTag, tokenize_html, tokenize_with_source
-from execution.text.lint import ARTIFACT
+from execution.text._articles.escaping import escape_attribute
+from execution.text._articles.html_tokens import HtmlTag, tokenize_html, tokenize_with_source
+from execution.text._articles.lint import ARTIFACT
 
 _IMAGE_BLOCK: Final = re.compile(
     rf'<!-- wp:image -->(?P<start>\n<figure class="wp-block-image"><img src="{ARTIFACT.pattern}" alt="[^"<>]*+")>'

@@ -15,8 +15,8 @@ from execution.core.command import StepContext
 from execution.core.outcomes import Receipt
 from execution.sagas.publishing._content.inline_images import UploadedImage, with_uploaded_images
 from execution.sagas.publishing._content.pictures import pictures_of
-from execution.text.escaping import escape_attribute
-from execution.text.html_tokens import HtmlComment, HtmlTag, tokenize_html, tokenize_with_source
+from execution.text._articles.escaping import escape_attribute
+from execution.text._articles.html_tokens import HtmlComment, HtmlTag, tokenize_html, tokenize_with_source
 
 _IMAGE_BLOCK: Final = re.compile(r"<!-- wp:image (\{.*\} )?-->", re.DOTALL)
 _FIGURE: Final = '<figure class="wp-block-image">'

@@ -9,13 +9,13 @@ from urllib.parse import urljoin
 
 from execution.ports._reads import UNPUBLISHED_SCOPE
 from execution.proposal import IntakeRefused, Proposal, StoredArtifact
-from execution.sagas.publishing._content.image_hosts import has_origin, is_allowed
 from execution.sagas.publishing._content.picture_markup import image_sources
 from execution.sagas.publishing._content.pictures import FEATURED, INLINE, Picture
-from execution.sagas.publishing._content.slugs import slugify
+from execution.text._articles.lint import LIBRARY_IMAGE, STORED_IMAGE
+from execution.text._image_hosts import has_origin, is_allowed
 from execution.text._images import IMAGE_BYTES_MAX, INLINE_IMAGES_MAX, image_type
 from execution.text._picture_advice import HOW_TO_UPLOAD
-from execution.text.lint import LIBRARY_IMAGE, STORED_IMAGE
+from execution.text._slugs import slugify
 
 ALT_CHARS_MAX: Final = 200
 """For the media library, whose copy of the alt text is sent in a URL. The content keeps the full text."""

@@ -7,11 +7,11 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from execution.proposal import IntakeRefused
-from execution.text._elements import Element, find_elements, replace_elements
-from execution.text._replacements import in_style_of
-from execution.text.blocks import wrap_block
-from execution.text.escaping import escape_attribute, escape_verbatim
-from execution.text.html_tokens import HtmlTag
+from execution.text._articles.blocks import wrap_block
+from execution.text._articles.elements import Element, find_elements, replace_elements
+from execution.text._articles.escaping import escape_attribute, escape_verbatim
+from execution.text._articles.html_tokens import HtmlTag
+from execution.text._articles.replacements import in_style_of
 
 _HEADING_ID: Final = "remit-sources"
 _LIST_ID: Final = "remit-sources-list"

@@ -49,8 +49,8 @@ from execution.sagas.publishing._site.search.support import check_search_fields
 from execution.sagas.publishing._site.target import for_post_type
 from execution.sagas.publishing._site.visibility import visibility_notes
 from execution.sagas.publishing.params import PublishParams, guarded_stamps
-from execution.text._json_ld.documents import documents_in
-from execution.text._json_ld.figures import figures_in, rating_warnings
+from execution.text._articles.json_ld.documents import documents_in
+from execution.text._articles.json_ld.figures import figures_in, rating_warnings
 from execution.text._line_diff import unified_diff
 from execution.text.invisible_chars import escape_invisible
 

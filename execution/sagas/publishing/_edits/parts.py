@@ -30,7 +30,7 @@ from execution.sagas.publishing._site.links import gate_warnings
 from execution.sagas.publishing._site.target import PUBLISH
 from execution.sagas.publishing._site.verification import with_stored_differences
 from execution.sagas.publishing.params import PublishParams, article_of, artifact_ref, base_content, content_of
-from execution.text.escaping import escape_text
+from execution.text._articles.escaping import escape_text
 
 
 def is_part_edit(params: Mapping[str, Any]) -> bool:

@@ -15,14 +15,14 @@ from _remit.error_codes import ErrorCode
 from execution.core.definition import CheckFinding
 from execution.sagas.publishing._content.content import ParsedContent, parse_content
 from execution.sagas.publishing._content.picture_markup import image_sources
-from execution.sagas.publishing._content.slugs import is_slug
 from execution.sagas.publishing.params import PublishParams
-from execution.text._elements import count_nested_links
-from execution.text._json_ld.documents import documents_in
-from execution.text._json_ld.essentials import problems_of
+from execution.text._articles.elements import count_nested_links
+from execution.text._articles.json_ld.documents import documents_in
+from execution.text._articles.json_ld.essentials import problems_of
+from execution.text._articles.lint import is_image_reference, lint
+from execution.text._articles.outline import parse_outline
+from execution.text._slugs import is_slug
 from execution.text.invisible_chars import suspicious_characters
-from execution.text.lint import is_image_reference, lint
-from execution.text.outline import parse_outline
 
 TITLE_CHARS_MAX: Final = 200
 LISTED_MAX: Final = 10

@@ -20,8 +20,8 @@ def is_harmless_draft(article: Article, rendering: Rendering, draft_url: str) ->
     The source and the rendering must both pass. An embed that failed now may work later, and a plugin may turn plain
     text into a script.
     """
-    from execution.text._reading.harmless import is_harmless_rendering, is_harmless_source
-    from execution.text._reading.markup import origins_of
+    from execution.text._articles.reading.harmless import is_harmless_rendering, is_harmless_source
+    from execution.text._articles.reading.markup import origins_of
 
     origins = origins_of(draft_url)
     if not origins:

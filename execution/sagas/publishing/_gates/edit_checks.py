@@ -16,10 +16,10 @@ from execution.sagas.publishing._gates.checks import article_findings
 from execution.sagas.publishing._planning.edit_summary import label_of
 from execution.sagas.publishing._steps.wordpress import draft_receipt, site_of
 from execution.sagas.publishing.params import PublishParams, article_of, base_content
-from execution.text._json_ld.documents import find_scripts
-from execution.text._markup_loss import lost_markup
-from execution.text._replacements import keeps_spans
-from execution.text.lint import lint
+from execution.text._articles.json_ld.documents import find_scripts
+from execution.text._articles.lint import lint
+from execution.text._articles.markup_loss import lost_markup
+from execution.text._articles.replacements import keeps_spans
 
 MARKUP_STRIPPED: Final = ErrorCode.MARKUP_STRIPPED
 NOTHING_TO_CHANGE: Final = "nothing_to_change"

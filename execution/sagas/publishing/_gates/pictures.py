@@ -32,10 +32,10 @@ from execution.sagas.publishing._content.pictures import (
 from execution.sagas.publishing._site.target import resolved_params, site_of
 from execution.sagas.publishing._steps.image_uploads import library_of
 from execution.sagas.publishing.params import DRAFT, PublishMode
+from execution.text._articles.notices import quote_excerpt
 from execution.text._images import INLINE_IMAGES_MAX, image_type
 from execution.text._phrases import with_agent_advice
 from execution.text._picture_advice import UPLOAD_PATH
-from execution.text.notices import quote_excerpt
 
 UNAVAILABLE: Final = "image_unavailable"
 DOWNLOADS_MAX: Final = 4

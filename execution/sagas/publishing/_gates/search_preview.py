@@ -48,7 +48,7 @@ from execution.sagas.publishing._site.search.support import (
 from execution.sagas.publishing._site.search.templates import TITLE_VARIABLE, contains, filled, framed, letters
 from execution.sagas.publishing._site.target import resolved_params, site_of
 from execution.sagas.publishing.params import PublishParams, article_of
-from execution.text.notices import quote_excerpt
+from execution.text._articles.notices import quote_excerpt
 
 _SHAPE_THE_RESULT: Final = frozenset({"title", "slug", "status", DESCRIPTION, *DEFAULTS})
 _MAY_BE_IN_THE_URL: Final = frozenset({"categories", "author", "date_gmt", "parent"})

@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from execution.ports._search import DESCRIPTION, SOCIAL, SearchResult, SearchSettings
 from execution.sagas.publishing._site.search.templates import TITLE_VARIABLE, contains, filled, letters
-from execution.text._page_head import PageHead
-from execution.text.notices import quote_excerpt
+from execution.text._articles.notices import quote_excerpt
+from execution.text._articles.page_head import PageHead
 
 PARTS: Final = {"title": "title", "description": "description", "image": "picture"}
 """The parts of a card, with their names for people."""

@@ -70,7 +70,7 @@ async def _featured_image(ports: Ports, context: StepContext, media_id: str) -> 
 
 async def _content_pictures(ports: Ports, context: StepContext, url: str, listed: set[str]) -> list[dict[str, Any]]:
     """Copy the content's pictures that are files on the site. The page gives the addresses of the others."""
-    from execution.text._reading.markup import origins_of, site_picture_url
+    from execution.text._articles.reading.markup import origins_of, site_picture_url
 
     params = PublishParams.of(context.params)
     origins = origins_of(url, params.url)

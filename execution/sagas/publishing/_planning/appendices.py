@@ -11,10 +11,10 @@ from typing import Any, Final
 
 from execution.sagas.publishing._content.content import RenderedContent, with_structured_data
 from execution.sagas.publishing._content.sources import find_sources, with_sources
-from execution.text._elements import spans_outside, without_elements
-from execution.text._json_ld.documents import find_scripts, removed_types
-from execution.text._replacements import Span, append_html, in_style_of
-from execution.text.notices import notice_listing
+from execution.text._articles.elements import spans_outside, without_elements
+from execution.text._articles.json_ld.documents import find_scripts, removed_types
+from execution.text._articles.notices import notice_listing
+from execution.text._articles.replacements import Span, append_html, in_style_of
 
 _FINDERS: Final = {"sources": find_sources, "structured_data": find_scripts}
 _REPLACED: Final = "The new structured data also replaces that of the type {}. To keep it, send both in one @graph."

@@ -22,8 +22,10 @@ from execution.sagas.publishing._planning.appendices import (
     still_kept,
     with_appendices_of,
 )
-from execution.text._cut_text import is_cut_copy
-from execution.text._replacements import (
+from execution.text._articles.escaping import escape_text
+from execution.text._articles.html_tokens import ELEMENTS, HtmlTag, tokenize_with_source
+from execution.text._articles.notices import quote_excerpt
+from execution.text._articles.replacements import (
     EditedHtml,
     ReplacementRefused,
     Span,
@@ -32,10 +34,8 @@ from execution.text._replacements import (
     check_markup,
     prepend_html,
 )
-from execution.text._search import TextSearch, searchable_text
-from execution.text.escaping import escape_text
-from execution.text.html_tokens import ELEMENTS, HtmlTag, tokenize_with_source
-from execution.text.notices import quote_excerpt
+from execution.text._articles.search import TextSearch, searchable_text
+from execution.text._cut_text import is_cut_copy
 
 CHANGES: Final = "content_is_changes"
 """An argument that marks a proposal's content as JSON with `replacements`, `prepend` and `append`."""

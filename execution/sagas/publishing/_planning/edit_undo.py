@@ -31,7 +31,7 @@ from execution.sagas.publishing._site.target import PUBLISH
 from execution.sagas.publishing.params import ATTACH_TAGS, FIND_POST, REF, PublishParams
 from execution.store._commands import artifacts
 from execution.store.connection import Connection
-from execution.text.escaping import escape_text
+from execution.text._articles.escaping import escape_text
 
 _RESTORE: Final = "restore"
 """The member of an undo's base with the `post` to go back to, the `stamps` to expect, and how fields are `shown`."""

@@ -37,17 +37,17 @@ from execution.sagas.publishing._content.content import (
 from execution.sagas.publishing._content.data_urls import extract_images
 from execution.sagas.publishing._content.picture_plan import ALT_CHARS_MAX as ALT_CHARS_MAX
 from execution.sagas.publishing._content.picture_plan import PicturePlanner
-from execution.sagas.publishing._content.slugs import explain_refused_slug, is_slug, slugify
 from execution.sagas.publishing._planning.appendices import with_appendices
 from execution.sagas.publishing._planning.edit_plan import CHANGES, plan_edit
 from execution.sagas.publishing._planning.edit_undo import plan_undo
 from execution.sagas.publishing._planning.field_plan import proposed_fields
 from execution.sagas.publishing._site.links import site_links
 from execution.sagas.publishing.params import PublishMode, PublishParams, artifact_ref
-from execution.text._article_advice import NOT_A_DRAFT
-from execution.text._as_written.quotes import curl_plain_text
+from execution.text._articles.advice import NOT_A_DRAFT
+from execution.text._articles.as_written.quotes import curl_plain_text
+from execution.text._articles.json_ld.claims import claim_warnings
 from execution.text._images import image_type
-from execution.text._json_ld.claims import claim_warnings
+from execution.text._slugs import explain_refused_slug, is_slug, slugify
 from execution.text.invisible_chars import suspicious_characters
 from execution.text.timestamps import InvalidTimestamp, format_in_zone, parse_instant, zone_named
 

@@ -14,8 +14,8 @@ from execution.core.outcomes import CannotTell, Receipt
 from execution.ports import Ports
 from execution.sagas.publishing._site.target import site_of
 from execution.sagas.publishing.params import DRAFT
-from execution.text.notices import notice_listing
-from execution.text.outline import parse_outline
+from execution.text._articles.notices import notice_listing
+from execution.text._articles.outline import parse_outline
 
 LINKS_MAX: Final = 200
 PATH_CHARS_MAX: Final = 2_048

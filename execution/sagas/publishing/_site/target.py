@@ -21,7 +21,7 @@ from execution.ports._site_extras import KeepsKeyStrategy
 from execution.sagas.publishing._site.take_over import has_path
 from execution.sagas.publishing.params import CHECK_FIELDS, DRAFT, PublishMode, PublishParams
 from execution.sagas.publishing.params import FIND_POST as FIND_POST
-from execution.text._article_advice import NOT_A_DRAFT
+from execution.text._articles.advice import NOT_A_DRAFT
 from execution.text._phrases import with_agent_advice
 
 PUBLISH: Final = "PUBLISH_WORDPRESS_POST"

@@ -52,11 +52,11 @@ from execution.sagas.publishing.params import (
     base_content,
     resolved_site_fields,
 )
-from execution.text._markup_loss import lost_markup
-from execution.text._page_head import parse_head
-from execution.text.comparison import compare_rendering, leftover_passages, same_text, shows_text
-from execution.text.notices import quote_excerpt
-from execution.text.outline import parse_outline
+from execution.text._articles.comparison import compare_rendering, leftover_passages, same_text, shows_text
+from execution.text._articles.markup_loss import lost_markup
+from execution.text._articles.notices import quote_excerpt
+from execution.text._articles.outline import parse_outline
+from execution.text._articles.page_head import parse_head
 
 PROBLEMS_SHOWN_MAX: Final = 3
 _NEXT_PAGE: Final = "<!--nextpage-->"

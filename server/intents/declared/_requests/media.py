@@ -11,7 +11,7 @@ from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._calls.check_fields import PreviewData
 from execution.core._plans.step_copies import PICTURES_MAX
 from execution.ports.artifacts import WritableArtifacts
-from execution.text._copies.sources import stored_sources, with_sources
+from execution.text._articles.copies.sources import stored_sources, with_sources
 from server.intents.declared.expressions import BadValue, Scope, as_text, evaluate, template_references
 from server.intents.declared.schema import CallTable, CheckTable, Declaration, StepTable
 

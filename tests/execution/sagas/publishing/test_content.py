@@ -18,7 +18,7 @@ from execution.sagas.publishing._content.content import (
     render,
     with_structured_data,
 )
-from execution.sagas.publishing._content.slugs import SLUG_BYTES_MAX, is_slug, slugify
+from execution.text._slugs import SLUG_BYTES_MAX, is_slug, slugify
 from execution.text.invisible_chars import escape_invisible, suspicious_characters
 
 CPU_S_MAX = 5.0

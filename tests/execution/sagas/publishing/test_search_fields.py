@@ -5,7 +5,7 @@ import pytest
 from execution.ports._post_fields import field_hash
 from execution.ports._search import RANK_MATH, SearchSettings
 from execution.sagas.publishing._site.search.head_check import ExpectedHead
-from execution.text._page_head import parse_head
+from execution.text._articles.page_head import parse_head
 from server.agent_api.arguments import ProposePublish, parse_arguments
 from server.agent_api.errors import GatewayRefused
 from server.agent_api.request import publish_proposal

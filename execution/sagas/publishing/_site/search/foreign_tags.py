@@ -10,7 +10,7 @@ from typing import Any
 
 from execution.ports._search import CANONICAL, DESCRIPTION, INDEX, TITLE, SearchSettings, same_url
 from execution.sagas.publishing._site.search.templates import contains, is_rendering, letters
-from execution.text._page_head import PageHead
+from execution.text._articles.page_head import PageHead
 
 
 def foreign_values(settings: SearchSettings, head: PageHead, title: str, urls: Collection[str]) -> dict[str, Any]:

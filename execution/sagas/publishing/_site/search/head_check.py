@@ -11,9 +11,9 @@ from execution.ports._search import CANONICAL, DESCRIPTION, INDEX, RANK_MATH, TI
 from execution.sagas.publishing._site.search.field_effects import effect_keys
 from execution.sagas.publishing._site.search.foreign_tags import foreign_values
 from execution.sagas.publishing._site.search.templates import contains, framed, is_rendering, letters
-from execution.text._page_head import PageHead
-from execution.text.comparison import shows_text
-from execution.text.notices import quote_excerpt
+from execution.text._articles.comparison import shows_text
+from execution.text._articles.notices import quote_excerpt
+from execution.text._articles.page_head import PageHead
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

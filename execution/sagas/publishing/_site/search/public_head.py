@@ -15,9 +15,9 @@ from execution.sagas.publishing._content.content import plain_text
 from execution.sagas.publishing._site.field_lookup import FieldRefused, require_read_result
 from execution.sagas.publishing._site.search.foreign_tags import foreign_values
 from execution.sagas.publishing.params import PublishParams
-from execution.text._page_head import PageHead, parse_head
+from execution.text._articles.notices import quote_excerpt
+from execution.text._articles.page_head import PageHead, parse_head
 from execution.text._phrases import with_agent_advice
-from execution.text.notices import quote_excerpt
 
 UPDATE_PLUGIN: Final = (
     "Remit's WordPress plugin is outdated. Ask the user to run `remit init --wordpress URL` and upload the new "

@@ -29,8 +29,8 @@ from execution.ports._search import (
 from execution.sagas.publishing._site.field_lookup import FieldRefused, require_read_result
 from execution.sagas.publishing._site.search.public_head import UPDATE_PLUGIN, refuse_foreign_values
 from execution.sagas.publishing.params import PublishParams, proposed_seo
+from execution.text._articles.notices import quote_excerpt
 from execution.text._phrases import with_agent_advice
-from execution.text.notices import quote_excerpt
 
 _INSTALL: Final = (
     "That needs Remit's WordPress plugin. Ask the user to upload wordpress/remit.zip from the Remit home under "

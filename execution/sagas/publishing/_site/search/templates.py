@@ -7,7 +7,7 @@ from html import escape
 from typing import Final
 
 from execution.ports._search import AIOSEO, SEO_FRAMEWORK, SLIM_SEO, VARIABLE, SearchSettings
-from execution.text.comparison import same_text
+from execution.text._articles.comparison import same_text
 
 TITLE_VARIABLE: Final = re.compile(r"%%(?:post_)?title%%|%title%|#post_title\b|\{\{ *post\.title *\}\}")
 _AIOSEO_TAGS: Final = (
