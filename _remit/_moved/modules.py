@@ -372,6 +372,8 @@ MOVED: Final[Mapping[str, str]] = {
     "server.intents.declared._mcp_stdio": "adapters.upstream._mcp_stdio",
     "server.intents.declared._sign_ins": "adapters.upstream.sign_ins",
     "server.intents.declared.mcp_client": "adapters.upstream.mcp_client",
+    "server.intents.provisioning.world": "server._simulation.provisioning",
+    "server.intents.worlds": "server._simulation.worlds",
     "server.issuing": "server._access.tokens",
     "server.journal": "server._connections.journal",
     "server.listeners": "server.configuration.listeners",

@@ -69,10 +69,10 @@ from execution.store._commands import units
 from execution.store._commands.registry import load_saga, locks_of, newest_generation
 from execution.store.errors import LocksHeld
 from execution.views.status import build_status
-from server.intents._database_worlds.batches import BatchWorld
-from server.intents._database_worlds.requests import RequestWorld
-from server.intents._database_worlds.schedule import RestoreWorld, RetryWorld
-from server.intents._handover_world import HandoverWorld
+from server._simulation.databases.batches import BatchWorld
+from server._simulation.databases.requests import RequestWorld
+from server._simulation.databases.schedule import RestoreWorld, RetryWorld
+from server._simulation.handover import HandoverWorld
 
 Patch = pytest.MonkeyPatch
 SEEDS_MAX: Final = 2_000

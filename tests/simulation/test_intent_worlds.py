@@ -10,9 +10,9 @@ from execution.simulation.intents.orders import OrderWorld
 from execution.simulation.intents.schedule import IntentSchedule
 from execution.simulation.monitors.witness import Invariant
 from execution.simulation.report import run_all_schedules, run_seeds
-from server.intents._database_worlds.batches import BatchWorld
-from server.intents._database_worlds.schedule import RestoreWorld, RetryWorld
-from server.intents.worlds import WORLDS
+from server._simulation.databases.batches import BatchWorld
+from server._simulation.databases.schedule import RestoreWorld, RetryWorld
+from server._simulation.worlds import WORLDS
 from tests.simulation.mutants import runs_a_rolled_back_plan_again
 from tests.support.engine.mutants import (
     INTENT_MUTANTS,

@@ -8,7 +8,7 @@ from execution.simulation.report import (
     split_schedules,
     world_name,
 )
-from server.intents.worlds import WORLDS
+from server._simulation.worlds import WORLDS
 from tests.soak.keeping import Kept
 
 

@@ -4,7 +4,7 @@ import itertools
 from collections import Counter
 
 from execution.simulation.report import ALL, world_name
-from server.intents.worlds import WORLDS
+from server._simulation.worlds import WORLDS
 from tests.crash.child import Place, Trap
 from tests.crash.rounds import LATER_WRITES
 from tests.soak.__main__ import ROUNDS, SEEDS, planned

@@ -174,7 +174,7 @@ def simulate(
     """
     from execution.simulation.report import ALL, report_json, report_lines, run_all_schedules
     from execution.simulation.scenario import WorldKind
-    from server.intents.worlds import WORLDS
+    from server._simulation.worlds import WORLDS
 
     known = (ALL, *WorldKind, *(each.name for each in WORLDS))
     if world not in known:

@@ -25,10 +25,10 @@ from execution.store._approvals import pending
 from execution.store._commands import registry
 from execution.store.opening import open_store
 from execution.views.status import StatusReader
+from server._simulation.databases.agent_undo import AgentUndoWorld
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
-from server.intents._database_worlds.agent_undo import AgentUndoWorld
 from server.machine import SystemClock
 from tests.server.console.visitor import Visitor, text
 from tests.support.connectors import call

@@ -45,11 +45,11 @@ from execution.store._commands import outcome_queue
 from execution.store._commands import turns as stored_turns
 from execution.store._objects import writers
 from remit.orders.memory import MemoryShop
+from server._simulation.databases import connector_schedule
+from server._simulation.databases.agent_undo import AgentUndoWorld
+from server._simulation.databases.stale_reads import StaleReadWorld
+from server._simulation.databases.turns import TurnWorld
 from server.agent_api._repeats import repeated_calls
-from server.intents._database_worlds import connector_schedule
-from server.intents._database_worlds.agent_undo import AgentUndoWorld
-from server.intents._database_worlds.stale_reads import StaleReadWorld
-from server.intents._database_worlds.turns import TurnWorld
 
 NO_ROWS = ("SELECT 1 WHERE 0", ())
 

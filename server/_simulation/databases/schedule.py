@@ -27,16 +27,16 @@ from execution.simulation.intents.world import FinishedProposal
 from execution.simulation.loop import SimulatedProcess
 from execution.store._commands.deliveries import record_delivery
 from execution.store.writer import Store
-from server.agent_api._queries.reads import ReadService
-from server.agent_api._repeats.repeated_calls import RepeatedCalls
-from server.intents._database_worlds.checker import Checker, statement_of
-from server.intents._database_worlds.connector_schedule import (
+from server._simulation.databases.checker import Checker, statement_of
+from server._simulation.databases.connector_schedule import (
     REPEATING_AGENT,
     ConnectorSchedule,
     awaits_approval,
     needs_person,
 )
-from server.intents._database_worlds.shop import STATEMENTS, Commit, Shop
+from server._simulation.databases.shop import STATEMENTS, Commit, Shop
+from server.agent_api._queries.reads import ReadService
+from server.agent_api._repeats.repeated_calls import RepeatedCalls
 
 _QUOTAS: Final = ReadQuotas(reads_per_hour=1_000, bytes_per_hour=1_000_000)
 _COMMITS_PER_CALL: Final = 12

@@ -12,7 +12,7 @@ from execution.core._decisions.restored_steps import STATE_NOT_RECORDED
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import EffectClass, State
 from execution.simulation.monitors.witness import Invariant
-from server.intents._database_worlds.stock import ROWS, BatchCommit
+from server._simulation.databases.stock import ROWS, BatchCommit
 
 
 class BatchChecker:

@@ -22,10 +22,10 @@ from execution.simulation.monitors.witness import Invariant
 from execution.store._reads import reads
 from execution.store.connection import Connection
 from execution.store.writer import Store
+from server._simulation.databases.shop import Commit
+from server._simulation.databases.turns import TurnSchedule, TurnWorld
 from server.agent_api._queries.reads import ReadService
 from server.agent_api._repeats.repeated_calls import RepeatedCalls
-from server.intents._database_worlds.shop import Commit
-from server.intents._database_worlds.turns import TurnSchedule, TurnWorld
 
 _ACCOUNT: Final = ("account", 1)
 _EXACT_READ: Final = "SELECT balance FROM account WHERE id = 1"

@@ -33,9 +33,9 @@ from execution.simulation.monitors.witness import Invariant
 from execution.store._approvals import rule_usage
 from execution.store._commands import acts
 from execution.store.writer import Store
-from server.intents._database_worlds.checker import statement_of
-from server.intents._database_worlds.connector_schedule import ConnectorSchedule, awaits_approval, needs_person
-from server.intents._database_worlds.shop import STATEMENTS, Cell, Commit, Shop
+from server._simulation.databases.checker import statement_of
+from server._simulation.databases.connector_schedule import ConnectorSchedule, awaits_approval, needs_person
+from server._simulation.databases.shop import STATEMENTS, Cell, Commit, Shop
 
 _AGENTS: Final = ("agent:ada", "agent:bob", "agent:cy")
 _SET: Final = "UPDATE account SET balance = -{number}0 WHERE id = {row}"

@@ -11,7 +11,7 @@ from execution.core._plans.groups import is_group, link_of, progress_of
 from execution.core.command import SagaState
 from execution.core.states import AttemptSettlement, State
 from execution.simulation.monitors.witness import Invariant
-from server.intents._database_worlds.shop import Cell, Commit
+from server._simulation.databases.shop import Cell, Commit
 
 
 @dataclass(slots=True, kw_only=True)

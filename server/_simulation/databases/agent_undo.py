@@ -41,8 +41,8 @@ from execution.simulation.monitors.witness import Invariant
 from execution.store._access import authority
 from execution.store._commands import acts
 from execution.store.writer import Store
-from server.intents._database_worlds.connector_schedule import ConnectorSchedule, awaits_approval, needs_person
-from server.intents._database_worlds.shop import STATEMENTS, Cell, Commit, Shop
+from server._simulation.databases.connector_schedule import ConnectorSchedule, awaits_approval, needs_person
+from server._simulation.databases.shop import STATEMENTS, Cell, Commit, Shop
 
 _COLLEAGUE: Final = replace(AGENT, principal="agent:colleague", decision_id="colleague")
 _REVOCATIONS: Final = (

@@ -21,9 +21,9 @@ from execution.simulation.loop import SimulatedProcess
 from execution.simulation.monitors.witness import Invariant
 from execution.simulation.seeded_machine import seeded_random
 from execution.store.writer import Store
-from server.intents._database_worlds.batch_checker import BatchChecker
-from server.intents._database_worlds.connector_schedule import REPEATING_AGENT, ConnectorSchedule, needs_person
-from server.intents._database_worlds.stock import INCREMENT, ROWS, Stock
+from server._simulation.databases.batch_checker import BatchChecker
+from server._simulation.databases.connector_schedule import REPEATING_AGENT, ConnectorSchedule, needs_person
+from server._simulation.databases.stock import INCREMENT, ROWS, Stock
 
 _SCRIPTS: Final = (
     "",

@@ -13,14 +13,14 @@ from execution.simulation.intents._outcomes import OutcomeWorld
 from execution.simulation.intents.nested import NestedWorld
 from execution.simulation.intents.orders import OrderWorld
 from execution.simulation.intents.world import IntentWorld
-from server.intents._database_worlds.agent_undo import AgentUndoWorld
-from server.intents._database_worlds.batches import BatchWorld
-from server.intents._database_worlds.requests import RequestWorld
-from server.intents._database_worlds.schedule import RestoreWorld, RetryWorld
-from server.intents._database_worlds.stale_reads import StaleReadWorld
-from server.intents._database_worlds.turns import TurnWorld
-from server.intents._handover_world import HandoverWorld
-from server.intents.provisioning.world import ProvisioningWorld
+from server._simulation.databases.agent_undo import AgentUndoWorld
+from server._simulation.databases.batches import BatchWorld
+from server._simulation.databases.requests import RequestWorld
+from server._simulation.databases.schedule import RestoreWorld, RetryWorld
+from server._simulation.databases.stale_reads import StaleReadWorld
+from server._simulation.databases.turns import TurnWorld
+from server._simulation.handover import HandoverWorld
+from server._simulation.provisioning import ProvisioningWorld
 
 WORLDS: Final[tuple[type[IntentWorld], ...]] = (
     OrderWorld,

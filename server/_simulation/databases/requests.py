@@ -24,13 +24,13 @@ from execution.simulation.intents.schedule import IntentSchedule, ScheduledWorld
 from execution.simulation.intents.world import FinishedProposal
 from execution.simulation.monitors.witness import Invariant
 from execution.store.writer import Store
-from server.intents._database_worlds.connector_schedule import (
+from server._simulation.databases.connector_schedule import (
     REPEATING_AGENT,
     ConnectorSchedule,
     awaits_approval,
     needs_person,
 )
-from server.intents._database_worlds.shop import STATEMENTS, Commit, Shop
+from server._simulation.databases.shop import STATEMENTS, Commit, Shop
 
 _WORDINGS: Final = 3
 _TRIES: Final = 3
