@@ -21,14 +21,16 @@ TESTS ?=
 RECORDED = $(BIN)/python -m pytest -n $(JOBS) --record=build/passed
 # What can differ between releases: SQL, logins and backups. CI runs races, faults and random histories only on Debian's.
 POSTGRESQL_TESTS := \
-  $(addprefix tests/adapters/database/test_,connection.py reads.py setup.py setup_roles.py write_postgresql.py write_statements.py) \
-  tests/adapters/database/test_silent_connections.py \
+  $(addprefix tests/adapters/database/connection/test_,connection.py silent_connections.py) \
+  $(addprefix tests/adapters/database/setup/test_,setup.py setup_roles.py) \
+  $(addprefix tests/adapters/database/write/test_,write_postgresql.py write_statements.py) \
+  tests/adapters/database/reads/test_reads.py \
   $(addprefix tests/recovery/test_,move_to_postgresql.py postgresql_restore.py) \
   $(addprefix tests/server/connections/test_,password_rotation.py postgresql_home.py) \
   $(addprefix tests/conformance/test_,bus.py shared_limits.py store.py)
 DISTANCE_TESTS := \
-  $(patsubst %,tests/adapters/database/test_%.py,distance end_to_end pages plans write_cases) \
-  tests/adapters/database/batches/test_commands.py \
+  $(patsubst %,tests/adapters/database/test_%.py,distance end_to_end plans) \
+  $(addprefix tests/adapters/database/,batches/test_commands.py review/test_pages.py write/test_write_cases.py) \
   $(patsubst %,tests/adapters/kubernetes/test_%.py,end_to_end engine plans)
 ALL_POSTGRESQL_TESTS := tests/adapters/database tests/recovery tests/execution/store tests/cluster/test_operations.py \
   tests/conformance/test_postgresql_races.py $(filter tests/server/% tests/conformance/%,$(POSTGRESQL_TESTS))
