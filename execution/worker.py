@@ -17,6 +17,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from execution._standard_hooks import STANDARD_HOOKS
 from execution.bus._signals import FAST_POLL_S, Signals
 from execution.bus.memory import MemoryBus
 from execution.bus.network import NetworkBus
@@ -132,6 +133,7 @@ class Worker:
             admit=self._backlogs.admit,
             note_place=self._backlogs.note_place,
             size_limits=size_limits,
+            hooks=STANDARD_HOOKS,
         )
 
     @property

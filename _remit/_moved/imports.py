@@ -130,12 +130,27 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "typing:Any",
         "weakref:WeakValueDictionary",
     ),
-    "execution.engine.orchestrator": ("execution.core.states:Phase",),
+    "execution.engine.attempts": (
+        "execution._plans.approval:verify_group_approval",
+        "execution.core.follow_up:step_link_of",
+    ),
+    "execution.engine.gates": ("execution._plans.approval:approve_by_group",),
+    "execution.engine.orchestrator": (
+        "execution._plans.gates:run_group_gate",
+        "execution._plans.restored_state:settle_restored_plan",
+        "execution.core._plans.groups:progress_of",
+        "execution.core.follow_up:ADDED_STEPS",
+        "execution.core.follow_up:step_link_of",
+        "execution.core.states:Phase",
+    ),
     "execution.engine.reauthorization": (
         "execution.engine.leased_saga:LeasedSaga",
         "execution.engine.leased_saga:WorkerContext",
     ),
-    "execution.engine.rulings": ("execution.core._calls.readings:STATE_UNCLEAR",),
+    "execution.engine.rulings": (
+        "execution._plans.restored_state:objection_to_continuing",
+        "execution.core._calls.readings:STATE_UNCLEAR",
+    ),
     "execution.policy.risk": (
         "dataclasses:replace",
         "execution.proposal:Proposer",

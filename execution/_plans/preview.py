@@ -277,9 +277,7 @@ async def _described_call(
     preview = Preview(diff=shown.diff, fields=shown.fields, warnings=shown.warnings)
     if ADDED_STEPS not in call.params:
         return preview
-    from execution._added_steps.preview import preview_added_steps  # most sites have none
-
-    steps = await preview_added_steps(env, group, intent, _context(env, group, call, {}), call.proposal)
+    steps = await env.hooks.follow_ups.preview(env, group, intent, _context(env, group, call, {}), call.proposal)
     return steps if isinstance(steps, CannotTell) else replace(preview, added_steps=steps)
 
 

@@ -1,4 +1,4 @@
-"""Records the state of a command's objects when a person is asked, and compares a restored plan with that record.
+"""Compares a restored plan with the state that its objects had when a person was asked.
 
 A plan's calls have no rows until their turn, so a restored journal has nothing to look up for those that ran after the
 backup. If every object is as the journal expects, either none of them has run, or they ran and were rolled back. A plan
@@ -9,16 +9,14 @@ unnoticed. It cannot continue if a call that the journal lists as finished was r
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any, Final, Protocol, runtime_checkable
+from typing import Final, Protocol, runtime_checkable
 
 from execution._plans.preview import find_change
 from execution.admission._groups import StoredCall
-from execution.core._calls.attachments import AttachmentKind
-from execution.core._calls.readings import Reading, Readings, from_document, to_document
-from execution.core._calls.undo import undoes
+from execution.core._calls.readings import Reading, Readings, from_document
 from execution.core._decisions.restored_steps import NOTHING_CHANGED, STATE_CHANGED
 from execution.core._plans.groups import (
     RESTORED,
@@ -27,14 +25,13 @@ from execution.core._plans.groups import (
     progress_of,
 )
 from execution.core._root_context import root_context
-from execution.core.command import Approval, Review, SagaState, StepContext
-from execution.core.definition import SagaDefinition, StepDefinition
+from execution.core.command import Review, SagaState
 from execution.core.events import canonical
-from execution.core.next_action import Next, close_reviews
+from execution.core.next_action import close_reviews
 from execution.core.outcomes import CannotTell
 from execution.core.states import ApprovalState, State, Verdict
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine._renewals import offer_renewal
+from execution.engine._proposed_state import read_objects
 from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.ports import Ports
 from execution.store._commands import registry
@@ -80,19 +77,6 @@ class _Comparison:
     changed: list[int]
     reversed: list[int]
     unknown: list[int]
-
-
-async def ask_person(drive: LeasedSaga, request: Approval, record: Callable[[UnitOfWork, Approval], None]) -> Next:
-    """Record the approval request with the state of the command's objects. If that cannot be read, only ask."""
-    readings = await drive.with_heartbeat(_read_proposed_state(drive))
-    request = await offer_renewal(drive, request)
-
-    def journal_request(draft: UnitOfWork) -> None:
-        record(draft, request)
-        if readings:
-            draft.attach(draft.root.command_id, AttachmentKind.PROPOSED, {"readings": to_document(readings)})
-
-    return await drive.commit(journal_request)
 
 
 async def settle_restored_plan(env: WorkerContext, saga: SagaState) -> UnitOfWork | None:
@@ -169,29 +153,7 @@ def _is_restore_review(saga: SagaState, review: Review) -> bool:
     return is_group(saga.root) and review.closed_at_ms is None and review.cause == RESTORED
 
 
-async def _read_proposed_state(drive: LeasedSaga) -> Readings:
-    saga = drive.saga
-    if is_group(saga.root):
-        found = await _read_plan(drive.env, saga)
-    elif undoes(saga.root) or any(attempt.request_digest for attempt in saga.attempts):
-        return {}  # the original command or the attempt has readings already
-    else:
-        found = await _read_objects(drive.env, drive.definition, drive.context(saga.members[-1].command_id))
-    return {} if isinstance(found, CannotTell) else found
-
-
-async def _read_objects(
-    env: WorkerContext, definition: SagaDefinition[Any], context: StepContext
-) -> Readings | CannotTell:
-    """Return no readings unless they can tell whether the whole command has run."""
-    steps = [part for part in definition.parts if isinstance(part, StepDefinition) and part.when(context.params)]
-    read = steps[0].action.read_state if steps else None
-    if read is None or any(step.action.read_state is None for step in steps):
-        return {}
-    return await env.performer.read(read(env.performer.ports, context), context)
-
-
-async def _read_plan(env: WorkerContext, plan: SagaState) -> Readings | CannotTell:
+async def read_plan(env: WorkerContext, plan: SagaState) -> Readings | CannotTell:
     """Return the digests of every call's objects as they are now, whatever the earlier calls will make of them."""
     group = plan.root
     digests = [call["sha256"] for call in calls_to_run(plan)]
@@ -205,7 +167,7 @@ async def _read_plan(env: WorkerContext, plan: SagaState) -> Readings | CannotTe
             continue
         context = root_context(group, env.installation, call.params, {})
         context = replace(context, site=call.proposal.site, generation=call.generation)
-        found = await _read_objects(env, intent.definition, context)
+        found = await read_objects(env, intent.definition, context)
         if isinstance(found, CannotTell):
             return found
         for name, each in found.items():
@@ -233,7 +195,7 @@ def _load_record(saga: SagaState, conn: Connection) -> _PlanRecord | None:
 
 async def _compare_plan(env: WorkerContext, plan: SagaState, record: _PlanRecord) -> _Comparison | CannotTell:
     """Finished calls are compared too, because the lost history may have rolled them back."""
-    now = await _read_plan(env, plan) if record.proposed else {}
+    now = await read_plan(env, plan) if record.proposed else {}
     if isinstance(now, CannotTell):
         return now
     comparison = _Comparison(changed=[], reversed=[], unknown=[])

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 
-from execution._plans.gates import preview_plan_again
 from execution.core._calls.waivers import waiving
 from execution.core._decisions.apply import gate_of, record_message, record_receipt, void_approvals
 from execution.core._decisions.stale_approvals import STALE, WAIVED, has_stale_approval, is_untouched, needs_new_preview
@@ -61,7 +60,7 @@ async def preview_again(leased: LeasedSaga, step_id: str) -> Next | None:
     if not (needs_new_preview(leased.saga) and _is_approved_by_preview(leased, step_id)):
         return None
     if is_group(leased.saga.root):
-        return await preview_plan_again(leased, step_id)
+        return await leased.env.hooks.composite.preview_again(leased, step_id)
     async with leased.throttle_permit(step_id, urgent=False):
         for part in leased.definition.parts:
             if isinstance(part, CheckGate) and (next_action := await _check_again(leased, step_id, part)):

@@ -4,30 +4,22 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Mapping
-from functools import partial
 from typing import Any, Final
 
-from execution._plans.preview import Preview
 from execution.core._calls.attachments import full_subject, unsealed_plan
 from execution.core._calls.undo import undoes
 from execution.core._decisions.apply import gate_of
 from execution.core._plans.groups import (
     Reversibility,
-    calls_of_steps,
     is_group,
     link_of,
-    listed_calls,
-    progress_of,
 )
-from execution.core.command import Approval, Command, parse_params
+from execution.core.command import Approval
 from execution.core.outcomes import Receipt
 from execution.core.states import ApprovalState
 from execution.engine.leased_saga import LeasedSaga
 from execution.policy._people import is_built_in, system_of
 from execution.policy._size_limits import CallSize, measure_call, why_two_approvers
-from execution.store._commands import registry
-from execution.store._commands.groups import load_documents
-from execution.store.connection import Connection
 from execution.store.errors import FenceRefusalReason, FenceRefused
 
 _LOG: Final = logging.getLogger("remit.approvers")
@@ -35,17 +27,19 @@ _LOG: Final = logging.getLogger("remit.approvers")
 
 async def reason_for_two(drive: LeasedSaga, subject: Mapping[str, Any] | None) -> str | None:
     """Return why the command with this subject needs two approvers, or None. A call needs two if its plan does."""
-    root, limits, store = drive.saga.root, drive.env.size_limits(), drive.env.store
+    root = drive.saga.root
+    limits = drive.env.size_limits()
+    composite = drive.env.hooks.composite
     link = link_of(root)
     if not limits or is_built_in(root.command_type) or (link is not None and link.rollback):
         return None
     if is_group(root):
-        calls = await store.hot(partial(_measure_plan, root, subject or {}))
+        calls = await composite.measure(drive, subject or {})
         return why_two_approvers(limits, calls, is_plan=True)
     own = why_two_approvers(limits, [_measure_command(drive, subject)], is_plan=False)
     if own or link is None:
         return own
-    calls = await store.read_for_fence(partial(_measure_running_plan, link.group_id))
+    calls = await composite.measure_running(drive.env, link.group_id)
     return why_two_approvers(limits, calls, is_plan=True)
 
 
@@ -75,7 +69,7 @@ def _measure_command(drive: LeasedSaga, subject: Mapping[str, Any] | None) -> Ca
     root = drive.saga.root
     system = system_of(root.command_type, root.site)
     if subject is None:
-        return _unmeasured(system)
+        return unmeasured(system)
     results = subject.get("facts", {})
     receipts = {gate: Receipt(resource_id="", data=result["data"]) for gate, result in results.items()}
     is_undo, support = bool(undoes(root)), drive.env.catalog.intents[drive.definition.intent].undo
@@ -84,29 +78,6 @@ def _measure_command(drive: LeasedSaga, subject: Mapping[str, Any] | None) -> Ca
     return measure_call(system, results, is_final=is_final, is_undo=is_undo)
 
 
-def _measure_running_plan(group_id: str, conn: Connection) -> list[CallSize]:
-    group = registry.load_saga(conn, group_id)
-    signed = (each for each in group.approvals if each.approval_id == progress_of(group).approval_id)
-    return _measure_plan(group.root, next((parse_params(each.subject) for each in signed), {}), conn)
-
-
-def _measure_plan(group: Command, subject: Mapping[str, Any], conn: Connection) -> list[CallSize]:
-    digests = [step["preview"] for step in subject.get("steps", ())]
-    documents, sizes = load_documents(conn, digests), []
-    for index, call in enumerate(calls_of_steps(listed_calls(group), subject.get("steps", ()))):
-        if is_built_in(call["definition"]):
-            continue
-        system = system_of(call["definition"], call["site"])
-        if (document := documents.get(digests[index]) if index < len(digests) else None) is None:
-            sizes.append(_unmeasured(system))
-            continue
-        preview, is_undo = Preview.of(document), call["tool"] == "propose_undo"
-        sizes.append(
-            measure_call(system, preview.results, is_final=preview.undo == Reversibility.FINAL, is_undo=is_undo)
-        )
-    return sizes
-
-
-def _unmeasured(system: str) -> CallSize:
+def unmeasured(system: str) -> CallSize:
     """A call whose preview is missing exceeds every limit."""
     return CallSize(system=system, is_uncounted=True, may_delete=True, is_final=True)

@@ -20,8 +20,5 @@ async def has_persons_authority(leased: LeasedSaga) -> bool:
         return False
     if step_link_of(root) is None:
         return True
-
-    from execution._added_steps.approval import is_signed_step  # most sites have no added steps
-
     # Only a row links a step to its article, so any command could claim to follow the undo.
-    return await is_signed_step(leased)
+    return await leased.env.hooks.follow_ups.is_signed(leased)

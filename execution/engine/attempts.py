@@ -20,13 +20,11 @@ whose fence committed before the revocation is not recalled. `_build_fence` list
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution._plans.approval import verify_group_approval
 from execution.core._calls.attachments import AttachmentKind
 from execution.core._calls.batches import reported_progress, since_last_batch
 from execution.core._calls.order import SHIFTED_BY
@@ -56,7 +54,6 @@ from execution.core._plans.groups import link_of
 from execution.core.command import Attempt, SagaState
 from execution.core.definition import Action, Forward
 from execution.core.events import FactType
-from execution.core.follow_up import step_link_of
 from execution.core.next_action import Next
 from execution.core.outcomes import (
     CannotTell,
@@ -77,6 +74,7 @@ from execution.core.states import AttemptCause, AttemptSettlement, Blocker, Effe
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import Authorization, Fence, UnitOfWork
 from execution.engine._context_switches import end_waiting_for_write
+from execution.engine._hooks import ApprovalCheck
 from execution.engine._long_previews import run_preview
 from execution.engine._own_changes import preview_after_own_change
 from execution.engine._renewals import renewed_until_ms, should_ask_again
@@ -350,7 +348,7 @@ async def _run_attempt(
         decision, lookup = await _lookup_before_send(leased, command_id, action)
         if not decision.proceed:
             return await _record_decision(leased, command_id, decision, lookup)
-    post = await _read_post_of_added_step(leased, command_id)
+    check = await _prepare_approval_check(leased, command_id)
 
     # 2. Connect, before the fence and never after it. A process that stalls just before it writes then finds that the
     # server has closed the connection, instead of opening a new one and writing late. An action that uses an SDK
@@ -372,7 +370,7 @@ async def _run_attempt(
         # Later lookups may show the same old failure, which must not be taken for this attempt's.
         attempt = replace(attempt, cause=AttemptCause.AFTER_FAILURE)
     try:
-        await _commit_attempt_before_sending(leased, attempt, prepared, lookup, turn, post, is_repair=is_repair)
+        await _commit_attempt_before_sending(leased, attempt, prepared, lookup, turn, check, is_repair=is_repair)
     except FenceRefused as refused:
         if await _load_new_authorization(leased, attempt, refused):
             return None
@@ -392,13 +390,12 @@ async def _run_attempt(
     return await _send_and_record_response(leased, attempt, prepared, stamp)
 
 
-async def _read_post_of_added_step(leased: LeasedSaga, command_id: str) -> Mapping[str, Any] | CannotTell | None:
-    """Return what the fence of an added step must know about its article's post. Other writes need nothing."""
-    if step_link_of(leased.saga.root) is None or leased.saga.member(command_id).compensates is not None:
-        return None
-    from execution._added_steps.outdated.live_post import read_live_post  # most sites have no added steps
-
-    return await read_live_post(leased, command_id)
+async def _prepare_approval_check(leased: LeasedSaga, command_id: str) -> ApprovalCheck:
+    """Return the check for an approval that no person gave for this command. Its source may read a system first."""
+    source = leased.env.hooks.approval_source(leased.saga.root)
+    if source is None:
+        return partial(verify_rule_approval, leased)
+    return await source.prepare_check(leased, command_id)
 
 
 async def _load_new_authorization(leased: LeasedSaga, attempt: Attempt, refused: FenceRefused) -> bool:
@@ -414,10 +411,9 @@ async def _load_new_authorization(leased: LeasedSaga, attempt: Attempt, refused:
 
 async def _handle_refusal(leased: LeasedSaga, step_id: str, refused: FenceRefused) -> Next:
     """Ask for a new approval if that can renew an expired grant. Otherwise journal the refusal."""
-    if step_link_of(leased.saga.root):
-        from execution._added_steps.outdated.fence import handle_article_refusal  # most sites have no added steps
-
-        handled = await handle_article_refusal(leased, step_id, refused)
+    source = leased.env.hooks.approval_source(leased.saga.root)
+    if source is not None:
+        handled = await source.handle_refusal(leased, step_id, refused)
         if isinstance(handled, Refused):
             return await _record_unsent(leased, step_id, handled, None)
         if handled is not None:
@@ -460,7 +456,7 @@ async def _commit_attempt_before_sending(
     prepared: Prepared,
     lookup: PreSendLookup | None,
     turn: Turn,
-    post: Mapping[str, Any] | CannotTell | None,
+    check_derived_approval: ApprovalCheck,
     *,
     is_repair: bool,
 ) -> None:
@@ -468,17 +464,8 @@ async def _commit_attempt_before_sending(
     # Anyone who can write to the database can mark a row as approved, so the evidence is verified for every attempt.
     await check_approval_not_withdrawn(leased, attempt.command_id)
     await check_second_approver(leased, attempt.command_id)
-    # An approval may derive from a plan's, an article's or a rule. The guard checks that again inside the transaction.
-    if link_of(leased.saga.root):
-        derived_approval_id, guard = await verify_group_approval(leased)
-    elif step_link_of(leased.saga.root):
-        from execution._added_steps.approval import verify_article_approval  # most sites have no added steps
-        from execution._added_steps.outdated.fence import with_article_check
-
-        derived_approval_id, guard = await verify_article_approval(leased)
-        guard = with_article_check(leased, attempt.command_id, guard, post)
-    else:
-        derived_approval_id, guard = await verify_rule_approval(leased)
+    # An approval may derive from another command's or from a rule. The guard checks that again inside the transaction.
+    derived_approval_id, guard = await check_derived_approval()
     receipts = leased.receipts(attempt.command_id).values()
     limit_problem = await command_limit_problem(leased.env, leased.saga.root, receipts)
     renewal_end_ms = await renewed_until_ms(leased.env, leased.saga)

@@ -17,8 +17,6 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution._plans.approval import approve_by_group
-from execution._plans.restored_state import ask_person
 from execution.core._calls.attachments import AGENT_REASON, SEALED, full_params, split_off_erasable_subject
 from execution.core._calls.preview_limit import TOO_LARGE
 from execution.core._calls.requests import REQUEST_FIELDS
@@ -45,6 +43,7 @@ from execution.core.states import ApprovalState, Blocker, CommandKind, Phase, Re
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine._long_previews import run_preview
+from execution.engine._proposed_state import ask_person
 from execution.engine._revisions import read_revision
 from execution.engine._stale_reads.previews import check_with_reads
 from execution.engine._two_approvers import reason_for_two
@@ -238,10 +237,9 @@ async def _create_approval_request(leased: LeasedSaga, command_id: str) -> Next:
     _report_read_to_throttle(leased, command_id, subject)
     await _store_attached_texts(leased, subject)
     if ADDED_STEPS in leased.plan:
-        from execution._added_steps.preview import preview_added_steps  # most sites have none
-
         intent = leased.env.catalog.intents[leased.definition.intent]
-        steps = await leased.with_heartbeat(preview_added_steps(leased.env, leased.saga.root, intent, context, subject))
+        previewing = leased.env.hooks.follow_ups.preview(leased.env, leased.saga.root, intent, context, subject)
+        steps = await leased.with_heartbeat(previewing)
         if isinstance(steps, CannotTell):
             return await retry_approval_request(leased, command_id, steps)
         subject[ADDED_STEPS] = steps
@@ -258,12 +256,9 @@ async def _create_approval_request(leased: LeasedSaga, command_id: str) -> Next:
         subject[REASON_FIELD] = two_approvers_reason
 
     request = _new_request(leased, command_id, subject, digest)
-    if link_of(leased.saga.root) is not None:
-        return await approve_by_group(leased, request, _record_request)
-    if step_link_of(leased.saga.root) is not None:
-        from execution._added_steps.approval import approve_by_article
-
-        decided = await approve_by_article(leased, request, _record_request)
+    source = leased.env.hooks.approval_source(leased.saga.root)
+    if source is not None:
+        decided = await source.approve(leased, request, _record_request)
         return await retry_approval_request(leased, command_id, decided) if isinstance(decided, CannotTell) else decided
     may_have_rule = (gate.covers and not is_step_run(leased.saga.root)) or saves_draft(leased.saga.root)
     if may_have_rule and not is_group(leased.saga.root) and not two_approvers_reason:

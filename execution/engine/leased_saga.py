@@ -29,6 +29,7 @@ from execution.core.outcomes import CannotTell, LookupResult, Receipt, WriteOutc
 from execution.core.states import CommandKind
 from execution.core.unit_of_work import Authorization, CommitUnit, UnitOfWork
 from execution.core.windows import FreezeWindows
+from execution.engine._hooks import Hooks, load_standard_hooks
 from execution.engine._slow_systems import LookupTimes
 from execution.engine.observer import step_context, step_receipts
 from execution.engine.performer import Performer
@@ -98,6 +99,7 @@ class WorkerContext:
     """Returns what one person may currently approve, by system."""
     last_rules: dict[str, list[str]] = field(default_factory=dict)
     """The IDs of the approval rules that were last found for each intent. They only tell what to read ahead."""
+    hooks: Hooks = field(default_factory=load_standard_hooks)
 
     def decision_context(
         self,

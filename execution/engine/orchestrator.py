@@ -20,8 +20,6 @@ from functools import partial
 from typing import Final, assert_never
 
 from _remit.trace_context import passing_on
-from execution._plans.gates import run_group_gate
-from execution._plans.restored_state import settle_restored_plan
 from execution._trace_forwarding import traceparent_for
 from execution.core._decisions.apply import is_aborting, landed_receipt, void_approvals
 from execution.core._decisions.progress import advance, is_resolved_by_late_result
@@ -29,12 +27,11 @@ from execution.core._decisions.recheck import recheck_times
 from execution.core._decisions.schedules import request_deadline_ms
 from execution.core._decisions.stale_approvals import STALE, has_stale_approval
 from execution.core._decisions.stale_gates import pivot_done
-from execution.core._plans.groups import calls_gate, is_group, link_of, progress_of
+from execution.core._plans.groups import calls_gate, is_group, link_of
 from execution.core._read_scope import reusing_reads
 from execution.core._run import begin_run
 from execution.core.command import Command, DueSaga, Review, SagaState
 from execution.core.events import FactType
-from execution.core.follow_up import ADDED_STEPS, step_link_of
 from execution.core.next_action import (
     NO_WORKER,
     AskApproval,
@@ -103,7 +100,7 @@ async def run_saga(
     if claimed is None:
         return None
     leased, next_action = claimed
-    may_outdate_steps = leased.saga.root.site in env.catalog.added_steps.by_site and not pivot_done(leased.saga)
+    was_before_pivot = not pivot_done(leased.saga)
     begin_run()
     try:
         with reusing_reads():
@@ -122,15 +119,13 @@ async def run_saga(
     # The commit that returned the wait has released the lease, so the commits below may lose to another worker's.
     _announce_change(env, leased.saga)
     await wake_next_in_line(env, leased.saga.root)
-    if may_outdate_steps and pivot_done(leased.saga):
-        from execution._added_steps.outdated.requests import wake_earlier_versions  # most sites have no added steps
-
-        await wake_earlier_versions(env, leased.saga.root)
+    if was_before_pivot and pivot_done(leased.saga):
+        await env.hooks.follow_ups.wake_outdated(env, leased.saga.root)
     if leased.saga.root.is_terminal and next_action.until_ms is None:
         env.doubts.forget(leased.saga)
     for draft in await closing_obsolete_reviews(env, leased.saga):
         await _commit_unless_stale(env, draft)
-    settled = await settle_restored_plan(env, leased.saga)
+    settled = await env.hooks.composite.settle_after_restore(env, leased.saga)
     if settled is not None:
         await _commit_unless_stale(env, settled)
         env.signals.send(root_id)
@@ -145,25 +140,13 @@ def _announce_change(env: WorkerContext, saga: SagaState) -> None:
     is_between_calls = is_group(root) and calls_gate(saga).next_check_at_ms is not None and not root.blockers
     if not is_between_calls:
         env.signals.send(root.command_id)
-    _wake_for_added_steps(env, saga)
+    env.hooks.follow_ups.wake_related(env, saga)
     if plan_link is None:
         return
     if root.is_terminal:
         env.wake(DueSaga(plan_link.group_id, root.tenant))
     else:
         env.signals.send(plan_link.group_id)
-
-
-def _wake_for_added_steps(env: WorkerContext, saga: SagaState) -> None:
-    """Wake the article of a step that has ended or must wait, and the articles whose steps waited for their plan."""
-    root = saga.root
-    step_link = step_link_of(root)
-    if step_link is not None:
-        env.signals.send(step_link.command_id)
-        env.wake(DueSaga(step_link.command_id, root.tenant))
-    elif is_group(root) and root.is_terminal and any(ADDED_STEPS in each.subject for each in saga.approvals):
-        for command_id in progress_of(saga).commands:
-            env.wake(DueSaga(command_id, root.tenant))
 
 
 async def release_lease(env: WorkerContext, root_id: str, *, clean: bool) -> None:
@@ -228,7 +211,7 @@ async def dispatch(drive: LeasedSaga, following: Next) -> Next:
         case Reconcile(command_id=command_id):
             return await reconcile(drive, command_id)
         case CheckNow(command_id=command_id) if is_group(drive.saga.root):
-            return await run_group_gate(drive, command_id)
+            return await drive.env.hooks.composite.run_gate(drive, command_id)
         case CheckNow(command_id=command_id):
             return await check_gate(drive, command_id)
         case AskApproval(command_id=command_id):
@@ -240,9 +223,7 @@ async def dispatch(drive: LeasedSaga, following: Next) -> Next:
         case Watch(command_ids=command_ids):
             return await recheck_steps(drive, command_ids)
         case RunAddedSteps():
-            from execution._added_steps.runner import run_added_steps  # most sites have none
-
-            return await run_added_steps(drive)
+            return await drive.env.hooks.follow_ups.run(drive)
         case Wait():
             return following
         case _:
@@ -358,7 +339,7 @@ def take_over(draft: UnitOfWork, env: WorkerContext) -> None:
         # Whatever woke the plan may have ended its current call, so its gate is due at once.
         draft.set(calls_gate(before_claim).command_id, next_check_at_ms=None)
     if root.next_retry_at_ms is not None:
-        draft.set(root.command_id, next_retry_at_ms=None)  # the same holds for an article's added steps
+        draft.set(root.command_id, next_retry_at_ms=None)  # the same holds for the commands that follow it
     if root.state is State.QUEUED:
         if Blocker.LOCKED in root.blocked_by:
             draft.take_locks(tuple(json.loads(root.params)["resources"]))

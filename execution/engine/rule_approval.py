@@ -24,7 +24,6 @@ from typing import Any, Final
 
 from capabilities.details import RULE_OR_HUMAN, SHORT_RULE_OR_HUMAN
 from capabilities.issuer import RiskClass
-from execution._plans.restored_state import ask_person
 from execution.core._calls.attachments import SEALED, document_digest, full_subject
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.order import SHIFTED_BY, WriteOrder, is_recomputed, outdated_by
@@ -39,6 +38,7 @@ from execution.core.events import FactType, canonical
 from execution.core.next_action import Next
 from execution.core.states import ApprovalState, Blocker, CommandKind, State
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
+from execution.engine._proposed_state import ask_person
 from execution.engine.leased_saga import Guard, LeasedSaga
 from execution.policy._draft_rules import rule_subject, saves_draft
 from execution.policy._resends import is_harmless_resend

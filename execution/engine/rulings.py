@@ -12,7 +12,6 @@ from dataclasses import replace
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution._plans.restored_state import objection_to_continuing
 from execution.core import nested
 from execution.core._decisions.apply import (
     REBASED,
@@ -71,7 +70,7 @@ async def apply_ruling(drive: LeasedSaga, review_id: str) -> Next:
     unproven = _signature_problem(drive, review)
     sighting, quiet = await _lookup_for_ruling(drive, review) if unproven is None else (None, None)
     is_unclear = isinstance(sighting, CannotTell) and sighting.code in INCONCLUSIVE_READINGS
-    contradiction = await objection_to_continuing(drive, review) if unproven is None else None
+    contradiction = await drive.env.hooks.composite.object_to_ruling(drive, review) if unproven is None else None
 
     def journal_verdict(draft: UnitOfWork) -> None:
         known = draft.saga.review(review_id)

@@ -19,7 +19,9 @@ from tests.testbeds.child import Child
 
 TOOL = "propose_notes_add_note"
 ARGUMENTS = {"text": "Buy tea", "reference": "a1"}
-ENGINE = r"sqlalchemy|execution\.(engine|admission|api|views|sagas|catalog|store\.(?!errors$))"
+ENGINE = (
+    r"sqlalchemy|execution\.(engine|worker|_plans|_added_steps|admission|api|views|sagas|catalog|store\.(?!errors$))"
+)
 OTHER_PRODUCTS = r"execution\.(sagas\.(publishing|withdrawal)|simulation)|adapters\.(wordpress|sandbox)|server\.demo"
 NOT_FOR_STATUS = r"jwt|mcp|httpx|server\.(doctor|jobs\.archive|agent_api\.results)"
 CONNECT_MODULES_MAX = 90

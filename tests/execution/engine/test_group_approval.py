@@ -12,12 +12,13 @@ import pytest
 
 from execution._plans import approval as checks
 from execution._plans.preview import CHANGED
+from execution._plans.sizes import _measure_plan
 from execution.catalog import GroupSupport
 from execution.core._calls.order import CHANGED_BY
 from execution.core._plans.groups import APPROVAL_SUFFIX, RESTORED, Reversibility
 from execution.core.events import canonical
 from execution.core.states import ApprovalState, CommandKind, ReviewKind, State
-from execution.engine._two_approvers import _measure_plan, reason_for_two
+from execution.engine._two_approvers import reason_for_two
 from execution.policy._size_limits import SizeLimit
 from execution.store.errors import FenceRefused
 from tests.execution.core.rows import row

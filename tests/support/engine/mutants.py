@@ -8,6 +8,7 @@ from adapters._database.stale_reads import assignments
 from adapters._database.stale_reads.tracing import WrittenTable
 from adapters._database.undo import reversal
 from execution._added_steps import approval as step_approval
+from execution._added_steps import hooks as step_hooks
 from execution._added_steps.outdated import article_state, fence, requests
 from execution._plans import approval as plan_approval
 from execution._plans import gates as plan_gates
@@ -161,7 +162,7 @@ def sends_a_step_without_reading_the_post(patch):
     async def read_nothing(*_):
         return None
 
-    patch.setattr(attempts, "_read_post_of_added_step", read_nothing)
+    patch.setattr(step_hooks, "_read_post", read_nothing)
 
 
 def ignores_a_correction_in_wordpress(patch):
