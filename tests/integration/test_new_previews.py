@@ -88,7 +88,7 @@ async def test_a_discarded_preview_is_not_compared(shop, monkeypatch):
         at = operator.at
         await operator.proposal(status)
         request = await at.store.read(lambda conn: find_recheck(conn, command_id, at.clock.now_ms()))
-        worker = Mock(store=at.store)
+        worker = Mock(store=at.store, catalog=at.catalog)
         assert await recheck.run_recheck(worker, request) == {"result": CHANGED}
 
         _, approval = await at.operations().pending(command_id)
