@@ -33,16 +33,16 @@ async def edit_of_tagged_post(agent, wordpress, tag):
     return found["edit"]["arguments"] | {"title": fields["title"], "content": PROPOSED}
 
 
-async def approve_and_wait(home, agent, command_id):
-    """Return the status once the article is done, or asks about another version."""
-    asked = (await agent.settled(command_id))["approval"]["content_hash"]
-    assert home.approve(command_id).code == 0
+async def get_request_for_corrected_draft(home, agent, command_id, outdated_hash):
+    """The approval makes a worker notice the correction, unless its periodic check of drafts comes first."""
+    approved = home.remit("approve", command_id, "--hash", outdated_hash, "--operator-key", str(home.operator_key))
+    assert approved.code == 0 or approved.document["error"]["code"] in ("not_awaiting_approval", "hash_differs")
 
     def has_moved_on(status):
         is_asking = status["state"] == "AWAITING_APPROVAL"
-        return status["done"] or (is_asking and status["approval"]["content_hash"] != asked)
+        return status["done"] or (is_asking and status["approval"]["content_hash"] != outdated_hash)
 
-    return await status_once(agent, command_id, has_moved_on)
+    assert (await status_once(agent, command_id, has_moved_on))["state"] == "AWAITING_APPROVAL"
 
 
 @pytest.mark.parametrize("release", ["22eabc42"], indirect=True)
@@ -51,16 +51,19 @@ async def test_released_articles_with_edited_drafts_finish_as_approved(release, 
     token = old.token.read_text().strip()
     tag = wordpress.rest("POST", "/wp/v2/tags", {"name": fresh_name()}).body["id"]
     ids = {}
+    first_hashes = {}
     with reachable(old, command=RELEASED, PYTHONPATH=str(old.source)) as server:
         async with http_agent(server.mcp, token) as agent:
             proposals = {name: new_article(content=PROPOSED) for name in ("approved", "waiting", "unnoticed")}
             proposals["waiting edit"] = await edit_of_tagged_post(agent, wordpress, tag)
             for name, proposal in proposals.items():
                 ids[name] = answer(await agent.call("propose_publish", **proposal))["command_id"]
-                assert (await agent.settled(ids[name]))["state"] == "AWAITING_APPROVAL"
+                status = await agent.settled(ids[name])
+                assert status["state"] == "AWAITING_APPROVAL"
+                first_hashes[name] = status["approval"]["content_hash"]
             for name in ("approved", "waiting", "waiting edit"):
                 correct_draft(wordpress, proposals[name])
-                assert (await approve_and_wait(old, agent, ids[name]))["state"] == "AWAITING_APPROVAL"
+                await get_request_for_corrected_draft(old, agent, ids[name], first_hashes[name])
     assert old.approve(ids["approved"]).code == 0
     correct_draft(wordpress, proposals["unnoticed"])
 
@@ -73,9 +76,10 @@ async def test_released_articles_with_edited_drafts_finish_as_approved(release, 
             assert status["state"] == "SUCCESS", status
             for name in ("waiting", "waiting edit", "unnoticed"):
                 assert answer(await agent.call("propose_publish", **proposals[name]))["command_id"] == ids[name]
-                status = await approve_and_wait(new, agent, ids[name])
-                if name == "unnoticed" and not status["done"]:  # unless a worker has noticed the edit by itself
-                    status = await approve_and_wait(new, agent, ids[name])
+                if name == "unnoticed":
+                    await get_request_for_corrected_draft(new, agent, ids[name], first_hashes[name])
+                assert new.approve(ids[name]).code == 0
+                status = await status_once(agent, ids[name], lambda status: status["done"])
                 assert status["state"] == "SUCCESS", (name, status)
 
     posts = {name: live_post(wordpress, proposal) for name, proposal in proposals.items()}
