@@ -28,7 +28,7 @@ def with_recent_calls(at: Installation, conn: Connection, screen: RequestScreen)
         return screen
     call = screen.saga.root
     others = _others_among(_latest_of_tool(conn, call), call)
-    return replace(screen, recent=at.status.read_listed_views(conn, others))
+    return replace(screen, recent=tuple(read_each(conn, others, at.status.read_listed_view)))
 
 
 def each_with_recent_calls(at: Installation, conn: Connection, screens: Sequence[RequestScreen]) -> list[RequestScreen]:
