@@ -26,7 +26,7 @@ from execution.core._calls.requests import reason_of, request_id_of
 from execution.core._decisions.outage import is_outage
 from execution.core._editor_changes import corrected_fields, corrected_title, latest_revision
 from execution.core._person import person_of
-from execution.core._plans.groups import Outcome, is_group, outcome_of
+from execution.core._plans.groups import Outcome, is_group, outcome_of, progress_of
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.definition import SagaDefinition
 from execution.core.follow_up import ADDED_STEPS, frozen_step_names, step_link_of
@@ -128,11 +128,25 @@ class StatusReader:
         return await self._store.read(PrefetchingWork(read_journal, prefetch, reads_more=True))
 
     async def is_running(self, root_id: str) -> bool:
-        """Whether a worker holds the command and nothing blocks it. This reads one row, unlike `view`."""
-        root = await self._store.read(PrefetchingWork(lambda conn: registry.find(conn, root_id)))
-        if root is None or root.state is not State.RUNNING or root.lease_owner is None:
-            return False
-        return not root.blockers and not root.human_review_required
+        """Whether a worker holds the command, or a plan's current call, and nothing blocks it.
+
+        Unlike `view`, this takes a few queries however large the plan is.
+        """
+
+        def find_root(conn: Connection) -> Command | None:
+            return registry.find(conn, root_id)
+
+        def read_journal(conn: Connection) -> bool:
+            root = find_root(conn)
+            if root is None or not _is_unblocked(root):
+                return False
+            if root.lease_owner is not None or not is_group(root):
+                return root.lease_owner is not None
+            call_id = progress_of(registry.load_saga(conn, root_id)).current
+            call = registry.find(conn, call_id) if call_id else None
+            return call is not None and _is_unblocked(call) and call.lease_owner is not None
+
+        return await self._store.read(PrefetchingWork(read_journal, find_root))
 
     async def by_key(self, tenant: str, idempotency_key: str) -> CommandView | None:
         """Return the status of the newest command with this key, or None."""
@@ -370,6 +384,10 @@ def _prefetch_saga(conn: Connection, root_id: str) -> None:
     attachments.newest_digests(conn, root_id)
     installation_of(conn)
     registry.load_saga(conn, root_id)  # last, because a rehearsal ends when it finds no saga
+
+
+def _is_unblocked(root: Command) -> bool:
+    return root.state is State.RUNNING and not root.blockers and not root.human_review_required
 
 
 def _prefetch_listed_saga(root: Command, conn: Connection) -> None:

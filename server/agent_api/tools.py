@@ -680,7 +680,7 @@ class GatewayTools:
                 view.command_id, mark, waited_s=now_s - began_s, left_s=deadline_s - now_s
             )
             mark = self._signals.mark()
-            # A full status takes many queries, so a poll reads only one row while a worker is running the command.
+            # A full status takes many queries, so a poll skips it while a worker is running the command.
             skipped_reload = False
             if not signalled and self._is_running is not None:
                 skipped_reload = await self._is_running(view.command_id)

@@ -9,6 +9,8 @@ from execution.views.status import build_status
 from tests.execution.engine.sagas import attempt, saga
 from tests.integration.passage import PUBLISH
 from tests.integration.world import proposal, world_at
+from tests.support.access.waiting_writes import call_of_a_plan
+from tests.support.access.waiting_writes import stepped_home as stepped_home
 
 LEASE_END_MS = 30_000
 SENT = attempt("cmd_3")
@@ -79,3 +81,18 @@ async def test_a_publication_is_unknown_once_the_lease_of_its_dead_worker_has_en
             await world.settle(command_id)
         world.clock.move_on(world.settings.lease_s)
         assert "not known" in (await world.first.status.view(command_id)).say_to_user
+
+
+async def test_a_plan_is_running_only_while_a_worker_holds_its_call_and_neither_is_blocked(stepped_home):
+    """A waiting agent's poll builds no status while this is true, so it must end when the status can."""
+    call = await call_of_a_plan(stepped_home)
+
+    async def is_running_with(command_id, assignments):
+        stepped_home.alter(f"UPDATE commands SET {assignments} WHERE command_id = ?", command_id)
+        return await stepped_home.at.status.is_running(call.signed_id)
+
+    assert not await is_running_with(call.command_id, "state = 'RUNNING'")
+    assert await is_running_with(call.command_id, "lease_owner = 'worker', lease_until_ms = 1")
+    for command_id in (call.command_id, call.signed_id):
+        assert not await is_running_with(command_id, "human_review_required = 1")
+        assert await is_running_with(command_id, "human_review_required = 0")
