@@ -5,10 +5,12 @@ the start of Python nor any time for reading. AGENT_UNDO_CHANGES sets the larger
 """
 
 import asyncio
+import gc
 import itertools
 import os
 import time
 
+from server.cli.main import GC_THRESHOLDS
 from tests.adapters.database.beds import SqliteBed
 from tests.adapters.database.wrapping import wrapped
 from tests.benchmarks.baselines import print_ratio
@@ -22,7 +24,12 @@ FEW = MANY // 10
 
 def report(folder):
     print("one-row updates of an SQLite database (journal on SQLite, one process)")
-    asyncio.run(measure(folder))
+    usual = gc.get_threshold()
+    gc.set_threshold(*GC_THRESHOLDS)  # as in Remit's own processes
+    try:
+        asyncio.run(measure(folder))
+    finally:
+        gc.set_threshold(*usual)
 
 
 async def measure(folder):
