@@ -62,7 +62,7 @@ def after_start(config: Config, up_command: str) -> list[str]:
     if config.settings.site:
         site = next(iter(config.settings.site))
         steps.append(f"To connect a pipeline, run `{_bot_command(site)}` in another terminal.")
-    steps.append(f"To connect an MCP client, run `{up_command} --for claude-desktop --install` in another terminal.")
+    steps.append(f"To connect an MCP client, run `{up_command} --for claude-code --install` in another terminal.")
     return [*steps, other_clients_hint()]
 
 
@@ -75,4 +75,4 @@ def _bot_command(site: str) -> str:
 
 
 def _client_command(home_option: str) -> list[str]:
-    return [f"  remit up --for claude-desktop --install{home_option}", other_clients_hint()]
+    return [f"  remit up --for claude-code --install{home_option}", other_clients_hint()]

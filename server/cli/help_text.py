@@ -41,7 +41,7 @@ wrap --from .mcp.json github
 unwrap files
 sign-in tracker
 up
-up --for claude-desktop --install
+up --for claude-code --install
 up --new-access --days 90
 up --url https://remit.example.org --slack -
 call

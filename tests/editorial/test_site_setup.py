@@ -88,7 +88,7 @@ def test_setup_leads_to_a_bot_until_the_home_has_an_agent(desk, account):
     again = desk.remit("init", *account[:2], as_json=False).stdout
     (step,) = re.findall(r"^  \(umask 077; remit bot add .*", first, re.MULTILINE)
     assert f"{step}\n  remit up --home " in again
-    assert first.index("remit bot add") < first.index("--for claude-desktop")
+    assert first.index("remit bot add") < first.index("--for claude-code")
 
     words = shlex.split(step.partition("; remit ")[2].partition(" --home ")[0])
     added = desk.remit(*words, as_json=False)

@@ -44,7 +44,7 @@ def print_next_step(home: Path | None) -> None:
     elif config and connected_clients(config):
         print(with_home("\nNext, run `remit up`, and then restart the client.", home))
     else:
-        print(with_home("\nNext, run `remit up --for claude-desktop --install`.", home))
+        print(with_home("\nNext, run `remit up --for claude-code --install`.", home))
         print(other_clients_hint())
         print(with_home("For a pipeline, run `remit bot add BOT --system SYSTEM --secret`, then `remit up`.", home))
         print(with_home("For a team, run `remit up --url https://HOST` instead.", home))

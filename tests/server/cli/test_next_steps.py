@@ -26,7 +26,7 @@ def steps_after_start(desk):
 def test_a_site_without_an_agent_is_offered_both_ways(new_home):
     steps = steps_after_start(new_home)
     assert "`remit bot add nightly --system blog " in steps
-    assert "`remit up --for claude-desktop --install`" in steps
+    assert "`remit up --for claude-code --install`" in steps
 
 
 def test_a_home_with_a_bot_is_not_sent_to_a_chat_client(new_home):
