@@ -112,7 +112,7 @@ def step_label(name: str) -> str:
 def in_plain_words(text: str) -> str:
     """Replace the stored names of steps in a phrase with the words that a page shows for them."""
     return join_phrases(
-        (f"“{step_label(part)}”" if isinstance(part, StepName) else part for part in parts_of(text)), ""
+        (f'"{step_label(part)}"' if isinstance(part, StepName) else part for part in parts_of(text)), ""
     )
 
 

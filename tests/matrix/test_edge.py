@@ -39,7 +39,7 @@ async def test_permanent_purge_failure_keeps_the_article_live_with_cache_state_u
         view, saga = await scene.until(await scene.propose(), is_quiet)
         assert (view.state, view.live, view.done) == ("NEEDS_REVIEW", True, False)
         assert (
-            "is published, cache state unknown. An administrator must review step “Purge Cloudflare cache”"
+            'is published, cache state unknown. An administrator must review step "Purge Cloudflare cache"'
             in view.say_to_user
         )
         outside = scene.sandbox.outside()
@@ -60,7 +60,7 @@ async def test_permanent_monitoring_failure_keeps_the_article_live_and_opens_a_r
         view, saga = await scene.until(await scene.propose(), is_quiet)
         assert (view.state, view.live) == ("NEEDS_REVIEW", True)
         assert (
-            "is published, monitoring unknown. An administrator must review step “Register monitoring”"
+            'is published, monitoring unknown. An administrator must review step "Register monitoring"'
             in view.say_to_user
         )
         view, _ = await ruled(scene, saga, Verdict.CONTINUE)

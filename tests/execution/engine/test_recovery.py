@@ -209,7 +209,7 @@ async def test_journal_restored_from_before_approval_adopts_the_post_without_rev
     assert (view.reviews, view.follow_ups) == ((), ())
     assert view.approval.state == ("VOID" if asked else "NOT_REQUESTED")
     assert APPROVAL not in view.answers.succeeded
-    assert "“Human approval” is on record" in view.say_to_user
+    assert '"Human approval" is on record' in view.say_to_user
     gates = [step.state for step in view.steps if step.kind is CommandKind.GATE]
     assert gates == ([State.SUCCESS, CANCELLED] if asked else [NOT_RUN, NOT_RUN])
     assert world.passage.sent == sent

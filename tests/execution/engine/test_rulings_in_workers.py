@@ -151,7 +151,7 @@ async def test_abandoned_email_step_is_named_in_the_final_status(world: World) -
     view = await world.rule(command_id, Verdict.ABANDON)
     assert (view.state, view.ending, view.live) == ("SUCCESS", "completed_with_gaps", True)
     assert outcome_of(view) == "partly_done"
-    assert "“Send notification”" in view.say_to_user
+    assert '"Send notification"' in view.say_to_user
     assert (await world.step(command_id, "SEND_NOTIFICATION")).state == "FAILED"
     assert (len(world.reality().live), world.reality().messages) == (1, ())
 

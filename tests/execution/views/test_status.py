@@ -124,7 +124,7 @@ def test_published_article_with_an_unfinished_step_is_live_but_not_done() -> Non
     view = build_status(saga(DONE, DONE, DONE, State.OUTCOME_UNKNOWN, phase=Phase.POST_PIVOT))
     assert (view.live, view.done, view.answers.unknown) == (True, False, (NOTIFY,))
     assert "is published." in view.say_to_user
-    assert "The outcome of “Notify” is not known yet" in view.say_to_user
+    assert 'The outcome of "Notify" is not known yet' in view.say_to_user
     assert (view.external_version, view.reference) == ("v1", "https://blog.example/x/")
 
 
@@ -169,7 +169,7 @@ def test_ended_saga_with_an_open_review_is_not_done() -> None:
 
 def test_skipped_steps_are_listed_in_the_final_message() -> None:
     view = build_status(saga(DONE, DONE, DONE, State.FAILED, state=DONE, ending="completed_with_gaps"))
-    assert "is published and verified. An administrator skipped these steps: “Notify”." in view.say_to_user
+    assert 'is published and verified. An administrator skipped these steps: "Notify".' in view.say_to_user
 
 
 @pytest.mark.parametrize(
@@ -267,7 +267,7 @@ def test_compensation_blocked_by_a_public_article_is_reported(undone: State, pub
 
 def test_uncompensated_effect_is_reported() -> None:
     failed = build_status(saga(DONE, State.FAILED, State.FAILED, State.FAILED, state=State.FAILED, ending="abandoned"))
-    assert failed.say_to_user.endswith("The effect of “Create draft” was not undone and remains.")
+    assert failed.say_to_user.endswith('The effect of "Create draft" was not undone and remains.')
 
 
 def test_blocking_finding_has_next_action_tell_user() -> None:
