@@ -219,10 +219,12 @@ async def test_a_long_preview_reads_as_one_and_a_plain_retry_needs_no_correction
     assert retry["next_action"] == "stop"
 
 
-async def test_the_page_of_a_failed_change_says_what_the_agent_is_to_do(shop, lite):
+async def test_a_failed_change_gives_its_advice_to_the_agent_and_its_cause_to_the_page(shop, lite):
     async with connected(shop) as agent, operating(shop) as operator:
         waiting = await agent.propose("shop_sql", NOTE)
         lite.sql("UPDATE customer SET note = 'edited meanwhile' WHERE id = 1")
         failed = await agent.approve(waiting)
         assert "propose it again" in failed["fix"]
-        assert failed["fix"] in text(await operator.command(failed))
+        shown = text(await operator.command(failed))
+        assert "no longer as the approver saw it, so nothing was written" in shown
+        assert failed["fix"] not in shown
