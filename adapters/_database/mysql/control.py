@@ -13,7 +13,8 @@ from adapters._database.mysql.connecting import login_of, server_of
 from adapters._database.mysql.errors import error_number
 from adapters._database.settings import Settings
 
-SERVER_AND_TIME: Final = "CONCAT(@@hostname, ':', @@port), UNIX_TIMESTAMP()"
+# The fourth group of a UUID is its clock sequence, which the server picks anew each time it starts.
+SERVER_AND_TIME: Final = "CONCAT(@@hostname, ':', @@port), UNIX_TIMESTAMP(), SUBSTRING(UUID(), 20, 4)"
 _UNKNOWN_THREAD: Final = 1094
 _SENDING: Final = ("Sending to client", "Writing to net")
 
@@ -24,6 +25,7 @@ class Thread(NamedTuple):
     number: int
     server: str
     seen_at_s: int
+    clock_sequence: str
 
 
 class MysqlControl(Control):
@@ -33,6 +35,7 @@ class MysqlControl(Control):
         self._driver = driver
         self._server = ""
         self._started_at_s = 0
+        self._clock_sequence = ""
 
     @classmethod
     async def connect(cls, settings: Settings, *, is_writer: bool) -> Self:
@@ -74,10 +77,16 @@ class MysqlControl(Control):
     async def _is_server_of(self, thread: Thread) -> bool:
         if not self._server:
             found = await self._rows(f"SELECT {SERVER_AND_TIME} LIMIT 1; SHOW GLOBAL STATUS LIKE 'Uptime'")
-            (server, now_s), (_, uptime_s) = found
+            (server, now_s, clock_sequence), (_, uptime_s) = found
             self._server = server
             self._started_at_s = int(now_s) - int(uptime_s)
-        return self._server == thread.server and self._started_at_s <= thread.seen_at_s
+            self._clock_sequence = clock_sequence
+        if self._server != thread.server or self._started_at_s > thread.seen_at_s:
+            return False
+        # The start has whole seconds, and is one too early if a second ended between the two statements above.
+        # The clock sequence decides only that doubt, because it also changes when the server's clock is set back.
+        started_earlier = self._started_at_s + 1 < thread.seen_at_s
+        return started_earlier or self._clock_sequence == thread.clock_sequence
 
     async def _rows(self, script: str) -> list[Row]:
         cursor = self._driver.cursor()

@@ -300,8 +300,9 @@ class MysqlSession(ServerSession):
         cursor = await self._send(script, kind)
         self.connection.network.record_round_trip(get_running_loop().time() - sent_at_s)
         await cursor.nextset()
-        ((current, init_connect, packet_bytes_max, privileges, server, now_s),) = await cursor.fetchall()
-        thread = Thread(self.driver.thread_id(), server, int(now_s))
+        (facts,) = await cursor.fetchall()
+        current, init_connect, packet_bytes_max, privileges, server, now_s, clock_sequence = facts
+        thread = Thread(self.driver.thread_id(), server, int(now_s), clock_sequence)
         self._identify(self.connection.state.setdefault("thread", thread))
         if self.connection.state.setdefault("privileges", privileges) != privileges:
             raise Unavailable(message="The login's global privileges have changed, which needs a new connection.")

@@ -6,7 +6,6 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from dataclasses import replace
 
 import pytest
@@ -99,11 +98,7 @@ async def test_a_mysql_server_killed_at_any_point_leaves_one_effect_or_none(prod
     with private_server(product) as server:
 
         def kill(session):
-            server.crash()
-            # The server reports its start in whole seconds. Within the second in which a lost connection was opened,
-            # Remit cannot see a restart, and may end its own new session that has the same number.
-            time.sleep(1)
-            server.start()
+            server.restart()
             if session.is_commit_sent:
                 raise ConnectionError("lost")
 
