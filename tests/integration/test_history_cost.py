@@ -295,11 +295,11 @@ async def work_of(operation, journal, steps):
 
 @pytest.mark.parametrize("on_postgresql", [False, pytest.param(True, marks=pytest.mark.services)])
 async def test_a_search_without_matches_and_a_start_do_not_grow(steps, tmp_path, request, on_postgresql):
-    """Both journals are longer than the number of recent commands that every page examines."""
+    """Both journals are longer than the number of recent commands that any page or lookup reads."""
     url = request.getfixturevalue("postgres_url") if on_postgresql else None
     work = {}
     async with large_journal_at(tmp_path, url) as journal:
-        for size in (220, 1_220):
+        for size in (420, 1_420):
             await journal.grow(size)
             if url:
                 with psycopg.connect(url, autocommit=True) as conn:
