@@ -42,6 +42,8 @@ _FIRST_MISSING_TABLE: Final = {
     "0020": "search_texts",
 }
 """For each older schema that a release can have moved to PostgreSQL, a table that the next migration adds."""
+_LAST_UNRECORDED: Final = "0021"
+"""The newest schema whose moves do not record it. Later schemas need not differ in their tables."""
 
 
 def migrate(target: str | Path) -> tuple[str | None, str]:
@@ -56,8 +58,8 @@ def migrate(target: str | Path) -> tuple[str | None, str]:
         with engine.begin() as conn:
             lock_schema(conn)
             before = _migratable_version(conn)
-            if before == HEAD and conn.dialect.name == "postgresql":  # 0.3.0 marks an older move as current
-                before = record_version_of_tables(conn)
+            if before is not None and conn.dialect.name == "postgresql":
+                before = _correct_version(conn, before)
             if before != HEAD and conn.dialect.name == "postgresql":
                 # Otherwise a running process could check the schema before the migration, and commit after it.
                 conn.exec_driver_sql(lock_statement([None]))
@@ -83,12 +85,27 @@ def upgrade(conn: Connection, revision: str = HEAD) -> None:
 
 
 def record_version_of_tables(conn: Connection) -> str:
-    """Store and return the schema version that the tables have. A copy made by a move does not record its own."""
-    tables = set(inspect(conn).get_table_names())
-    version = next((each for each, table in _FIRST_MISSING_TABLE.items() if table not in tables), HEAD)
-    if version != stored_version(conn):
-        conn.execute(VERSION_TABLE.update().values(version_num=version))
+    """Store and return the schema version of a copy whose move did not record it."""
+    return record_version(conn, _version_by_missing_table(conn) or _LAST_UNRECORDED)
+
+
+def record_version(conn: Connection, version: str) -> str:
+    """Store and return the schema version, without migrating."""
+    conn.execute(VERSION_TABLE.update().values(version_num=version))
     return version
+
+
+def _correct_version(conn: Connection, stored: str) -> str:
+    """Return the real version. Release 0.3.0 gave its own to the copy of an older move, without migrating it."""
+    real = _version_by_missing_table(conn)
+    if real is None or real >= stored:
+        return stored
+    return record_version(conn, real)
+
+
+def _version_by_missing_table(conn: Connection) -> str | None:
+    tables = set(inspect(conn).get_table_names())
+    return next((each for each, table in _FIRST_MISSING_TABLE.items() if table not in tables), None)
 
 
 def _migratable_version(conn: Connection) -> str | None:

@@ -34,10 +34,11 @@ from execution.store.incarnation import is_lost
 from execution.store.writer import Store
 
 T = TypeVar("T")
-REVISIONS: Final = tuple(f"{number:04}" for number in range(1, 22))
-"""All migrations, oldest first. A test compares them with the files."""
+REVISIONS: Final = tuple(f"{number:04}" for number in range(1, 23))
+"""All migrations, oldest first. A test compares them with the files. Each release must add one, even an empty one."""
 HEAD: Final = REVISIONS[-1]
-_OLDER_ARCHIVES: Final = ("0013", "0014", "0015", "0016", "0017", "0018", "0019", "0020")
+_OLDER_ARCHIVES: Final = REVISIONS[REVISIONS.index("0013") : -1]
+"""Schemas with which an archive is used as it is. No migration since has changed a table that archives use."""
 STAGED: Final = "incomplete-move"
 RETIRED: Final = "moved-to-postgresql"
 """Versions that keep every release from opening a journal during and after a move (`_maintenance.transfer`)."""

@@ -35,8 +35,12 @@ TURN_S: Final = 60.0
 NAMED_MAX: Final = 20
 """Command IDs listed per definition in an alert."""
 _FINISH: Final = (
-    "Keep `remit worker` from the previous release running until these commands finish, or cancel them with that "
-    "release (`remit cancel COMMAND`). Both releases can run together unless the journal needs a migration."
+    "Before you migrate, let the previous release finish these commands, or cancel them with that release "
+    "(`remit cancel COMMAND`). It cannot use the journal afterwards."
+)
+_STRANDED: Final = (
+    "Enable that version of the intent again, in the configuration of each worker, until these commands have "
+    "finished. If a newer release accepted them, upgrade the workers."
 )
 
 log = logging.getLogger("remit.upgrading")
@@ -81,9 +85,10 @@ class UpgradeCheck:
             "For a service with a SQLite journal, `remit service restart` does both, and makes a backup."
         )
         migrates = self.can_open_journal and self.schema not in (None, HEAD)
+        finish = _STRANDED if self.schema == HEAD else _FINISH
         return (
             *((newer,) if not self.can_open_journal else ()),
-            *((_FINISH,) if self.unfinishable_commands else ()),
+            *((finish,) if self.unfinishable_commands else ()),
             *(f"{advice}: {', '.join(ids)}." for advice, ids in sorted(self.precautions.items())),
             *((older,) if migrates else ()),
         )
@@ -193,4 +198,4 @@ def stranded_alert(left: ByDefinition) -> Alert:
         for (name, version), ids in sorted(left.items())
     ]
     summary = f"no running worker supports the workflow version of these commands: {format_counts(left)}"
-    return Alert(kind="definition.missing", summary=summary, lines=(*lines, _FINISH))
+    return Alert(kind="definition.missing", summary=summary, lines=(*lines, _STRANDED))

@@ -31,12 +31,18 @@ RELEASES = {
     "0da69a13": (*PACKAGES, "remit", "_remit"),
     "339c33d7": (*PACKAGES, "remit", "_remit"),
     "22eabc42": (*PACKAGES, "remit", "_remit"),
+    "2fd7ef6e": (*PACKAGES, "remit", "_remit"),
 }
 
 
 @pytest.fixture(scope="session", params=RELEASES)
 def release(request):
     return unpacked(request.param)
+
+
+def releases_since(commit):
+    commits = list(RELEASES)
+    return commits[commits.index(commit) :]
 
 
 def run_with(source, script, *arguments, **options):

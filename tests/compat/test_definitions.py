@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.compat.conftest import releases_since
 from tests.repo.tree import ROOT
 from tests.support.releases import ReleasedHome, add_documented_refund, changes, definitions_of, wrap_with
 from tests.testbeds.tools_mcp import Upstream, tool
@@ -15,11 +16,7 @@ def test_released_sagas_keep_their_steps_and_step_settings(release):
     assert changes(released, current) == {}
 
 
-@pytest.mark.parametrize(
-    "release",
-    ["edee107", "13fc39c", "fa0f3e57", "3df89e54", "01bb27b3", "5bc3106b", "0da69a13", "339c33d7", "22eabc42"],
-    indirect=True,
-)
+@pytest.mark.parametrize("release", releases_since("edee107"), indirect=True)
 def test_files_written_for_a_release_compile_to_the_same_sagas_and_versions(release, tmp_path):
     old = ReleasedHome(tmp_path / "home", release)
     wrap_with(old, "notes", Upstream(tmp_path / "server", tool("save")))

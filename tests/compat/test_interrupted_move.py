@@ -1,12 +1,15 @@
-"""A move to PostgreSQL that 0.2.0 left before its last commit ends with today's schema."""
+"""A move to PostgreSQL that a release left before its last commit ends with today's schema."""
 
 import pytest
 from sqlalchemy import inspect
 
 from execution.store import schema
 from execution.store._drivers.engine import database_url, writer_engine
-from execution.store.opening import HEAD, VERSION_TABLE
+from execution.store._maintenance import transfer
+from execution.store.migrate import upgrade
+from execution.store.opening import HEAD, VERSION_TABLE, stored_version
 from tests.compat.conftest import run_with
+from tests.repo.tree import ROOT
 from tests.support.desk import Desk
 from tests.support.releases import ReleasedHome
 
@@ -32,3 +35,42 @@ def test_the_copy_gets_the_migrations_that_it_lacks(release, tmp_path, postgres_
     finally:
         engine.dispose()
     assert (new.remit("ls").document["frozen"], new.remit("verify").code) == ([], 0)
+
+
+@pytest.fixture
+def migrated_from(monkeypatch):
+    """The versions from which a move migrates its copy. An empty migration leaves no other trace."""
+    versions = []
+
+    def note_and_upgrade(conn):
+        versions.append(stored_version(conn))
+        upgrade(conn)
+
+    monkeypatch.setattr(transfer, "upgrade", note_and_upgrade)
+    return versions
+
+
+def interrupt_move(source, home, postgres_url):
+    assert ReleasedHome(home, source).remit("init", "--operator", "olivia").code == 0
+    assert run_with(source, "unfinished_move", postgres_url, "--home", home).returncode == 9
+    return Desk(home)
+
+
+@pytest.mark.parametrize("release", ["2fd7ef6e"], indirect=True)
+def test_a_copy_that_lacks_no_table_still_gets_its_migrations(release, tmp_path, postgres_url, migrated_from):
+    new = interrupt_move(release, tmp_path / "home", postgres_url)
+    assert new.remit("move-to-postgresql", postgres_url).code == 0
+    assert migrated_from == ["0021"]
+    assert new.remit("migrate").document["before"] == HEAD
+
+
+def test_a_copy_records_its_schema_and_an_earlier_release_leaves_it_alone(
+    tmp_path, postgres_url, migrated_from, monkeypatch
+):
+    new = interrupt_move(ROOT, tmp_path / "home", postgres_url)
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr(transfer, "REVISIONS", transfer.REVISIONS[:-1])
+        assert new.remit("move-to-postgresql", postgres_url).error == "store_too_new"
+    assert new.remit("move-to-postgresql", postgres_url).code == 0
+    assert migrated_from == []
+    assert new.remit("migrate").document["before"] == HEAD

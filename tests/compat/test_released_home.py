@@ -8,6 +8,7 @@ import asyncio
 
 import pytest
 
+from execution.store.opening import HEAD
 from server.configuration.loader import POSTGRESQL_MARKER
 from tests.e2e.http_world import http_agent, reachable, token_of
 from tests.e2e.world import COMMAND_MAX_S, Home, answer
@@ -166,7 +167,7 @@ def test_a_released_journal_in_postgresql_is_migrated_without_a_freeze(release, 
     assert old.remit("move-to-postgresql", postgres_url).code == 0
     old.issue()
     assert new.remit("up").error == "store_too_old"
-    assert new.remit("migrate").document == {"before": "0013", "after": "0021"}
+    assert new.remit("migrate").document == {"before": "0013", "after": HEAD}
     assert (new.remit("ls").document["frozen"], new.remit("reads").document["reads"]) == ([], [])
     assert new.remit("token", "inspect", str(old.token)).document["reads"] == []
 

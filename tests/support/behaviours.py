@@ -590,7 +590,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
             source="docs/explanations/guarantees.md#crashes-outages-and-upgrades",
         ),
         "upgrade.overlap": Behaviour(
-            sentence="Old and new processes work side by side, and a process that is told to end strands nothing.",
+            sentence="Processes are replaced one by one, and one that is told to end strands nothing.",
             source="docs/guides/backup-and-upgrade.md#upgrade",
         ),
         "upgrade.foretold": Behaviour(

@@ -11,6 +11,7 @@ After an interruption before the second commit, the source may have been used, s
 
 from __future__ import annotations
 
+import json
 import sqlite3
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -31,9 +32,19 @@ from execution.store._ended_counts import not_counting_inserts
 from execution.store._fleet import periodic_jobs
 from execution.store._maintenance.exclusive import lock_out_others
 from execution.store._sql.driver_errors import from_driver_error, to_store_error
-from execution.store.errors import StoreUnusable
-from execution.store.migrate import record_version_of_tables, upgrade
-from execution.store.opening import HEAD, RETIRED, STAGED, VERSION_TABLE, lock_schema, prepare_schema, stored_version
+from execution.store.errors import StoreTooNew, StoreUnusable
+from execution.store.migrate import record_version, record_version_of_tables, upgrade
+from execution.store.opening import (
+    HEAD,
+    NEWER,
+    RETIRED,
+    REVISIONS,
+    STAGED,
+    VERSION_TABLE,
+    lock_schema,
+    prepare_schema,
+    stored_version,
+)
 
 Report = Callable[[int, int], None]
 TABLES: Final = tuple(schema.METADATA.sorted_tables)
@@ -60,7 +71,8 @@ class JournalTransfer:
         """Copy and verify every table, in one transaction. Each row is reported twice."""
         with self.source.begin():
             periodic_jobs.record_running(self.source, MOVE, now_ms=now_ms)
-            periodic_jobs.finish_run(self.source, MOVE, now_ms=now_ms, result=f'{{"id":"{move_id}"}}')
+            move = json.dumps({"id": move_id, "schema": HEAD})
+            periodic_jobs.finish_run(self.source, MOVE, now_ms=now_ms, result=move)
         with self.source.begin(), self.target.begin():
             self._needs_copy()
             for table in (VERSION_TABLE, *reversed(TABLES)):
@@ -91,11 +103,22 @@ class JournalTransfer:
         """Make the copy usable, and return the number of rows that each table had."""
         with self.source.begin(), self.target.begin():
             if not self._needs_copy() and stored_version(self.target) == STAGED:
-                if record_version_of_tables(self.target) != HEAD:
+                if self._record_version_of_copy() != HEAD:
                     upgrade(self.target)
                 history.accept_server(self.target)
             present = set(inspect(self.source).get_table_names())
             return {table.name: _count_rows(self.source, table) for table in TABLES if table.name in present}
+
+    def _record_version_of_copy(self) -> str:
+        """Give the copy the schema version of the release that made it."""
+        move = periodic_jobs.last_run(self.target, MOVE)
+        assert move is not None
+        version: str | None = json.loads(move.result).get("schema")
+        if version is None:
+            return record_version_of_tables(self.target)
+        if version not in REVISIONS:
+            raise StoreTooNew(f"the move began with schema {version}, which this release does not know", NEWER)
+        return record_version(self.target, version)
 
     def _needs_copy(self) -> bool:
         source, target = self.source, self.target

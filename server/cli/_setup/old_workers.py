@@ -29,7 +29,8 @@ def confirm_if_workers_run(config: Config) -> None:
     for worker in running:
         silent_s = max(0, now_ms - worker.seen_at_ms) // 1000
         lines.append(f"  Remit {worker.version} on {worker.host}, process {worker.pid}, last seen {silent_s} s ago")
-    lines.append("Stop them and that release's other processes. Commands that they take after the migration can fail.")
+    lines.append("Stop them and that release's other processes. Two releases cannot share a journal.")
+    lines.append("Processes before 0.10.0 do not notice a migration, and would go on writing without the newer checks.")
     print("\n".join(map(escape_invisible, lines)), file=sys.stderr)
     if output.on_terminal() and not confirm("Migrate while they are running?", default=False):
         fix = "Stop the earlier release, then run `remit migrate` again."

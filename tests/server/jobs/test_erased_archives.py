@@ -12,8 +12,10 @@ import pytest
 from execution.admin.erasure import erase
 from execution.admin.retention import archive_finished_commands
 from execution.store._commands import artifacts
+from execution.store._drivers.engine import database_url, writer_engine
 from execution.store._maintenance import archives
-from execution.store.opening import open_store
+from execution.store.migrate import upgrade
+from execution.store.opening import REVISIONS, open_store
 from execution.store.writer import Store
 from tests.integration.world import MovableClock, World, proposal
 from tests.support.desk import Desk
@@ -122,3 +124,22 @@ async def test_content_erased_during_archiving_is_not_kept_in_the_archive(world:
     assert held.content is None
     assert await kept.read(partial(archives.artifacts_by_saga, after=""))
     await kept.close()
+
+
+@pytest.mark.parametrize("version", ["0013", REVISIONS[-2]])
+async def test_an_archive_with_an_earlier_schema_accepts_commands_and_erasures(world, office, version):
+    """If this fails after a migration has changed a table, `_OLDER_ARCHIVES` must end before that migration."""
+    command_id, refs = await ended(world)
+    assert (await office.asks("archive", "--older-than", "1d")).document["commands"] == 0
+    (file,) = office.home.glob("archives/*.db")
+    for part in file.parent.iterdir():
+        part.unlink()
+    engine = writer_engine(database_url(file))
+    with engine.begin() as conn:
+        upgrade(conn, version)
+    engine.dispose()
+    await archived(office)
+    assert (await office.asks("archive", "restore", command_id)).document["restored"]
+    assert file.name in anywhere(office.home)
+    await erased(office, refs)
+    assert anywhere(office.home) == []

@@ -43,7 +43,7 @@ async def test_upgrade_check_lists_commands_the_release_cannot_finish(world: Wor
         {"name": NAME, "version": 5, "finishes": True, "commands": [begun]},
         {"name": NAME, "version": 6, "finishes": False, "commands": [later]},
     ]
-    assert "Keep `remit worker` from the previous release" in said.document["fixes"][0]
+    assert "Enable that version of the intent again" in said.document["fixes"][0]
     shown = (await office.asks("upgrade", "--check", as_json=False)).stdout
     assert "NOT SUPPORTED" in shown
     assert later in shown
