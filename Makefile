@@ -34,6 +34,8 @@ DISTANCE_TESTS := \
   $(patsubst %,tests/adapters/kubernetes/test_%.py,end_to_end engine plans)
 ALL_POSTGRESQL_TESTS := tests/adapters/database tests/recovery tests/execution/store tests/cluster/test_operations.py \
   tests/conformance/test_postgresql_races.py $(filter tests/server/% tests/conformance/%,$(POSTGRESQL_TESTS))
+# Each release's editor saves other markup.
+WORDPRESS_TESTS := tests/server/console/test_correcting_browser.py
 MYPY_CACHE ?= .mypy_cache
 BENCH ?=
 REFUSALS ?=
@@ -43,7 +45,7 @@ FULL = TEST_FULL=1 $(BIN)/python -m pytest -n $(JOBS) -o faulthandler_timeout=14
 CHAOS_S ?= 600
 FUZZ_S ?= 360
 
-.PHONY: help demo demo-lowest cluster-demo test test-slow test-all test-full test-newest test-distance test-postgresql test-upgrades test-jobs test-windows test-refusals test-wheel check docs bench soak chaos services lock audit sbom wheel clean
+.PHONY: help demo demo-lowest cluster-demo test test-slow test-all test-full test-newest test-distance test-postgresql test-wordpress test-upgrades test-jobs test-windows test-refusals test-wheel check docs bench soak chaos services lock audit sbom wheel clean
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 17
@@ -73,7 +75,7 @@ test-all: $(VENV)/.dev ## run both suites
 test-full: $(VENV)/.dev ## run both suites without sampling, and all PostgreSQL tests on the current release too (takes hours)
 	$(FULL) $(TESTS)
 	TEST_POSTGRESQL=current $(FULL) -m services -k "not mysql and not mariadb" $(TESTS) $(ALL_POSTGRESQL_TESTS)
-	TEST_FULL=1 $(MAKE) test-distance
+	TEST_FULL=1 $(MAKE) test-distance test-wordpress
 
 test-newest: ## run the fast test suite on Python 3.14, in an environment of its own (NEWEST_PYTHON names the interpreter)
 	@command -v $(NEWEST_PYTHON) >/dev/null || { \
@@ -85,6 +87,10 @@ test-distance: $(VENV)/.dev ## run the end-to-end tests of databases and Kuberne
 
 test-postgresql: $(VENV)/.dev ## repeat the tests of the journal and the database connector's SQL on the current PostgreSQL (needs `make services`)
 	TEST_POSTGRESQL=current $(RECORDED) -m services -k "not mysql and not mariadb" $(TESTS) $(POSTGRESQL_TESTS)
+
+test-wordpress: $(VENV)/.dev ## repeat the editor's browser tests on the current WordPress, from Debian's sid (needs `make services`)
+	@if tests/testbeds/wordpress_download.sh sid; then TEST_WORDPRESS=current $(RECORDED) $(TESTS) $(WORDPRESS_TESTS); \
+	else echo "The current WordPress could not be downloaded, so its tests did not run."; fi
 
 test-upgrades: $(VENV)/.dev ## upgrade Wagtail and JupyterHub from PyPI under a running Remit (needs `make services`)
 	$(BIN)/python -m pytest tests/adapters/database/upgrades.py

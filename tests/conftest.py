@@ -17,7 +17,14 @@ from tests.support.availability import require_service, require_services
 from tests.support.case_sample import current_turn, omitted_tests, turn_of_date
 from tests.support.early_failures import EarlyFailures
 from tests.support.file_times import FileTimes
-from tests.support.services import Mailbox, WordPress, missing_services, smtp_server, wordpress_for_run
+from tests.support.services import (
+    Mailbox,
+    WordPress,
+    missing_services,
+    smtp_server,
+    wordpress_for_run,
+    wordpress_version,
+)
 from tests.support.suites import (
     ALSO_ON_POSTGRESQL,
     COLD,
@@ -95,6 +102,8 @@ def pytest_configure(config):
 
 
 def pytest_terminal_summary(terminalreporter, config):
+    if os.environ.get("TEST_WORDPRESS"):
+        terminalreporter.write_line(f"WordPress: {wordpress_version() or 'not downloaded'}")
     if config.option.sample and not sampling.IS_FULL:
         terminalreporter.write_line(f"To repeat this sample, pass --sample --sample-turn={config.option.sample_turn}")
 

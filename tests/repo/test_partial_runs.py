@@ -40,7 +40,7 @@ markers =
 """
 OTHER_TARGETS = """
 POSTGRESQL_TESTS := tests/test_b.py
-.venv/.dev .venv/bin/uv services check demo demo-lowest test-all test docs:
+.venv/.dev .venv/bin/uv services check demo demo-lowest test-all test test-wordpress docs:
 \t@true
 """
 """Only the two slow targets keep their recipes."""

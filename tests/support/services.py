@@ -48,6 +48,7 @@ SYSTEM_PATH: Final = f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin"
 PROGRAMS: Final = ("mariadbd", "mariadb", "mariadb-install-db", "nginx", "php8.2", "php-fpm8.2", "curl")
 DB_OWNER: Final = pwd.getpwuid(os.geteuid()).pw_name  # the account that the database lets in by its socket
 CACHES: Final = (Path("/var/cache"), Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"))
+WORDPRESS_SUITES: Final = {"stable": "trixie", "current": "sid"}
 
 
 class ServiceDidNotStart(RuntimeError):
@@ -57,8 +58,18 @@ class ServiceDidNotStart(RuntimeError):
 def missing_services() -> tuple[str, ...]:
     """What `make services` would install: names of absent programs, empty when all is there."""
     absent = [name for name in PROGRAMS if shutil.which(name, path=SYSTEM_PATH) is None]
-    downloaded = any((cache / "remit/wordpress-trixie").is_dir() for cache in CACHES)
-    return (*absent, *(() if downloaded else ("wordpress",)))
+    return (*absent, *(() if wordpress_version() else ("wordpress",)))
+
+
+def wordpress_version() -> str:
+    """The version of the WordPress that TEST_WORDPRESS selects, or an empty string if it was not downloaded."""
+    release = os.environ.get("TEST_WORDPRESS") or "stable"
+    assert release in WORDPRESS_SUITES, "TEST_WORDPRESS must be `stable` or `current`"
+    for cache in CACHES:
+        file = cache / f"remit/wordpress-{WORDPRESS_SUITES[release]}/wp-includes/version.php"
+        if file.exists():
+            return file.read_text().partition("$wp_version = '")[2].partition("'")[0]
+    return ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

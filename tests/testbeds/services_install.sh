@@ -72,4 +72,6 @@ emulator() {
 command -v dpkg-query >/dev/null || { echo "services: only Debian and its relatives are supported" >&2; exit 1; }
 packages
 "$(dirname "$0")/wordpress_download.sh"
+# Packages of this suite come and go, and only `make test-wordpress` needs it.
+"$(dirname "$0")/wordpress_download.sh" sid || echo "services: the current WordPress could not be downloaded from Debian's sid" >&2
 emulator

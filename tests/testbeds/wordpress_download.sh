@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Unpacks the WordPress of Debian's `trixie` suite and its default theme into a cache folder, for wordpress_up.sh.
+# Unpacks the WordPress of a Debian suite and its default theme into a cache folder, for wordpress_up.sh.
+# Usage: wordpress_download.sh [SUITE=trixie]     `sid` has the current release. Remove its folder to get a newer one.
 # The packages come from the Debian mirror that apt already uses. apt runs with a private state, so the machine's own
 # sources and installed packages do not change. Idempotent.
 set -euo pipefail
 
-SUITE=trixie
+SUITE=${1:-trixie}
 PACKAGES=(wordpress wordpress-theme-twentytwentyfive)
 KEYRING=/usr/share/keyrings/debian-archive-keyring.gpg
 

@@ -6,6 +6,7 @@
 # so that the time after which an unanswered request can no longer land is known: H + M and a second of granularity.
 #
 # Usage: wordpress_up.sh DIR [H=3] [M=5]     DIR must be reachable by the users mysql and www-data (not mode 0700)
+# TEST_WORDPRESS=current selects the release of Debian's `sid`.
 # REMIT_TEST_WORDPRESS names a folder with the real plugins, to use instead of their imitations (tests/README.md).
 # Writes DIR/pids as it goes and DIR/env at the end. Stop: wordpress_down.sh DIR.
 set -euo pipefail
@@ -65,8 +66,10 @@ start_database() { # socket only, no TCP
 
 copy_site() { # a private copy with a configuration of its own
   mkdir -p "$SITE"
-  local source=/var/cache/remit/wordpress-trixie
-  [ -d "$source" ] || source=${XDG_CACHE_HOME:-$HOME/.cache}/remit/wordpress-trixie
+  local suite=trixie
+  if [ "${TEST_WORDPRESS:-}" = current ]; then suite=sid; fi
+  local source=/var/cache/remit/wordpress-$suite
+  [ -d "$source" ] || source=${XDG_CACHE_HOME:-$HOME/.cache}/remit/wordpress-$suite
   if [ -n "$REAL" ]; then source=$REAL/core; fi
   cp -r "$source/." "$SITE/"
   rm -f "$SITE/.htaccess" "$SITE/wp-config.php"
