@@ -84,6 +84,8 @@ class Plan:
     """Hashes of the external objects that it changes (`execution.core._calls.objects`). Admission fills them in."""
     normal_key: str = ""
     """A hash that the other spellings of the call share, if its tool can tell. No signature or key depends on it."""
+    derived: Mapping[str, Any] = field(default_factory=dict)
+    """JSON values that a later release might derive differently. A plan keeps them with its call, erasably."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -55,6 +55,7 @@ class Proposal:
     selected: for the undo of an agent's work, how its calls were chosen.
     added_steps: the frozen steps that a plan has fixed for its call, which may be none. None means those of the site.
     signed_request: the ID of the verified act by which a person asks for this undo (`execution.policy._signed_undos`).
+    derived: for a call of a plan, what its planner derived when the plan was proposed (`Plan.derived`).
     """
 
     intent: str
@@ -85,6 +86,7 @@ class Proposal:
     selected: Selected | None = None
     signed_request: str = ""
     based_on: tuple[str, ...] = ()
+    derived: Mapping[str, Any] = field(default_factory=dict)
 
     def may_read(self, grant: str, scope: str) -> bool:
         """Whether the proposer has this scope of reads at the proposal's place."""

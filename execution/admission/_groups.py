@@ -38,6 +38,7 @@ from execution.core.events import canonical
 from execution.core.identity import workflow_id
 from execution.proposal import GroupCall, IntakeRefused, Proposal, Proposer
 from execution.store._commands import registry
+from execution.store._commands.groups import load_documents
 from execution.store.connection import Connection
 
 SEVERAL_PLACES: Final = "several"
@@ -283,6 +284,7 @@ def _call_document(call: GroupCall, incoming: PlannedProposal, salt: str) -> str
             "repeats": incoming.repeats,
             "request_key": proposal.request.key if proposal.request else None,
             "values_key": proposal.values_key,
+            **({"derived": incoming.plan.derived} if incoming.plan.derived else {}),
         }
     )
 
@@ -323,11 +325,31 @@ class StoredCall:
                 member_order=order,
                 request=NamedRequest(key=request_key) if request_key else None,
                 values_key=document.get("values_key", ""),
+                derived=document.get("derived", {}),
             ),
             proposer=Proposer(**claims),
             uses=tuple(Reference(**use) for use in document["uses"]),
             **{name: document[name] for name in ("params", "policy_hash", "target", "generation", "strict", "repeats")},
         )
+
+
+def has_unreproducible_call(
+    conn: Connection, intents: Mapping[str, CatalogEntry], listed: Sequence[Mapping[str, str]]
+) -> bool:
+    """Whether this release would refuse a plan, because it derives other values from one of these calls."""
+    digests = []
+    for each in listed:
+        intent = intents.get(each["intent"])
+        if intent is not None and intent.in_group is not None:
+            digests.append(each["sha256"])
+    if not digests:
+        return False
+    for document in load_documents(conn, digests).values():
+        call = StoredCall.of(document)
+        support = intents[call.proposal.intent].in_group
+        if support and support.is_reproducible and not support.is_reproducible(call.proposal, call.params):
+            return True
+    return False
 
 
 def repeat_at_turn(

@@ -47,7 +47,8 @@ def _asks_again(conn: Connection, newest: Command | None, incoming: PlannedPropo
         return False
     if is_new_after_read(conn, newest, incoming.proposer.principal, incoming.proposal.based_on):
         return True
-    return expired_to_repeat(conn, newest, None) is not None
+    intents = {call.intent.name: call.intent for call in incoming.calls}
+    return expired_to_repeat(conn, newest, None, intents) is not None
 
 
 def check_same_arguments(conn: Connection, known: Command, incoming: PlannedProposal) -> None:

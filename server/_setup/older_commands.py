@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from execution.admission._groups import StoredCall
+from execution.admission._groups import StoredCall, has_unreproducible_call
 from execution.catalog import Catalog, CatalogEntry
 from execution.core._calls.attachments import SEALED
 from execution.core._calls.member_order import describe_order
@@ -44,11 +44,7 @@ class OlderCommands:
         """Whether this release would refuse a plan, because it derives other values from one of its calls."""
         if intent.name != GROUP_INTENT:
             return False
-        for call, entry in self._calls(self._plan(root_id)):
-            is_reproducible = entry.in_group and entry.in_group.is_reproducible
-            if is_reproducible and not is_reproducible(call.proposal, call.params):
-                return True
-        return False
+        return has_unreproducible_call(self._conn, self._catalog.intents, self._plan(root_id)["calls"])
 
     def precautions(self, intent: CatalogEntry, root_id: str) -> set[str]:
         """Return what the operator should do about a command before the upgrade, each as the start of a sentence."""

@@ -12,6 +12,7 @@ import asyncio
 import json
 import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final, Protocol, assert_never
@@ -25,7 +26,7 @@ from execution.core._calls.refusals import BASED_ON
 from execution.core._calls.requests import NamedRequest
 from execution.core.states import ApprovalState, Blocker
 from execution.ports import Clock, IdGenerator
-from execution.proposal import AcceptedProposal, CommandView, Proposal
+from execution.proposal import AcceptedProposal, CommandView, IntakeRefused, Proposal, Proposer
 from execution.store._batches.outage_log import OutageLog
 from execution.store.errors import StoreError
 from execution.views._stops.change_requests import NO_REASON
@@ -162,6 +163,7 @@ class IncomingToolCall:
     """Whether a wait may raise `ContinueAsTask` instead of holding the call."""
 
 
+_WITHDRAWAL_WAIT_S: Final = 10.0
 _UNAVAILABLE: Final = ToolResponse(
     result=problem_result(standard_refusal(ErrorCode.UNAVAILABLE, retry_after_s=RETRY_AFTER_S)), refused=True
 )
@@ -378,6 +380,8 @@ class GatewayTools:
             proposal = replace(proposal, request=NamedRequest.of(authorized.proposer.tenant, tool, request_id))
         duplicate = None
         if self._repeated and not isinstance(request, UndoCall):
+            if proposal.calls and not request.preview:
+                await self._withdraw_unrunnable_plan(proposal, authorized.proposer)
             proposal, duplicate = await self._repeated.review(proposal, authorized.proposer)
         proposal = replace(proposal, agent_reason=reason)
         authorized = replace(authorized, proposal=proposal)
@@ -386,6 +390,22 @@ class GatewayTools:
             return await self._preview(authorized, call)
         status = await self._propose(authorized, request.wait_s, call, duplicate)
         return await self._access_notes.add_to(status, authorized.capability.claims)
+
+    async def _withdraw_unrunnable_plan(self, plan: Proposal, proposer: Proposer) -> None:
+        """End the same plan of an earlier release if it can never run, so that this one is not its duplicate."""
+        if self._repeated is None or self._undos is None or self._undos.withdrawals is None:
+            return
+        find = partial(self._repeated.waiting_unrunnable_plan, plan, proposer)
+        command_id = await self._repeated.reads.store.read(find)
+        if command_id is None:
+            return
+        with suppress(IntakeRefused):  # someone else is already stopping it
+            await self._undos.withdrawals.withdraw(command_id, proposer.principal)
+        mark = self._signals.mark()
+        view = await self.gateway.statuses.view(command_id)
+        if view is not None:
+            deadline_s = self._clock.awake_s() + _WITHDRAWAL_WAIT_S
+            await self._wait_for_command(view, mark, deadline_s, until=lambda latest: latest.done)
 
     async def _preview(self, authorized: AuthorizedProposal, call: IncomingToolCall) -> Preview:
         from server.agent_api._proposals.dry_runs import checked_preview, read_for_agent

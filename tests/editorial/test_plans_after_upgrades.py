@@ -1,7 +1,8 @@
-"""A waiting plan whose text a new release would make differently is reported as that, and not as someone's edit."""
+"""A waiting plan keeps its text. An older one, whose text would now differ, is not reported as someone's edit."""
 
 import asyncio
 
+from execution.sagas.publishing._content.content import RenderedContent
 from execution.sagas.publishing._planning import edit_text
 from tests.support.wordpress.editing import Site
 from tests.support.wordpress.structured_data import faq, script
@@ -14,6 +15,7 @@ async def test_a_plan_that_rewrites_structured_data_is_named_before_and_after_th
     first, second = [(await room.query(post=str(each)))["edit"]["arguments"] | {"content": "New."} for each in posts]
     with monkeypatch.context() as released:  # 0.7.0 dropped the script
         released.setattr(edit_text, "with_appendices_of", lambda base, html: html)
+        released.setattr(edit_text.EditedText, "to_derived", lambda text: {})
         plan = await room.propose(**first, more_edits=[second])
         assert (await room.desk.asks("upgrade", "--check")).code == 0
 
@@ -25,3 +27,31 @@ async def test_a_plan_that_rewrites_structured_data_is_named_before_and_after_th
     assert "after an upgrade" in page
     assert ("the value changed" in page, "Preview again" in page) == (False, False)
     assert [(await site.stored(each))["content"] for each in posts] == [content] * 2
+
+
+async def test_a_plan_writes_the_text_that_was_approved_whatever_is_rendered_later(room, monkeypatch):
+    site = Site(room)
+    posts = [await site.post(content="Old text.") for _ in range(2)]
+    edits = [(await room.query(post=str(each)))["edit"]["arguments"] | {"append": "**Quince** jam"} for each in posts]
+    plan = await room.propose(**edits[0], more_edits=edits[1:])
+    monkeypatch.setattr(edit_text, "render", lambda *given, **options: RenderedContent(html="<p>Another text</p>"))
+
+    assert (await room.desk.asks("upgrade", "--check")).code == 0
+    await site.approve(plan)
+    for post in posts:
+        assert "<strong>Quince</strong>" in (await site.stored(post))["content"]
+
+
+async def test_erasing_a_plan_erases_the_text_that_it_kept(room):
+    site = Site(room)
+    posts = [await site.post(content="Old text.") for _ in range(2)]
+    edits = [(await room.query(post=str(each)))["edit"]["arguments"] | {"append": "**Quince** jam"} for each in posts]
+    plan = await room.propose(**edits[0], more_edits=edits[1:])
+    with_html = "SELECT count(*) FROM artifacts WHERE instr(CAST(content AS text), '<strong>Quince')"
+    assert site.sql(with_html) != [(0,)]
+
+    await room.remit(f"reject {plan['command_id']} --reason unwanted")
+    await site.status(plan)
+    await room.remit(f"artifact erase {plan['command_id']} --reason asked --yes")
+    assert site.sql(with_html) == [(0,)]
+    assert site.sql("SELECT command_id FROM commands WHERE instr(params, 'Quince')") == []

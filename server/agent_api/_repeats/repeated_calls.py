@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from execution.admission._expired import expired_to_repeat
+from execution.admission._expired import expired_to_repeat, is_unrunnable_plan
 from execution.admission._repeats import EarlierCommand, EarlierWrite, earlier_command, newest_with_key
 from execution.core._calls.objects import is_title_hash
 from execution.core._calls.refusals import needs_new_read
@@ -60,6 +60,14 @@ class RepeatedCalls:
             proposal = replace(proposal, calls=calls)
         return proposal, duplicate
 
+    def waiting_unrunnable_plan(self, proposal: Proposal, proposer: Proposer, conn: Connection) -> str | None:
+        """Return the agent's unfinished plan that the proposal would duplicate, if this release cannot run it."""
+        catalog = self.reads.catalog
+        newest = newest_with_key(conn, catalog, proposal, proposer)
+        if newest is None or newest.is_terminal or newest.principal != proposer.principal:
+            return None
+        return newest.command_id if is_unrunnable_plan(conn, catalog.intents, newest) else None
+
     def _after_expiry(
         self, proposal: Proposal, proposer: Proposer, conn: Connection
     ) -> tuple[Proposal, Command | None, EarlierCommand | None]:
@@ -68,7 +76,7 @@ class RepeatedCalls:
         newest = newest_with_key(conn, catalog, proposal, proposer)
         if newest is None or newest.principal != proposer.principal:
             return proposal, newest, None
-        if expired_id := expired_to_repeat(conn, newest, proposal.repeat_of):
+        if expired_id := expired_to_repeat(conn, newest, proposal.repeat_of, catalog.intents):
             proposal = replace(proposal, repeat_of=expired_id)
         elif proposal.repeat_of is None and _follows_new_read(conn, newest, proposal):
             proposal = replace(proposal, repeat_of=newest.command_id)

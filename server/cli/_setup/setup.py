@@ -405,13 +405,14 @@ def upgrade(
 def migrate(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """Migrate the database to this release's schema.
 
-    Also migrates archives and creates missing tables in your business database. If workers of an earlier release are
-    running, it names them, and in a terminal asks before it migrates.
+    Also migrates archives and creates missing tables in your business database. It first names running workers of an
+    earlier release, and commands that this release cannot finish. In a terminal it then asks before it migrates.
     """
     from execution.store.migrate import check_migratable
     from execution.store.migrate import migrate as bring
     from server._connections.journal import check_switch
     from server.cli._setup.old_workers import confirm_if_workers_run
+    from server.cli._setup.stranded_commands import confirm_if_commands_cannot_finish
     from server.configuration.loader import load_config
     from server.intents.ports import make_tables
     from server.jobs.archive import archive_folder
@@ -421,6 +422,7 @@ def migrate(home: HomeOption = None, as_json: JsonOption = False) -> None:
     archives = sorted(archive_folder(config).glob("*.db"))
     for file in (config.journal, *archives):
         check_migratable(file)  # check every file first: the old release cannot open a partly migrated home
+    confirm_if_commands_cannot_finish(config)
     confirm_if_workers_run(config)
     before, after = bring(config.journal)
     for archive in archives:

@@ -85,7 +85,10 @@ async def _read_ahead(ports: Ports, calls: Sequence[Mapping[str, Any]]) -> None:
 
 
 def _frozen_text(proposal: Proposal, frozen: Mapping[str, Any]) -> str | None:
-    """Make the edit's text from its proposal again. Return None if that is not the text that was frozen."""
+    """Return the edit's text, or None if it is not the one that was frozen.
+
+    Plans of 0.11.0 and earlier kept only its hash, so their text is rendered again and can differ.
+    """
     params = PublishParams.of(frozen)
     try:
         if params.undoes:
@@ -100,7 +103,6 @@ def _frozen_text(proposal: Proposal, frozen: Mapping[str, Any]) -> str | None:
 async def _preview(
     ports: Ports, proposal: Proposal, frozen: Mapping[str, Any], now_ms: int
 ) -> CallPreview | CannotTell:
-    """The texts of a call are stored only when its turn comes, so they are made from its proposal again."""
     params, base = PublishParams.of(frozen), LivePost.from_json(proposal.base or {})
     content = await asyncio.to_thread(_frozen_text, proposal, frozen)
     if content is None:

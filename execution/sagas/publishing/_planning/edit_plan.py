@@ -69,9 +69,8 @@ def plan_edit(plan_whole: PlanWhole, proposal: Proposal, previous: PreviousVersi
         hidden=_new_invisible_chars(params.hidden, base, html),
         warnings=(*limits.get(FINAL, ()), *dict.fromkeys(each for each in warnings if each not in known)),
     )
-    return frozen_edit(
-        replace(plan, notes=tuple(note for note in plan.notes if note not in known)), params, proposal, html
-    )
+    new_notes = tuple(note for note in plan.notes if note not in known)
+    return frozen_edit(replace(plan, notes=new_notes, derived=text.to_derived()), params, proposal, html)
 
 
 def plan_as_whole(plan_whole: PlanWhole, proposal: Proposal, base: LivePost, html: str) -> Plan:

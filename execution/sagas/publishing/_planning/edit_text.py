@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from html import unescape
 from typing import Any, Final
 
@@ -24,7 +24,7 @@ from execution.sagas.publishing._planning.appendices import (
 )
 from execution.text._articles.escaping import escape_text
 from execution.text._articles.html_tokens import ELEMENTS, HtmlTag, tokenize_with_source
-from execution.text._articles.notices import quote_excerpt
+from execution.text._articles.notices import ContentNotice, quote_excerpt
 from execution.text._articles.replacements import (
     EditedHtml,
     ReplacementRefused,
@@ -39,6 +39,7 @@ from execution.text._cut_text import is_cut_copy
 
 CHANGES: Final = "content_is_changes"
 """An argument that marks a proposal's content as JSON with `replacements`, `prepend` and `append`."""
+_KEPT_TEXT: Final = "edited_text"
 _MARK: Final = re.compile(r'data-fn="([^"]++)"')
 
 
@@ -56,9 +57,29 @@ class EditedText:
     shown: tuple[tuple[str, str], ...] = ()
     warnings: tuple[str, ...] = ()
 
+    def to_derived(self) -> dict[str, Any]:
+        """Return what a plan keeps, so that its call does not depend on the renderer of a later release."""
+        return {_KEPT_TEXT: asdict(self)}
+
+    @staticmethod
+    def from_derived(derived: Mapping[str, Any]) -> EditedText:
+        """Parse a result of `to_derived`, after it was stored as JSON."""
+        text = derived[_KEPT_TEXT]
+        content = text["content"]
+        notices = tuple(ContentNotice(**each) for each in content["warnings"])
+        return EditedText(
+            content=RenderedContent(html=content["html"], removed=tuple(content["removed"]), warnings=notices),
+            kept=tuple((start, end) for start, end in text["kept"]),
+            footnotes=text["footnotes"],
+            shown=tuple((name, note) for name, note in text["shown"]),
+            warnings=tuple(text["warnings"]),
+        )
+
 
 def edited_text(base: LivePost, proposal: Proposal) -> EditedText:
-    """Raises IntakeRefused."""
+    """Return the text that a plan has kept for this call, or else make it. Raises IntakeRefused."""
+    if _KEPT_TEXT in proposal.derived:
+        return EditedText.from_derived(proposal.derived)
     text = _edited_body(base, proposal)
     return replace(
         text,
