@@ -175,7 +175,7 @@ async def test_one_command_updates_wechat_and_waiting_steps_still_finish(release
     assert (len(account.published), account.drafts) == (4, {})
 
 
-@pytest.mark.parametrize("release", ["22eabc42"], indirect=True)
+@pytest.mark.parametrize("release", ["22eabc42", "2fd7ef6e"], indirect=True)
 async def test_released_wechat_copies_arrive_once_with_their_pictures(release, tmp_path):
     with LimitedSocial() as social, LimitedWeChat() as account:
         account.polls = 0

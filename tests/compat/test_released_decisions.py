@@ -1,0 +1,125 @@
+"""What a release has based on an agent's read, a rule or a review still holds after the upgrade."""
+
+import pytest
+
+from tests.adapters.database.conftest import lite as lite
+from tests.adapters.database.writing import arguments
+from tests.compat.conftest import releases_since
+from tests.compat.connector_history import wrapped_home
+from tests.e2e.http_world import http_agent, reachable
+from tests.e2e.world import Home, answer
+from tests.server.wrapping.conftest import WrapDesk
+from tests.support.connectors import ConnectorAgent
+from tests.support.releases import RELEASED, ReleasedHome, status_once
+from tests.testbeds.tools_mcp import Upstream, tool
+
+pytestmark = [
+    pytest.mark.xdist_group("compat"),
+    pytest.mark.parametrize("release", releases_since("2fd7ef6e"), indirect=True),
+]
+PRODUCTS = "CREATE TABLE product (id integer PRIMARY KEY, stock integer); INSERT INTO product VALUES (1, 10), (2, 10);"
+PAYOUT = """
+from pathlib import Path
+
+from pydantic import BaseModel
+
+import remit
+
+
+class Payout(BaseModel):
+    order_id: str
+
+
+def record(ctx):
+    with Path(LEDGER).open("a") as ledger:
+        print(ctx.step, file=ledger)
+
+
+def pay(ctx):
+    record(ctx)
+    raise ConnectionError("the response was lost")
+
+
+steps = [remit.Step("pay", pay), remit.Step("tell", record, effect=remit.Effect.IRREVERSIBLE)]
+intent = remit.Intent("payout", summary="Pay for an order.", arguments=Payout, key="order_id", steps=steps)
+"""
+
+
+def serving(old, *options):
+    return reachable(old, *options, command=RELEASED, PYTHONPATH=str(old.source))
+
+
+async def test_writes_that_name_their_reads_finish_or_are_refused(release, lite, tmp_path):
+    lite.sql(PRODUCTS)
+    old = wrapped_home(release, tmp_path, "shop", "--database", lite.path)
+    token = old.token.read_text().strip()
+    with serving(old) as server:
+        async with http_agent(server.mcp, token) as agent:
+            read = answer(await agent.call("query_shop_sql", arguments={"sql": "SELECT id, stock FROM product"}))
+
+            async def restock(agent, number, **options):
+                change = arguments(f"UPDATE product SET stock = 11 WHERE id = {number}")
+                sent = await agent.call("propose_shop_sql", arguments=change, based_on=[read["command_id"]], **options)
+                return answer(sent)
+
+            waiting = await agent.settled((await restock(agent, 1))["command_id"])
+            assert waiting["state"] == "AWAITING_APPROVAL"
+    with serving(old, "--no-worker") as server:
+        async with http_agent(server.mcp, token) as agent:
+            queued = await restock(agent, 2, wait_seconds=0)
+    lite.sql("UPDATE product SET stock = 3 WHERE id = 2")
+
+    desk = WrapDesk(old.path)
+    assert (await desk.asks("migrate")).code == 0
+    async with desk.serving(token=False) as served:
+        agent = ConnectorAgent(desk, served.send, served.tools)
+        assert (await agent.approve(waiting))["state"] == "SUCCESS"
+        assert (await agent.ended(queued))["error_code"] == "changed_since_read"
+    assert lite.sql("SELECT stock FROM product ORDER BY id") == [(11,), (3,)]
+    assert (await desk.asks("verify")).code == 0
+
+
+async def test_a_rule_for_a_wrapped_deletion_still_approves_it(release, tmp_path):
+    tracker = Upstream(tmp_path / "tracker", tool("delete_issue", {"number": {"type": "integer"}}))
+    old = wrapped_home(release, tmp_path, "bugs", "--", *tracker.command)
+    old.issue("--intent", "bugs", "--allow-rules", "--uses", "20", "--open", "20")
+    assert old.remit("rule", "add", "tidy", "--system", "bugs.delete_issue", "--count", "9").code == 0
+    with serving(old, "--no-worker") as server:
+        async with http_agent(server.mcp, old.token.read_text().strip()) as agent:
+            queued = answer(await agent.call("propose_bugs_delete_issue", arguments={"number": 1}, wait_seconds=0))
+
+    desk = WrapDesk(old.path)
+    assert (await desk.asks("migrate")).code == 0
+    async with desk.serving(token=False) as served:
+        agent = ConnectorAgent(desk, served.send, served.tools)
+        for status in (queued, await agent.propose("bugs_delete_issue", {"number": 2})):
+            done = await agent.ended(status, or_state="AWAITING_APPROVAL")
+            assert (done["state"], done["approval"].get("rule")) == ("SUCCESS", "tidy"), done
+    assert len(tracker.received()) == 2
+
+
+async def test_a_python_intent_in_review_goes_on_after_the_ruling(release, tmp_path):
+    old, new = ReleasedHome(tmp_path / "home", release), Home(tmp_path / "home")
+    assert old.remit("init", "--operator", "olivia").code == 0
+    ledger = tmp_path / "ledger"
+    (old.path / "payout.py").write_text(PAYOUT.replace("LEDGER", repr(str(ledger))))
+    with (old.path / "remit.toml").open("a") as settings:
+        settings.write('\n[intent.payout]\nfile = "payout.py"\n')
+    old.issue("--system", "payout")
+    token = old.token.read_text().strip()
+    with serving(old) as server:
+        async with http_agent(server.mcp, token) as agent:
+            command_id = answer(await agent.call("propose_payout", order_id="o-1"))["command_id"]
+            assert (await agent.settled(command_id))["state"] == "AWAITING_APPROVAL"
+            assert old.approve(command_id).code == 0
+            await status_once(agent, command_id, lambda status: "remit review" in status["say_to_user"])
+
+    assert new.remit("upgrade", "--check").code == 0
+    assert new.remit("migrate").code == 0
+    (review,) = new.remit("review", "ls").document["reviews"]
+    assert new.remit("review", "rule", review["review_id"], "present", "--reason", "it is in the ledger").code == 0
+    with reachable(new) as server:
+        async with http_agent(server.mcp, token) as agent:
+            assert (await status_once(agent, command_id, lambda status: status["done"]))["state"] == "SUCCESS"
+    assert ledger.read_text().split() == ["pay", "tell"]
+    assert new.remit("verify").code == 0
