@@ -41,9 +41,16 @@ def target_url(config: Config, given: str | None) -> str:
 
 
 def move_journal(
-    config: Config, url: str, acting: Callable[[Installation], ActingOperator], report: Callable[[int, int], None]
+    config: Config,
+    url: str,
+    acting: Callable[[Installation], ActingOperator],
+    report: Callable[[int, int], None],
+    on_migration: Callable[[str], None] | None = None,
 ) -> dict[str, int]:
-    """Copy the journal, retire the source and switch the home. Return the number of rows by table."""
+    """Copy the journal, retire the source and switch the home. Return the number of rows by table.
+
+    If an earlier release began the move, its copy is migrated, and `on_migration` gets the schema that it had.
+    """
     from execution.store._maintenance.transfer import open_transfer
 
     if not config.database.exists() or not config.database.stat().st_size:
@@ -57,7 +64,7 @@ def move_journal(
         if transfer.check():
             transfer.stage(UlidGenerator().new("move"), SystemClock().now_ms(), report)
             transfer.retire()
-        rows = transfer.activate()
+        rows = transfer.activate(on_migration)
     mark_postgresql(config.home)
     _append_database_config(config, url)
     asyncio.run(_check_new_configuration(load_config(config.home)))

@@ -131,6 +131,8 @@ class IsolatedService(SystemdUnit):
         """The folders of unfinished installations that were kept, because they have a journal."""
         self.was_migrated = False
         """Whether a failed update could not be undone, because it had migrated the journal."""
+        self.migration_notice = ""
+        """Where to read the upgrade notes, if an update migrated the journal. The service has logged that too."""
 
     @property
     def home(self) -> Path:
@@ -236,14 +238,21 @@ class IsolatedService(SystemdUnit):
                 if self.was_migrated:  # the earlier release could no longer open the journal
                     undo.pop_all()
                     self._finish_update(record, previous)
+                    self._note_migration(record, schema)
                 raise
             undo.pop_all()
         self._finish_update(record, previous)
+        self._note_migration(record, schema)
         return Installed(self._isolation(record.person))
 
     def _journal_schema(self) -> str:
         """Also fails if the service's copy of Remit cannot take over the journal."""
         return str(self._account.remit(self._home, "upgrade", "--check")["schema"]["journal"])
+
+    def _note_migration(self, record: _Record, schema: str) -> None:
+        from server._setup.upgrade_notes.announcement import describe_migration
+
+        self.migration_notice = describe_migration(schema, program=f"sudo {self._isolation(record.person).admin}")
 
     def _finish_update(self, record: _Record, previous_code: Path) -> None:
         self._record.write_text(record.model_dump_json(indent=2))

@@ -39,8 +39,10 @@ def migrate_if_needed(config: Config) -> Path | None:
     if version is None:
         return None
     from execution.store._maintenance.exclusive import migrate_with_backup
+    from server._setup.upgrade_notes.announcement import announce_migration
 
     stamp = format_timestamp(SystemClock().now_ms()).replace(":", "")
     backup = config.home / "backups" / f"remit-schema-{version}-{stamp}.db"
     migrate_with_backup(config.database, backup)
+    announce_migration(config.home, version)
     return backup

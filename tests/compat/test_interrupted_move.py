@@ -12,6 +12,7 @@ from tests.compat.conftest import run_with
 from tests.repo.tree import ROOT
 from tests.support.desk import Desk
 from tests.support.releases import ReleasedHome
+from tests.support.upgrade_notes import announced_releases
 
 pytestmark = [pytest.mark.xdist_group("compat"), pytest.mark.services]
 
@@ -29,8 +30,10 @@ def test_the_copy_gets_the_migrations_that_it_lacks(release, tmp_path, postgres_
         if is_marked_current:
             with engine.begin() as conn:
                 conn.execute(VERSION_TABLE.update().values(version_num=HEAD))
-        assert new.remit("move-to-postgresql", postgres_url).code == 0
-        assert new.remit("migrate").document == {"before": "0015" if is_marked_current else HEAD, "after": HEAD}
+        moved, migrated = new.remit("move-to-postgresql", postgres_url), new.remit("migrate")
+        assert moved.code == 0
+        assert migrated.document == {"before": "0015" if is_marked_current else HEAD, "after": HEAD}
+        assert announced_releases(new.home, moved.stderr + migrated.stderr) == ["0.2.0"]
         assert set(inspect(engine).get_table_names()) >= set(schema.METADATA.tables)
     finally:
         engine.dispose()

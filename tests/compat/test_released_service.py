@@ -12,6 +12,7 @@ from server.configuration.loader import own_command
 from tests.adapters.database.conftest import lite as lite
 from tests.compat.connector_history import wrapped_home
 from tests.support.desk import Desk
+from tests.support.upgrade_notes import announced_releases
 from tests.testbeds.user_manager import UserManager
 
 pytestmark = [pytest.mark.xdist_group("compat"), pytest.mark.services]
@@ -36,7 +37,9 @@ def test_a_restart_backs_up_and_migrates_the_journal_and_keeps_the_options(relea
         assert service.command()[0] == "/opt/earlier/bin/remit"
 
         manager.command = None
-        restarted = desk.remit("service", "restart").document
+        restart = desk.remit("service", "restart")
+        assert announced_releases(desk.home, restart.stderr) == ["0.6.0"]
+        restarted = restart.document
         assert restarted.get("ready"), restarted
         assert Path(restarted["backup"]).is_file()
         assert service.command() == [*own_command(), *words]

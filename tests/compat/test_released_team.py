@@ -15,6 +15,7 @@ from tests.server.sso.conftest import Person, refusal, setup_command
 from tests.support.desk import Desk
 from tests.support.operators import key_of
 from tests.support.releases import ReleasedHome
+from tests.support.upgrade_notes import announced_releases
 from tests.testbeds.shared_server import SharedServer
 from tests.testbeds.third_party.identity_provider import identity_provider
 
@@ -111,8 +112,14 @@ async def test_released_people_invitations_and_sign_on_links_keep_working(releas
     assert new.remit("verify").code == 0
 
 
-@pytest.mark.parametrize("release", ["3df89e54", "01bb27b3", "5bc3106b"], indirect=True)
-def test_a_released_backup_replaces_a_released_home_without_its_removed_person(release, tmp_path):
+@pytest.mark.parametrize(
+    ("release", "oldest_with_its_schema"),
+    [("3df89e54", "0.3.0"), ("01bb27b3", "0.6.0"), ("5bc3106b", "0.7.0")],
+    indirect=["release"],
+)
+def test_a_released_backup_replaces_a_released_home_without_its_removed_person(
+    release, oldest_with_its_schema, tmp_path
+):
     old, new = ReleasedHome(tmp_path / "home", release), Desk(tmp_path / "home")
     run(old, "init", "--operator", "olivia")
     with new.settings.open("a") as settings:
@@ -122,7 +129,10 @@ def test_a_released_backup_replaces_a_released_home_without_its_removed_person(r
     file = run(old, "backup", str(tmp_path))["file"]
     run(old, "people", "remove", "ann")
 
-    restored = run(new, "restore", file, "--replace")
+    restore = new.remit("restore", file, "--replace")
+    assert restore.code == 0, restore.stdout
+    assert announced_releases(new.home, restore.stderr) == [oldest_with_its_schema]
+    restored = restore.document
     assert (restored["removed_people"], restored["people_unconfirmed"]) == (["ann"], False)
     assert [person["name"] for person in list_people(new)] == ["olivia"]
     assert new.remit("token", "issue", "--agent", "ann.codex", "--decision", decision_id).error == "decision_closed"

@@ -8,5 +8,5 @@ from execution.store.transfer import JournalTransfer
 from server.cli.main import run
 
 if __name__ == "__main__":
-    JournalTransfer.activate = lambda transfer: os._exit(9)
+    JournalTransfer.activate = lambda *_: os._exit(9)
     run(["move-to-postgresql", *sys.argv[1:]])

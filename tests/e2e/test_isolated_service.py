@@ -155,7 +155,16 @@ def install_after_two_failures(person, root):
     return installed, port
 
 
-async def test_the_agents_account_can_only_read_and_propose_until_the_service_is_removed(person):
+def check_that_an_update_names_its_notes(root, installed, monkeypatch):
+    """The service migrates with `remit up`, whose output only its log gets."""
+    with monkeypatch.context() as patch:
+        patch.setattr(service.IsolatedService, "_journal_schema", lambda self: "0020")
+        updated = root.remit("service", "install", "--isolated")
+    assert updated.code == 0, updated.stdout
+    assert f"`sudo {installed['admin']} upgrade --check --from 0.9.0`" in updated.stderr
+
+
+async def test_the_agents_account_can_only_read_and_propose_until_the_service_is_removed(person, monkeypatch):
     upstream, client = await asyncio.to_thread(move_in, person)
     root = Desk(person.root / "anna/remit-home")
     installed, port = await asyncio.to_thread(install_after_two_failures, person, root)
@@ -179,6 +188,7 @@ async def test_the_agents_account_can_only_read_and_propose_until_the_service_is
             assert (await agent.settled(command_id))["state"] == "SUCCESS"
     await browser.leaves()
     assert person.remit("doctor").document["ways_around"] == []
+    await asyncio.to_thread(check_that_an_update_names_its_notes, root, installed, monkeypatch)
 
     (root.home / "remit.db").touch()
     assert (await root.asks("service", "status")).document["running"]

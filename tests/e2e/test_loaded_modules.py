@@ -24,6 +24,7 @@ ENGINE = (
 )
 OTHER_PRODUCTS = r"execution\.(sagas\.(publishing|withdrawal)|simulation)|adapters\.(wordpress|sandbox)|server\.demo"
 NOT_FOR_STATUS = r"jwt|mcp|httpx|server\.(doctor|jobs\.archive|agent_api\.results)"
+UPGRADE_NOTES = r"server\._setup\.upgrade_notes"
 CONNECT_MODULES_MAX = 90
 LS_MODULES_MAX = 410
 LIST_MODULES = """
@@ -127,6 +128,7 @@ def test_a_home_without_wordpress_imports_no_publishing(recorder, tmp_path):
     processes = recorder.take()
     assert {up.pid, *running["processes"].values()} <= processes.keys()
     assert [name for modules in processes.values() for name in matching(OTHER_PRODUCTS, modules)] == []
+    assert [name for modules in processes.values() for name in matching(UPGRADE_NOTES, modules)] == []
 
     (of_call,) = (modules for modules in processes.values() if "server.cli._run.call_target" in modules)
     assert matching(f"jwt|{ENGINE}", of_call) == []
@@ -134,5 +136,5 @@ def test_a_home_without_wordpress_imports_no_publishing(recorder, tmp_path):
     assert matching(NOT_FOR_STATUS, recorder.modules_of("status", command_id, "--home", desk.home)) == []
 
     modules = recorder.modules_of("ls", "--json", "--home", desk.home)
-    assert matching(OTHER_PRODUCTS, modules) == []
+    assert matching(f"{OTHER_PRODUCTS}|{UPGRADE_NOTES}", modules) == []
     assert len(own(modules)) <= LS_MODULES_MAX

@@ -99,15 +99,23 @@ class JournalTransfer:
                         " BEGIN SELECT RAISE(ABORT, 'the journal was moved to PostgreSQL'); END"
                     )
 
-    def activate(self) -> dict[str, int]:
-        """Make the copy usable, and return the number of rows that each table had."""
+    def activate(self, on_migration: Callable[[str], None] | None = None) -> dict[str, int]:
+        """Make the copy usable, and return the number of rows that each table had.
+
+        A copy that an earlier release made is migrated, and `on_migration` then gets the schema that it had.
+        """
+        copied_schema = HEAD
         with self.source.begin(), self.target.begin():
             if not self._needs_copy() and stored_version(self.target) == STAGED:
-                if self._record_version_of_copy() != HEAD:
+                copied_schema = self._record_version_of_copy()
+                if copied_schema != HEAD:
                     upgrade(self.target)
                 history.accept_server(self.target)
             present = set(inspect(self.source).get_table_names())
-            return {table.name: _count_rows(self.source, table) for table in TABLES if table.name in present}
+            rows = {table.name: _count_rows(self.source, table) for table in TABLES if table.name in present}
+        if copied_schema != HEAD and on_migration is not None:
+            on_migration(copied_schema)
+        return rows
 
     def _record_version_of_copy(self) -> str:
         """Give the copy the schema version of the release that made it."""

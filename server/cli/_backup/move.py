@@ -63,13 +63,20 @@ def move_to_postgresql(
     """
     from execution.store._drivers.engine import display_name
     from server._backup.move_to_postgresql import move_journal, target_url
+    from server._setup.upgrade_notes.announcement import announce_migration
     from server.cli.progress import progress_bar
     from server.configuration.loader import load_config
 
     config = load_config(home)
     target = target_url(config, url)
     with progress_bar("Copying and verifying", hidden=as_json) as report:
-        rows = move_journal(config, target, lambda at: acting_operator(at, operator, OperatorVerb.CONFIRM_MOVE), report)
+        rows = move_journal(
+            config,
+            target,
+            lambda at: acting_operator(at, operator, OperatorVerb.CONFIRM_MOVE),
+            report,
+            lambda schema: announce_migration(config.home, schema),
+        )
     name = display_name(target)
     Output(as_json).show(
         {"journal": name, "rows": rows, "retired": str(config.database)},

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import platform
 import shlex
+import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -59,6 +60,9 @@ def install(home: Path | None, agent: str | None, given: TokenOptions, *, print_
             outcome = "The journal was migrated, so the new release stays installed and keeps trying to start."
         error.fix = " ".join([error.fix, outcome, *_kept_folders(service)]).strip()
         raise
+    finally:
+        if service.migration_notice:
+            print(service.migration_notice, file=sys.stderr)
     report_limits(agent, given, earlier, had_all_rules="--allow-rules" in installed)
     data = done.isolation.model_dump() | {
         "file": service.file,

@@ -23,6 +23,8 @@ from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
     from server._setup.init_home import NewHome
+    from server._setup.upgrade import UpgradeCheck
+    from server.cli._setup.notes_report import NotesReport
     from server.cli._setup.site_connection import SiteRequest
     from server.cli._setup.site_report import SiteReport
     from server.configuration.loader import Config
@@ -357,24 +359,54 @@ def _show_home(made: NewHome, report: SiteReport | None, output: Output, home_op
 
 
 def upgrade(
-    check: Annotated[bool, typer.Option("--check", help="Run the compatibility check (required).")] = False,
+    check: Annotated[bool, typer.Option("--check", help="Check the journal, and print this home's notes.")] = False,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    from_release: Annotated[
+        str | None,
+        typer.Option("--from", metavar="RELEASE", help="Print the notes for an upgrade from this release."),
+    ] = None,
+    every_note: Annotated[
+        bool, typer.Option("--all", help="Print the notes for every system, and without --from for every release.")
+    ] = False,
 ) -> None:
     """Check whether it is safe to upgrade to this release.
 
-    Changes nothing, so the old release can keep running. Exits with 1 if this release cannot open the journal or cannot
-    finish some commands.
+    Changes nothing, so the old release can keep running. Prints the upgrade notes that apply to the home, and exits
+    with 1 if this release cannot open the journal or cannot finish some commands. --from and --all also work after the
+    upgrade, without --check, and without a home.
     """
+    from execution.store.errors import StoreError
     from server._setup.upgrade import check_upgrade
-    from server.configuration.loader import load_config
+    from server.cli._setup import notes_report
+    from server.configuration.loader import ConfigError, load_config
 
-    if not check:
+    output, asks_for_notes = Output(as_json), from_release is not None or every_note
+    if not check and not asks_for_notes:
         fix = "Install the new release in a separate environment, then run `remit upgrade --check` from it."
         raise CommandFailed(
             ErrorCode.USAGE, "This command only checks an upgrade; it does not install one.", fix, ExitCode.USAGE
         )
-    found = asyncio.run(check_upgrade(load_config(home)))
+    notes_report.check_release(from_release)
+    if not check or (asks_for_notes and notes_report.has_no_home(home)):
+        notes = notes_report.choose_notes(notes_report.readable_config(home), None, from_release, every_note=every_note)
+        output.show({"release": installed_version(), **notes.document()}, *notes.lines())
+        if check:
+            output.note("No home was found, so no journal was checked.")
+        return
+    try:
+        config = load_config(home)
+        found = asyncio.run(check_upgrade(config))
+    except (ConfigError, StoreError):
+        output.note("The check could not be made. `remit upgrade --from RELEASE` prints the upgrade notes without it.")
+        raise
+    notes = notes_report.choose_notes(config, found.schema, from_release, every_note=every_note)
+    _show_upgrade_check(found, notes, output)
+    raise typer.Exit(ExitCode.OK if found.ok else ExitCode.FAILED)
+
+
+def _show_upgrade_check(found: UpgradeCheck, notes: NotesReport, output: Output) -> None:
+    """The verdict comes last, so that it stays on the screen however many notes there are."""
     rows = [
         (
             f"{name} v{version}",
@@ -389,17 +421,20 @@ def upgrade(
         verdict = "Deal with some waiting commands before you upgrade."
     verdict = verdict if found.can_open_journal else "This release cannot open the journal."
     count = sum(map(len, found.unfinished.values()))
-    Output(as_json).show(
-        {"release": installed_version(), **found.document()},
+    reminder = [text_line("→ Read the upgrade notes above.")] if notes.sections else []
+    output.show(
+        {"release": installed_version(), **found.document(), **notes.document()},
+        *notes.lines(),
+        *([text_line("")] if notes.sections else []),
         *shown,
         *(
             text_line(f"{name} v{version}: {', '.join(ids)}")
             for (name, version), ids in sorted(found.unfinishable_commands.items())
         ),
         text_line(f"{verdict} Unfinished commands: {count}.", "bold"),
+        *reminder,
         *(text_line(f"→ {fix}") for fix in found.required_operator_steps),
     )
-    raise typer.Exit(ExitCode.OK if found.ok else ExitCode.FAILED)
 
 
 def migrate(home: HomeOption = None, as_json: JsonOption = False) -> None:
@@ -411,6 +446,7 @@ def migrate(home: HomeOption = None, as_json: JsonOption = False) -> None:
     from execution.store.migrate import check_migratable
     from execution.store.migrate import migrate as bring
     from server._connections.journal import check_switch
+    from server._setup.upgrade_notes.announcement import announce_migration
     from server.cli._setup.old_workers import confirm_if_workers_run
     from server.cli._setup.stranded_commands import confirm_if_commands_cannot_finish
     from server.configuration.loader import load_config
@@ -425,6 +461,7 @@ def migrate(home: HomeOption = None, as_json: JsonOption = False) -> None:
     confirm_if_commands_cannot_finish(config)
     confirm_if_workers_run(config)
     before, after = bring(config.journal)
+    announce_migration(config.home, before)
     for archive in archives:
         bring(archive)
     make_tables(config)
