@@ -1,5 +1,6 @@
 """The README's transcript and the database tutorial print what they show, and have the effects that they describe."""
 
+import json
 import sqlite3
 import tomllib
 from contextlib import closing
@@ -23,12 +24,17 @@ def test_the_readme_transcript_publishes_only_the_article_of_its_token(terminal)
             replay.run(command.replace('"hello"', '"other"'), ["code: resource_not_granted"])
         if command.startswith("remit approve"):
             assert httpx.get(f"{site}/hello/", trust_env=False).status_code == 404
-        if "query_command_status" in command:
+        if command.startswith("remit status"):
             Desk(home.path).remit("watch", "hello", as_json=False)
         replay.run(command, shown)
     assert "Welcome!" in httpx.get(f"{site}/hello/", trust_env=False).text
     listing = ("call", "--token-file", str(terminal.folder / "agent.token"))
     assert "propose_publish" in Desk(home.path).remit(*listing, as_json=False).stdout
+    command_id = Desk(home.path).remit("status", "hello").document["command_id"]
+    replay.ids[command_id] = command_id
+    replay.run("remit token issue --agent ann --query-only --any --out ann.token")
+    query = json.dumps({"command_id": command_id, "until": "done"})
+    replay.run(f"remit call query_command_status --token-file ann.token '{query}'", ["state: SUCCESS"])
     replay.server.stop()
     assert Desk(home.path).remit(*listing).code == 1
     stopped = Desk(home.path).remit("call", "query_command_status", "--token-file", str(terminal.folder / "ann.token"))

@@ -7,6 +7,7 @@ publishing commands are run in tests/e2e, and an agent's undo in tests/integrati
 import contextlib
 import json
 import os
+import re
 import sqlite3
 from typing import get_args, get_type_hints
 
@@ -15,6 +16,7 @@ from tests.adapters.database.beds import OWNER_PASSWORD, MysqlBed, PostgresqlBed
 from tests.adapters.database.conftest import mysql_servers
 from tests.adapters.kubernetes.kubeconfigs import save_kubeconfig
 from tests.e2e.terminal import Terminal
+from tests.repo.tree import text
 from tests.support.manual import LOGIN_LINK, blocks, installed_client, printed
 from tests.testbeds.third_party.servers import installed
 
@@ -37,9 +39,10 @@ OTHER_WRAPS = (
 
 async def test_every_way_in_gives_the_client_its_tools(cluster, postgres, mysql_servers, tmp_path):
     shown = (block.splitlines() for language, block in blocks("README.md") if language == "sh")
-    targets, publishing, (wrap_postgresql, up), (wrap_client, plain_up), undoing, demos = shown
-    assert [line.split()[:2] for line in targets] == [["make", "demo"], ["make", "test"]]
-    assert sorted(line.split()[2] for line in demos) == sorted(get_args(get_type_hints(demo)["name"]))
+    targets, publishing, (wrap_postgresql, up), (wrap_client, plain_up), undoing = shown
+    assert [line.split()[:2] for line in targets] == [["make", "demo"], ["make", "test"], ["pipx", "install"]]
+    assert re.findall(r"`remit demo (\w+)`", text("README.md")) == ["database"]
+    assert "database" in get_args(get_type_hints(demo)["name"])
     connecting, starting, *_ = printed("daily-articles.md")
     assert publishing == [*connecting, *starting]
     assert plain_up == starting[-1]
