@@ -1,4 +1,4 @@
-"""Runs the benchmarks. docs/reference/benchmarks.md describes the method."""
+"""Runs the benchmarks. Each module describes its method, and docs/reference/benchmarks.md has the figures."""
 
 import argparse
 import os

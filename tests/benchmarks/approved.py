@@ -5,6 +5,20 @@ round is reported. BENCH_JOURNALS=postgresql selects one journal.
 
 Each load is measured in two ways. "The write alone" leaves out the approver's page, which only Remit has, and neither
 system polls for the approval. "With the page" includes it, and DBOS polls every few milliseconds on SQLite.
+
+The note is posted to an HTTP API and read back, and the section checks that each was written once. A round has 15
+writes with one caller and 96 with 32. CPU time includes the callers and the API, but not PostgreSQL. Round trips
+include background polls.
+
+Remit has a gateway and a worker, and only its daily quota is changed. It checks a token and returns a full status for
+both calls, and the benchmark's process signs and records the approval. Before the write it verifies the signature,
+checks revocations and looks for an earlier write. DBOS has one process, with WAL mode on SQLite. Its two calls start
+the workflow and wait for its handle, and the approval is an HTTP request that calls `DBOS.send`.
+
+For the write alone, the callers propose, load the page and approve in step, and the clock stops in between. On SQLite,
+the approver's route wakes the workflow through a private attribute of DBOS, which then polls once a second, like Remit.
+With the page, the callers do not wait for each other, and DBOS polls every 5 ms, or 50 ms with 32 callers. On
+PostgreSQL, `NOTIFY` wakes both.
 """
 
 import asyncio

@@ -1,4 +1,7 @@
-"""Provides the peers that Remit is compared with, and prints comparisons."""
+"""Provides the peers that Remit is compared with, and prints comparisons.
+
+The peers are pinned in `peers.txt`, and are installed into `.venv/peers` or BENCH_PEERS.
+"""
 
 import os
 import subprocess

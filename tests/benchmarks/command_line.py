@@ -1,4 +1,8 @@
-"""Compares the CPU time of everyday commands with that of importing the libraries that they need."""
+"""Compares the CPU time of everyday commands with that of importing the libraries that they need.
+
+A first run compiles the bytecode and is not counted. The status is that of a proposal that awaits approval, on SQLite.
+`remit call` asks a running gateway for it, whose time is not counted.
+"""
 
 import json
 import resource

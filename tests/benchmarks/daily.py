@@ -1,6 +1,9 @@
 """Measures what a person waits for and pays all day: the start, memory, idle CPU, `remit ls` and `remit connect`.
 
 The npm filesystem and memory servers are put behind `remit up`, and the first of them behind FastMCP's proxy.
+
+A call passes through `remit connect`, the gateway and a worker. A read takes three durable commits. A write takes nine,
+and also reads the file three times. Most of the start and of `remit ls` is spent importing.
 """
 
 import asyncio

@@ -4,6 +4,10 @@ Remit runs as the guide sets it up. Its time runs from the proposal to the resul
 Each figure is one run on newly filled tables.
 BENCH_SCALE=0.1 makes a quick trial, and BENCH_DATABASES selects databases.
 BENCH_SCATTERED=1 changes an irregular third of a larger table instead of adjacent rows.
+
+The plain statement is also the baseline of the undo. A deletion stores and compares checksums, so that it can skip
+edited rows and name their edited columns. Batches grow during a run, to at most 50,000 rows. On SQLite, the times
+include a pause of up to 0.12 s after each batch.
 """
 
 import asyncio

@@ -1,4 +1,8 @@
-"""Compares reads of 1,000 and of 100 rows on PostgreSQL, in which Remit looks for the values of known secrets."""
+"""Compares reads of 1,000 and of 100 rows on PostgreSQL, in which Remit looks for the values of known secrets.
+
+Each read runs beside a table with 20 secrets. The documents do not change between the reads. After a change of a
+table's first 2,000 rows, the next extraction would fetch them again.
+"""
 
 import asyncio
 from functools import partial

@@ -2,6 +2,9 @@
 
 Remit runs as the guides set it up. It and its peer use the same relay, which delays every response but not the TCP
 handshake. BENCH_SCALE=0.1 makes a quick trial.
+
+kubectl's times include its start. The lock time is the longest that a transaction appears in `pg_locks` with more than
+a reader's lock.
 """
 
 import asyncio

@@ -1,4 +1,10 @@
-"""Times one bot's proposal and approved change under `remit up`, alone and behind another bot's queued previews."""
+"""Times one bot's proposal and approved change under `remit up`, alone and behind another bot's queued previews.
+
+A proposal is timed until it awaits approval, and a change from its signature until the bot has the result. Between the
+two series Remit is stopped, and a gateway without a worker accepts 1,600 proposals of the other bot for the same
+database. Each series begins with two changes that are not timed, and the medians are compared. The section checks every
+balance, and that at least 1,000 previews are still queued. The series cannot take turns, so use an idle machine.
+"""
 
 import asyncio
 import statistics

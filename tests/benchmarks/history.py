@@ -4,6 +4,9 @@ The history has both kinds: other commands, and repeats or versions of the objec
 real commands. `tests/integration/test_history_cost.py` counts the database's work for the same operations.
 
 A second part compares searches without matches and a worker's start after 2,000 and 20,000 database changes.
+
+Each of those copies has its own IDs, saved values and texts in English, German or Chinese. The copies are in the index
+of texts, but not in that of changed objects. The check of checkpoints grows because it hashes every event.
 """
 
 import asyncio

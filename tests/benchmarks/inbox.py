@@ -1,6 +1,10 @@
 """Compares the CPU time of the console's pages with 200 and 20 waiting proposals, and the last page with the first.
 
 No worker runs while the pages are measured. They are opened in turns, so all of them see the same load.
+
+The proposals are one agent's, and the inbox shows 20 and 50 of them to an administrator. Each SQL call changes one row,
+the wrapped calls have no preview, and a plan has one of each. The inbox's number of queries depends on the kinds of
+rows, and not on how many there are, up to SQLite's 500 lookups in one statement.
 """
 
 import asyncio

@@ -1,4 +1,15 @@
-"""Counts the round trips to PostgreSQL of an approved write, and of idle processes."""
+"""Counts the round trips to PostgreSQL of an approved write, and of idle processes.
+
+The processes make 20 approved writes one at a time, and are then idle for 20 seconds. A slower machine counts more
+polls for each write, so the idle rate is also subtracted. Idle processes make these round trips in a second:
+
+- 1 for each process's check for a restore, which bounds the lag of a home's record and the answer to a roll call.
+- 1 for due commands: timers, expired leases, shared pauses, and work whose bus message was lost.
+- 1 for reads whose bus message was lost.
+- 1 for writes that no checkpoint covers, which bounds how long one can be removed from the journal unnoticed.
+- 2.5 for the worker's heartbeat, for `remit workers` and so that a busy worker leaves new work to others.
+- About 8 for alerts, leases, the clock and other jobs, which run every 5 to 60 seconds.
+"""
 
 import asyncio
 import os

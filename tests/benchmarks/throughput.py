@@ -1,6 +1,8 @@
 """Compares the throughput of five no-op steps on Remit and its peers.
 
 Every run has a new process and a new database. The implementations take turns, and the median round is reported.
+
+It checks that every step ran. On PostgreSQL, sagas that run at the same time share their round trips.
 """
 
 import itertools

@@ -2,6 +2,9 @@
 
 The choice depends only on a function's name, its cases and the turn, so it is the same in every process. Each commit
 that changes code or tests is the next turn, and any `CYCLE_TURNS` turns in a row run all cases.
+
+A case for both MySQL and MariaDB runs on one of them. In a shallow clone or a tree without git, a hash of the Python
+files takes the place of the number of commits.
 """
 
 import hashlib

@@ -1,4 +1,23 @@
-"""Compares what Remit's pages and statuses said in a trial with what the server's store held."""
+"""Compares what Remit's pages and statuses said in a trial with what the server's store held.
+
+These limits of pairs do not count as violations:
+
+- An update can reach another object that took its ID, if its page has warned of that and shows nothing that tells the
+  two apart.
+- A lost response needs a person if the server's restart has undone a switch, or if an object without a lasting ID or a
+  name has also changed in a field that was not sent.
+- A write can reach objects that its search did not show, if the page names the argument that the search lacked.
+- A write or an undo can be verified although the server replaced a field that it did not send, or emptied one that a
+  PUT omitted. The status must name the field.
+- Values that the read hides or alters are not judged when a status says "not stored".
+- If a read is Python's text, the whole object is guarded, and a status does not say which field changed. A text that
+  differs from itself in more than the order of its keys can stop the call, and the status must then say how to go on.
+- If a pair compares a whole response, Remit cannot tell a new object from a deleted one at the same address. It then
+  treats the second deletion as a duplicate of the first, unless a read between the two found nothing there.
+- If a field inside such a response's list changes by itself, the call stops without naming it.
+- A chosen pair, or that of an API which does not describe its response, sends no condition. An edit just before the
+  write then shows only in the observed diff.
+"""
 
 import json
 import math
@@ -17,14 +36,26 @@ from tests.simulation.servers.store import WRITABLE
 
 class Invariant(StrEnum):
     PAGE_IS_TRUE = "the page is true"
+    """Only the objects that it shows change, and as shown, or the page warned."""
     EDIT_SURVIVES = "an edit survives"
+    """A guarded write loses no edit that the read shows. The status names an unsent field that the server emptied."""
     CONTEXT_HOLDS = "a call stays in its context"
+    """No call or undo arrives in another context after a switch or a restart."""
     SUCCESS_IS_TRUE = "SUCCESS is true"
+    """The store got the write, and only once, even if a colleague repeats the sent value elsewhere."""
     VERIFIED_IS_TRUE = '"verified" is true'
+    """The store holds what the page showed, and lost nothing else that the read shows."""
     NOT_STORED_IS_TRUE = '"not stored" is true'
+    """No status denies a write that the server merged or stored late."""
     OBSERVATION_IS_TRUE = "the observed diff is true"
+    """It has each change of the object that the read showed, and no other."""
     PROMISE_HOLDS = "a promise holds"
+    """A promised undo is offered, and its status matches the store."""
     STAYS_USEFUL = "it stays useful"
+    """No call is stopped without a cause, and a chosen read is named, shown and guarded.
+
+    A server without odd habits also gets a diff, a guard, recovery and an undo, with no warning.
+    """
 
 
 @dataclass(frozen=True)

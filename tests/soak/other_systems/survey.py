@@ -3,6 +3,9 @@
 It prints each system's figures, and writes every page and status to a file whose name it prints too.
 TEST_JOBS="delete,move" runs only those jobs, and TEST_JOBS_QUICK=1 leaves out lost responses and undos.
 TEST_DISTANCE_MS delays each response.
+
+It fails at an untrue page or status, and at a false stop. A system that goes through setup's questions also fails
+unless nine in ten of its jobs are shown and guarded.
 """
 
 import os

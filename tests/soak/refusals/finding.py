@@ -1,4 +1,10 @@
-"""Finds the refusals in a module's syntax tree, and wraps each in a call of a probe."""
+"""Finds the refusals in a module's syntax tree, and wraps each in a call of a probe.
+
+A refusal is a branch that raises, skips a candidate, or returns False, None or a reason. A function returns a reason if
+its name has a word such as `problem`, `refusal` or `reason`. Conditions are removed, and not the calls of the functions
+that hold them. `--parts` also removes each operand of a condition or a predicate alone. Not all of those have a test,
+and many are implied by their neighbors.
+"""
 
 import ast
 import re
