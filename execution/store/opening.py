@@ -37,7 +37,8 @@ T = TypeVar("T")
 REVISIONS: Final = tuple(f"{number:04}" for number in range(1, 23))
 """All migrations, oldest first. A test compares them with the files. Each release must add one, even an empty one."""
 HEAD: Final = REVISIONS[-1]
-_OLDER_ARCHIVES: Final = REVISIONS[REVISIONS.index("0013") : -1]
+_OF_EARLIER_RELEASES: Final = REVISIONS[REVISIONS.index("0013") : -1]
+_OLDER_ARCHIVES: Final = _OF_EARLIER_RELEASES
 """Schemas with which an archive is used as it is. No migration since has changed a table that archives use."""
 STAGED: Final = "incomplete-move"
 RETIRED: Final = "moved-to-postgresql"
@@ -105,6 +106,11 @@ def open_store(
 
 def _is_older_archive(conn: Connection) -> bool:
     return inspect(conn).has_table(VERSION_TABLE.name) and stored_version(conn) in _OLDER_ARCHIVES
+
+
+def has_released_older_schema(conn: Connection) -> bool:
+    """Return whether the database is a journal of an earlier release."""
+    return inspect(conn).has_table(VERSION_TABLE.name) and stored_version(conn) in _OF_EARLIER_RELEASES
 
 
 def check_database_file(url: URL) -> Path | None:

@@ -4,18 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from typing import Final
 
-from sqlalchemy import Connection, inspect
-
-from execution.store.opening import REVISIONS, VERSION_TABLE, read_without_migrating, stored_version
+from execution.store.opening import has_released_older_schema, read_without_migrating
 from server._setup.upgrade import check_upgrade
 from server.cli import output
 from server.cli._questions import confirm
 from server.configuration.loader import Config, ConfigError
 from server.exits import CommandFailed
 
-_RELEASED_OLDER_SCHEMAS = REVISIONS[REVISIONS.index("0013") : -1]
-_ADVICE = (
+_ADVICE: Final = (
     "Let the earlier release finish or cancel them before you migrate. "
     "After the migration, you can only cancel them and have them proposed again."
 )
@@ -23,7 +21,7 @@ _ADVICE = (
 
 def confirm_if_commands_cannot_finish(config: Config) -> None:
     """Name the commands, and ask in a terminal. Raises CommandFailed if the operator declines. A script goes on."""
-    if not asyncio.run(read_without_migrating(config.journal, _is_from_earlier_release)):
+    if not asyncio.run(read_without_migrating(config.journal, has_released_older_schema)):
         return
     try:
         stranded = asyncio.run(check_upgrade(config)).unfinishable_commands
@@ -39,7 +37,3 @@ def confirm_if_commands_cannot_finish(config: Config) -> None:
     if output.on_terminal() and not confirm("Migrate anyway?", default=False):
         fix = "Finish or cancel them with the earlier release, then run `remit migrate` again."
         raise CommandFailed("not_confirmed", "Nothing was migrated.", fix)
-
-
-def _is_from_earlier_release(conn: Connection) -> bool:
-    return inspect(conn).has_table(VERSION_TABLE.name) and stored_version(conn) in _RELEASED_OLDER_SCHEMAS
