@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 import signal
-import ssl
 import subprocess
 import tempfile
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterator, Mapping, Sequence
@@ -25,7 +24,8 @@ from mcp.os.posix.utilities import terminate_posix_process_tree
 from mcp.shared.message import SessionMessage
 from mcp_types import PARSE_ERROR, ErrorData, JSONRPCError
 
-from adapters.transport.network import NetworkSettings, tls_context
+from _remit.tls import default_authorities_pem
+from adapters.transport.network import NetworkSettings
 from adapters.transport.responses import BODY_BYTES_MAX
 from adapters.upstream._mcp_repair import parse_line
 from execution.api.redaction import register_secret
@@ -223,9 +223,8 @@ def _certificate_variables(network: NetworkSettings) -> Iterator[dict[str, str]]
     if network.ca_file is None:
         yield {}
         return
-    system = "".join(map(ssl.DER_cert_to_PEM_cert, tls_context().get_ca_certs(binary_form=True)))
     with tempfile.NamedTemporaryFile(prefix="remit-ca-", suffix=".pem") as bundle:
-        bundle.write(system.encode() + Path(network.ca_file).read_bytes())
+        bundle.write(default_authorities_pem() + Path(network.ca_file).read_bytes())
         bundle.flush()
         names = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE", "GIT_SSL_CAINFO")
         yield dict.fromkeys(names, bundle.name) | {"NODE_EXTRA_CA_CERTS": network.ca_file}

@@ -1,14 +1,22 @@
 """Every client trusts the same certificates, whatever Python's own defaults are."""
 
+import os
+import shutil
 import ssl
+import subprocess
 from contextlib import suppress
+from pathlib import Path
 
 import anyio
+import certifi
 import pytest
 
+from _remit.tls import client_tls_context
 from adapters._database.mysql.address import parse_address
 from adapters._database.mysql.connecting import Server
 from adapters.mail import SmtpMail
+from adapters.transport.network import NetworkSettings, tls_context
+from adapters.upstream._mcp_stdio import _certificate_variables
 from server.transport.stdio_proxy import _gateway_client
 from tests.adapters.raw_server import answering, reply, self_signed, serving
 
@@ -82,3 +90,87 @@ async def test_an_authority_without_key_usage_works_for_mail_and_connect(tmp_pat
         _gateway_client(gateway.url, authority, None) as client,
     ):
         assert (await client.get(gateway.url)).status_code == 200
+
+
+class Trust:
+    """A system with an empty trust store, and a server for each source of authorities."""
+
+    def __init__(self, folder):
+        self.system_folder = folder / "certs"
+        self.system_folder.mkdir()
+        self.servers, self.files = {}, {}
+        for name in ("certifi", "system", "chosen", "ca_file"):
+            (folder / name).mkdir()
+            self.servers[name], self.files[name] = self_signed(folder / name)
+
+    def install(self, name, folder):
+        """Add an authority under the name by which OpenSSL finds it."""
+        command = ["openssl", "x509", "-noout", "-hash", "-in", self.files[name]]
+        subject = subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
+        shutil.copy(self.files[name], folder / f"{subject}.0")
+
+    def accepted_by(self, client):
+        return {name for name, server in self.servers.items() if accepts(client, server, "localhost")}
+
+    def accepted_by_wrapped_server(self):
+        """The test's authorities have one subject, and a context tries only the first of those. So compare the text."""
+        with _certificate_variables(NetworkSettings(ca_file=self.files["ca_file"])) as variables:
+            bundle = Path(variables["SSL_CERT_FILE"]).read_text()
+        return {name for name, file in self.files.items() if Path(file).read_text().strip() in bundle}
+
+
+@pytest.fixture
+def trust(tmp_path, monkeypatch):
+    """OpenSSL's default paths are compiled in, so replace the two functions that use them."""
+    trust = Trust(tmp_path)
+
+    def default_paths():
+        folder = os.environ.get("SSL_CERT_DIR", str(trust.system_folder))
+        file = os.environ.get("SSL_CERT_FILE")
+        return ssl.DefaultVerifyPaths(file, folder, "SSL_CERT_FILE", "", "SSL_CERT_DIR", str(trust.system_folder))
+
+    def load_default_paths(context):
+        paths = default_paths()
+        context.load_verify_locations(capath=paths.capath)
+        with suppress(OSError, TypeError):
+            context.load_verify_locations(cafile=paths.cafile)
+
+    monkeypatch.delenv("SSL_CERT_FILE", raising=False)
+    monkeypatch.delenv("SSL_CERT_DIR", raising=False)
+    monkeypatch.setattr(ssl, "get_default_verify_paths", default_paths)
+    monkeypatch.setattr(ssl.SSLContext, "set_default_verify_paths", load_default_paths)
+    monkeypatch.setattr(certifi, "where", lambda: trust.files["certifi"])
+    tls_context.cache_clear()
+    yield trust
+    tls_context.cache_clear()
+
+
+def test_an_empty_system_store_is_replaced_by_the_public_authorities(trust):
+    (trust.system_folder / "README").write_text("No authority is here.")
+    assert trust.accepted_by(client_tls_context()) == {"certifi"}
+    assert trust.accepted_by_wrapped_server() == {"certifi", "ca_file"}
+    assert trust.accepted_by(client_tls_context(ca_file=trust.files["chosen"])) == {"chosen"}
+
+
+def test_authorities_in_the_systems_folder_count_and_reach_a_wrapped_server(trust):
+    trust.install("system", trust.system_folder)
+    shutil.copy(trust.files["chosen"], trust.system_folder / "disabled.pem")  # OpenSSL ignores such a name
+    (trust.system_folder / "0123abcd.0").symlink_to("removed.pem")
+    assert trust.accepted_by(client_tls_context()) == {"system"}
+    assert trust.accepted_by_wrapped_server() == {"system", "ca_file"}
+
+
+@pytest.mark.parametrize("variable", ["SSL_CERT_FILE", "SSL_CERT_DIR"])
+def test_an_empty_store_that_the_operator_chose_stays_empty(trust, variable, tmp_path, monkeypatch):
+    monkeypatch.setenv(variable, str(tmp_path / "missing"))
+    assert trust.accepted_by(client_tls_context()) == set()
+    assert trust.accepted_by_wrapped_server() == {"ca_file"}
+
+
+@pytest.mark.parametrize("variable", ["SSL_CERT_FILE", "SSL_CERT_DIR"])
+def test_a_wrapped_server_gets_the_chosen_store_without_the_systems_folder(trust, variable, tmp_path, monkeypatch):
+    trust.install("system", trust.system_folder)
+    trust.install("chosen", tmp_path)
+    chosen = {"SSL_CERT_FILE": trust.files["chosen"], "SSL_CERT_DIR": f"{tmp_path}/missing:{tmp_path}"}
+    monkeypatch.setenv(variable, chosen[variable])
+    assert trust.accepted_by_wrapped_server() == {"chosen", "ca_file"}
