@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 from urllib.parse import urljoin, urlsplit
 
 from _remit.error_codes import ErrorCode
 from adapters.links import LookUp, resolve_host
-from adapters.transport.addresses import is_public, path_and_query
+from adapters.transport.addresses import is_proxy_placeholder, is_public, path_and_query
 from adapters.transport.http import MALFORMED, HttpSystem
 from adapters.transport.network import DIRECT, NetworkSettings
 from adapters.transport.responses import NoReply, Reply
@@ -62,6 +62,8 @@ class ImageDownloads:
                 how = "redirects to" if redirects else "is on"
                 return DownloadFailed(reason=f"it {how} a host that the site's image_hosts setting does not allow")
             reply = await self._fetch_url(url)
+            if isinstance(reply, DownloadFailed):
+                return reply
             if isinstance(reply, NoReply):
                 return _download_error(reply.code)
             if reply.status // 100 != 3 or "location" not in reply.headers:
@@ -69,12 +71,12 @@ class ImageDownloads:
             url = urljoin(url, reply.headers["location"])
         return DownloadFailed(reason=f"it redirects more than {REDIRECTS_MAX} times")
 
-    async def _fetch_url(self, url: str) -> Reply | NoReply:
+    async def _fetch_url(self, url: str) -> Reply | NoReply | DownloadFailed:
         parts, address = urlsplit(url), None
         if not has_origin(url, self._allowed):
             addresses = await self._look_up(parts.hostname or "")
             if not addresses or not all(map(is_public, addresses)):
-                return NoReply(code=ErrorCode.PRIVATE_ADDRESS)
+                return _private_address_error(parts.hostname or "", addresses)
             address = addresses[0]
         system = HttpSystem(
             f"{parts.scheme}://{parts.netloc}",
@@ -105,11 +107,20 @@ async def _get_at_address(system: HttpSystem, path: str) -> Reply | NoReply:
         await opened.release()
 
 
+def _private_address_error(host: str, addresses: Sequence[str]) -> DownloadFailed:
+    """A placeholder is refused like a private address, because the proxy could connect it to one."""
+    if host in addresses or not any(map(is_proxy_placeholder, addresses)):
+        return DownloadFailed(reason="its host has a private network address")
+    return DownloadFailed(
+        reason="its host resolves to 198.18.0.0/15, as with a proxy in fake-IP mode, so Remit cannot check that its "
+        "address is public. An operator can exempt the host from that mode in the proxy, or, if they trust the host, "
+        f'add "https://{host}" to the site\'s image_hosts'
+    )
+
+
 def _download_error(code: str) -> DownloadFailed:
     if code == ErrorCode.ANSWER_TOO_LARGE:
         return DownloadFailed(reason=f"it is larger than {IMAGE_BYTES_MAX // 2**20} MiB")
-    if code == ErrorCode.PRIVATE_ADDRESS:
-        return DownloadFailed(reason="its host has a private network address")
     return DownloadFailed(reason=f"the download failed ({code.replace('_', ' ')})", transient=True)
 
 

@@ -11,6 +11,16 @@ _UNICAST: Final = ipaddress.ip_network("2000::/3")
 """The assignable range (IANA, IPv6 Global Unicast Address Assignments)."""
 _NOBODYS: Final = tuple(map(ipaddress.ip_network, ("192.0.0.0/24", "192.88.99.0/24", "3fff::/20")))
 """Ranges reserved for protocols and documentation that some Python versions do not recognize."""
+_PLACEHOLDERS: Final = ipaddress.ip_network("198.18.0.0/15")
+"""Reserved for benchmarks (RFC 2544). A proxy in fake-IP mode resolves every name to an address in it."""
+
+
+def is_proxy_placeholder(address: str) -> bool:
+    """Whether a name that resolves to this address was probably resolved by a proxy. Its real address is unknown."""
+    found = ipaddress.ip_address(address.partition("%")[0])
+    if isinstance(found, ipaddress.IPv6Address):
+        return found.ipv4_mapped is not None and found.ipv4_mapped in _PLACEHOLDERS
+    return found in _PLACEHOLDERS
 
 
 def is_public(address: str) -> bool:

@@ -77,3 +77,34 @@ async def test_a_host_allowed_by_name_must_have_a_public_address(tmp_path, monke
         assert ("private" in (await downloads.download(url)).reason, server.connects) == (True, 0)
         monkeypatch.setattr(_image_downloads, "is_public", lambda address: True)
         assert await downloads.download(url) == png(1)
+
+
+@pytest.mark.parametrize(
+    ("host", "addresses", "blames_proxy"),
+    [
+        ("images.example.com", ("198.18.0.7",), True),
+        ("images.example.com", ("fc00::7", "198.19.255.1"), True),
+        ("images.example.com", ("::ffff:198.18.0.7",), True),
+        ("images.example.com", ("10.0.0.7",), False),
+        ("198.18.0.7", ("198.18.0.7",), False),
+    ],
+)
+async def test_a_proxys_placeholder_address_is_refused_with_its_cause(host, addresses, blames_proxy, monkeypatch):
+    async def look_up(name):
+        return addresses
+
+    monkeypatch.setattr(_image_downloads, "HttpSystem", lambda *_, **__: pytest.fail("it tried to connect"))
+    failed = await ImageDownloads(["*"], look_up=look_up).download(f"https://{host}/a.png")
+    assert not failed.transient
+    assert ("198.18.0.0/15" in failed.reason) is blames_proxy
+    assert (f'"https://{host}"' in failed.reason) is blames_proxy
+
+
+async def test_a_host_that_is_listed_as_an_origin_needs_no_public_address(tmp_path):
+    async def look_up(name):
+        pytest.fail("the address was checked")
+
+    tls, trusted = self_signed(tmp_path)
+    async with serving(answering(reply(200, png(1))), tls) as server:
+        origin = f"https://localhost:{server.port}"
+        assert await ImageDownloads(["*", origin], ca_file=trusted, look_up=look_up).download(origin) == png(1)
