@@ -19,7 +19,9 @@ from urllib.parse import urljoin
 import httpx
 
 SITE = environ.get("SITE", "blog")
-http = httpx.Client(headers={"Accept": "application/json, text/event-stream"}, timeout=60)
+# With a transport of its own, httpx ignores ALL_PROXY and HTTPS_PROXY. Set BOT_PROXY if Remit is behind a proxy.
+transport = httpx.HTTPTransport(proxy=environ.get("BOT_PROXY") or None)
+http = httpx.Client(transport=transport, headers={"Accept": "application/json, text/event-stream"}, timeout=60)
 
 
 def sign_in() -> None:
@@ -27,7 +29,7 @@ def sign_in() -> None:
         if not environ.get(name):
             sys.exit(f"{name} is not set. Load the output of `remit bot add` into the environment.")
     login = (environ["REMIT_CLIENT_ID"], environ["REMIT_CLIENT_SECRET"])
-    response = httpx.post(environ["REMIT_TOKEN_URL"], auth=login, data={"grant_type": "client_credentials"}, timeout=60)
+    response = http.post(environ["REMIT_TOKEN_URL"], auth=login, data={"grant_type": "client_credentials"}, timeout=60)
     http.headers["Authorization"] = f"Bearer {body_of(response)['access_token']}"
 
 

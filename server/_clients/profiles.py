@@ -332,7 +332,7 @@ PROFILES: Final[Mapping[McpHost, ClientProfile]] = {
 """In the order in which `guess_client` asks them, because a file's content says more than its name."""
 CLIENTS: Final = tuple(host for host in McpHost if PROFILES[host].has_user_file)
 """The clients whose configuration Remit can find by itself."""
-OTHER_CLIENTS: Final = tuple(host for host in CLIENTS if host is not McpHost.CLAUDE_DESKTOP)
+OTHER_CLIENTS: Final = tuple(host for host in CLIENTS if host is not McpHost.CLAUDE_CODE)
 """The alternatives to the client that printed examples use."""
 
 

@@ -22,7 +22,6 @@ def proposed(monkeypatch):
         body = {"access_token": "t", "reference": "r", "result": {"structuredContent": {"command_id": "cmd_1"}}}
         return httpx.Response(200, json=body)
 
-    monkeypatch.setattr(httpx, "post", post)
     monkeypatch.setattr(httpx.Client, "post", staticmethod(post))
     for name in ("REMIT_URL", "REMIT_TOKEN_URL", "REMIT_CLIENT_ID", "REMIT_CLIENT_SECRET"):
         monkeypatch.setenv(name, "unused")
@@ -54,3 +53,10 @@ def test_a_mistake_in_the_file_is_named_before_anything_is_proposed(content, mes
     with pytest.raises(SystemExit, match=message):
         publish(content.encode(), tmp_path, monkeypatch)
     assert proposed == []
+
+
+@pytest.mark.parametrize("proxy", ["socks://127.0.0.1:1080", "socks5://127.0.0.1:1080"])
+def test_a_proxy_in_the_environment_does_not_stop_it(proxy, proposed, tmp_path, monkeypatch):
+    monkeypatch.setenv("ALL_PROXY", proxy)
+    publish(json.dumps([ARTICLE]).encode(), tmp_path, monkeypatch)
+    assert len(proposed) == 1

@@ -7,6 +7,7 @@ import pytest
 
 from server._clients.config import McpHost
 from server._clients.installed import record_installation
+from server._clients.profiles import CLIENTS
 from server.cli._next_steps import after_start
 from server.configuration.loader import load_config
 from tests.support.desk import Desk
@@ -27,6 +28,11 @@ def test_a_site_without_an_agent_is_offered_both_ways(new_home):
     steps = steps_after_start(new_home)
     assert "`remit bot add nightly --system blog " in steps
     assert "`remit up --for claude-code --install`" in steps
+
+
+def test_the_example_and_its_hint_name_every_client_once(new_home):
+    steps = steps_after_start(new_home)
+    assert {client: steps.count(client) for client in CLIENTS} == dict.fromkeys(CLIENTS, 1)
 
 
 def test_a_home_with_a_bot_is_not_sent_to_a_chat_client(new_home):
