@@ -101,7 +101,7 @@ async def _build_metrics_app(at: Installation, tools: GatewayTools) -> ASGIApp:
 
     metrics = Metrics(at.store, at.clock, at.tenant, lambda: tools.deduplicated)
     await metrics.begin()
-    return metrics_app(metrics, RequestGuard(allowed_hosts_and_origins(at.config.settings.metrics)))
+    return metrics_app(metrics, RequestGuard(allowed_hosts_and_origins(at.config.settings.metrics), "metrics"))
 
 
 async def run_gateway(
@@ -146,7 +146,8 @@ async def run_issuer(config: Config, listener: socket.socket) -> None:
     wait = JournalWait(config=config, stop=stop, listener=listener)
     with suppress(StartAbandoned):
         async with _start_process(wait) as at:
-            app = issuer_app(at, RequestGuard(allowed_hosts_and_origins(config.settings.token_endpoint)))
+            guard = RequestGuard(allowed_hosts_and_origins(config.settings.token_endpoint), "token_endpoint")
+            app = issuer_app(at, guard)
             await serve(app, listener, stop)
 
 

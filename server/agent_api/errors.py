@@ -166,7 +166,7 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "credential_misplaced": "A token was sent outside the Authorization header and is now treated as leaked. "
         "Send tokens only in that header.",
         "host_not_allowed": "This host name is not allowed. Use the configured URL, or ask an operator to add it to "
-        "[http] allowed_hosts.",
+        "[http] allowed_hosts and restart Remit. A bot also needs it in [token_endpoint] allowed_hosts.",
         "origin_not_allowed": "This origin is not allowed. Ask an operator to add it to [http] allowed_origins.",
         "not_found": "Unknown path. Use the URL that the operator gave you.",
         "method_not_allowed": "Use a method listed in the `Allow` header. This server has no sessions or event "

@@ -167,7 +167,7 @@ def console_app(at: Installation) -> ASGIApp:
         routes, redirect_slashes=False, default=_endpoint_as_asgi_app(door.guard_page(pages.not_found_page))
     )
     routed = with_error_page(router, at.ids)
-    guard = RequestGuard(allowed_hosts_and_origins(at.config.settings.console))
+    guard = RequestGuard(allowed_hosts_and_origins(at.config.settings.console), "console")
 
     async def asgi_app(scope: Scope, receive: Receive, send: Send) -> None:
         async def handle_request() -> None:

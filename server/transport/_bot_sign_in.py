@@ -82,7 +82,8 @@ class BotSignIn:
         address = f"{parts.scheme}://{parts.netloc}/.well-known/oauth-protected-resource{parts.path}"
         metadata = (await request_json(address, self._ca, self._proxy)).document
         issuer = str(metadata["authorization_servers"][0])
-        if metadata["resource"] != self._url or not is_safe_url(issuer):  # RFC 9728 §3.3
+        is_same_resource = str(metadata["resource"]).removesuffix("/") == self._url.removesuffix("/")  # RFC 9728 §3.3
+        if not is_same_resource or not is_safe_url(issuer):
             raise self.ended_error("the URL is not the one that `remit bot add` printed")
         client_id, now_s = f"client:{self._name}", self._clock.now_ms() // 1000
         proof = sign_assertion(self._key, client_id=client_id, issuer=issuer, assertion_id=new_secret(), now_s=now_s)
@@ -90,7 +91,7 @@ class BotSignIn:
             "grant_type": "client_credentials",
             "client_assertion_type": _ASSERTION_TYPE,
             "client_assertion": proof,
-            "resource": self._url,
+            "resource": metadata["resource"],
         }
         return await request_json(f"{issuer}/token", self._ca, self._proxy, form)
 

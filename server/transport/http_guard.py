@@ -44,7 +44,10 @@ _ONCE: Final = frozenset(
     }
 )
 _TIME_LIMIT: Final = "remit.time_limit"
-_SECURITY: Final = {421: "host_not_allowed", 403: "origin_not_allowed"}
+_SECURITY: Final = {
+    421: ("host_not_allowed", "host name", "allowed_hosts"),
+    403: ("origin_not_allowed", "origin", "allowed_origins"),
+}
 
 log = logging.getLogger("remit.http")
 
@@ -69,18 +72,26 @@ def allowed_hosts_and_origins(section: ListenerSection) -> TransportSecuritySett
 
 
 class RequestGuard:
-    """The initial checks on a request. Raises HttpRefused."""
+    """The initial checks on a request. Raises HttpRefused. `section` names the listener's table in remit.toml."""
 
-    def __init__(self, security: TransportSecuritySettings) -> None:
+    def __init__(self, security: TransportSecuritySettings, section: str = "http") -> None:
         self._security = TransportSecurityMiddleware(security)
+        self._section = section
 
     async def __call__(self, request: Request) -> None:
         reject_ambiguous_headers(request)
         answer = await self._security.validate_request(request)
         if answer is not None:
-            raise HttpRefused(answer.status_code, standard_refusal(_SECURITY[answer.status_code]))
+            raise self._refusal(answer.status_code)
         if not _is_bare_host_and_port(request.headers["host"]):
-            raise HttpRefused(421, standard_refusal("host_not_allowed"))
+            raise self._refusal(421)
+
+    def _refusal(self, status: int) -> HttpRefused:
+        code, subject, key = _SECURITY[status]
+        fix = None  # the standard advice is the gateway's
+        if self._section != "http":
+            fix = f"This {subject} is not allowed. Ask an operator to add it to [{self._section}] {key}."
+        return HttpRefused(status, standard_refusal(code, fix=fix))
 
 
 def _is_bare_host_and_port(text: str) -> bool:

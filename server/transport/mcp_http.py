@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator, Generator, Mapping
 from contextlib import asynccontextmanager, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 from urllib.parse import urlsplit
 
@@ -37,6 +37,7 @@ from server.rate_limit import ConcurrencyLimiter
 from server.transport._bot_requests import BotRequests, HeldResponse
 from server.transport._slow_reads import READ_S_MAX, is_wrapped_read
 from server.transport._uploads import PictureUploads
+from server.transport._url_spellings import urls_by_host
 from server.transport.health import HealthEndpoints
 from server.transport.http_guard import (
     HttpRefused,
@@ -108,6 +109,7 @@ class ResourceMetadata:
     paths: frozenset[str]
     url: str
     document: Mapping[str, Any]
+    urls_by_host: Mapping[str, str] = field(default_factory=dict)
 
     @classmethod
     def of(cls, config: Config) -> ResourceMetadata:
@@ -115,7 +117,20 @@ class ResourceMetadata:
         audience = urlsplit(config.settings.http.url() or config.settings.gateway.audience)
         own = RESOURCE_PATH + audience.path
         url = f"{audience.scheme}://{audience.netloc}{own}"
-        return cls(paths=frozenset({own, RESOURCE_PATH}), url=url, document=resource_metadata(config))
+        return cls(
+            paths=frozenset({own, f"{own}/", RESOURCE_PATH}),
+            url=url,
+            document=resource_metadata(config),
+            urls_by_host=urls_by_host(config.settings.http),
+        )
+
+    def for_host(self, host: str) -> ResourceMetadata:
+        """Spell the gateway's URL as the client does. An unknown Host header is never repeated."""
+        resource = self.urls_by_host.get(host)
+        if resource is None:
+            return self
+        url = urlsplit(self.url)._replace(netloc=host).geturl()
+        return replace(self, url=url, document={**self.document, "resource": resource})
 
 
 @dataclass(slots=True)
@@ -170,7 +185,8 @@ class McpRequestGuard:
     async def _route_request(self, request: Request, scope: Scope, receive: Receive, send: Send) -> None:
         await self._guard(request)
         match request.url.path:
-            case self._path:
+            case path if path in (self._path, f"{self._path}/"):
+                scope.update(path=self._path, raw_path=self._path.encode())  # the SDK would send a redirect
                 await self._handle_mcp_request(request, scope, receive, send)
             case path if path == UPLOAD_PATH and self._uploads:
                 response = await self._handle_upload(request, self._uploads)
@@ -179,7 +195,7 @@ class McpRequestGuard:
                 await _health_response(request, True, {"process": "alive"})(scope, receive, send)
             case "/readyz":
                 await _health_response(request, *await self._health.ready())(scope, receive, send)
-            case path if (metadata := self._metadata()) and path in metadata.paths:
+            case path if (metadata := self._metadata(request)) and path in metadata.paths:
                 require_method(request, "GET", "HEAD")
                 await json_response(200, metadata.document)(scope, receive, send)
             case _:
@@ -197,7 +213,7 @@ class McpRequestGuard:
             async with self._body_within_memory_budget(request, MESSAGE_BYTES_MAX, BODY_S_MAX) as body:
                 try:
                     message = _parse_single_message(body)
-                    await self._check_tool_is_allowed(message, capability)
+                    await self._check_tool_is_allowed(request, message, capability)
                 except HttpRefused as error:
                     refusal = json_response(error.status, error_body(error.refusal, body), error.headers)
                     await refusal(scope, receive, send)
@@ -220,16 +236,16 @@ class McpRequestGuard:
         response = HeldResponse()
         await self._inner(scope, receive, response.hold)
         if refusal := response.spent_token_refusal():
-            challenge = self._token_challenge(401, refusal, "invalid_token")
+            challenge = self._token_challenge(Request(scope), 401, refusal, "invalid_token")
             await json_response(401, error_body(refusal, body), challenge.headers)(scope, receive, send)
         else:
             await response.release(send)
 
-    def _metadata(self) -> ResourceMetadata | None:
+    def _metadata(self, request: Request) -> ResourceMetadata | None:
         """A home's first bot turns the token endpoint on while the gateway runs."""
         if self._published is None and self._bots and (config := self._bots.config_with_token_endpoint()):
             self._published = ResourceMetadata.of(config)
-        return self._published
+        return self._published and self._published.for_host(request.headers["host"])
 
     @contextmanager
     def _concurrency_slot(self, agent: str) -> Generator[None, None, None]:
@@ -261,22 +277,22 @@ class McpRequestGuard:
             found = error.refusal
         if self._bots is not None:
             found = self._bots.with_sign_in_advice(found, value or "")
-        raise self._token_challenge(401, found, None if found.code == ErrorCode.NO_TOKEN else "invalid_token")
+        raise self._token_challenge(request, 401, found, None if found.code == ErrorCode.NO_TOKEN else "invalid_token")
 
-    async def _check_tool_is_allowed(self, message: Message, capability: Capability) -> None:
+    async def _check_tool_is_allowed(self, request: Request, message: Message, capability: Capability) -> None:
         if isinstance(message, mcp_types.JSONRPCRequest) and message.method == CALL_TOOL:
             given = message.params or {}
             try:
                 await self._gateway.check_tool(capability, str(given.get("name")), given)
             except GatewayRefused as error:
-                raise self._token_challenge(403, error.refusal, "insufficient_scope") from None
+                raise self._token_challenge(request, 403, error.refusal, "insufficient_scope") from None
 
-    def _token_challenge(self, status: int, found: Refusal, error: str | None) -> HttpRefused:
+    def _token_challenge(self, request: Request, status: int, found: Refusal, error: str | None) -> HttpRefused:
         """Build a refusal that challenges the client for another token (RFC 6750 §3)."""
         asked = [REALM]
         if error is not None:
             asked += [f'error="{error}"', f'error_description="{found.code}"']
-        if metadata := self._metadata():
+        if metadata := self._metadata(request):
             asked.append(f'resource_metadata="{metadata.url}"')
         return HttpRefused(status, found, {"WWW-Authenticate": ", ".join(asked)})
 

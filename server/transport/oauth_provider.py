@@ -49,6 +49,7 @@ from server.configuration.loader import ConfigError
 from server.installation import Installation
 from server.machine import new_secret
 from server.transport._overdue_sign_on import check_not_overdue
+from server.transport._url_spellings import names_gateway
 
 SECRET_CHARS_MIN: Final = 32
 
@@ -101,7 +102,9 @@ class ConnectorOAuthProvider(OAuthAuthorizationServerProvider[AuthorizationCode,
 
     def is_own_resource(self, resource: str | None) -> bool:
         """Whether a resource indicator (RFC 8707) names the gateway, which is also the default."""
-        return not resource or resource.removesuffix("/") == self._settings.gateway.audience.removesuffix("/")
+        if not resource or names_gateway(self._settings.http, resource):
+            return True
+        return resource.removesuffix("/") == self._settings.gateway.audience.removesuffix("/")
 
     async def register_client(self, client_info: OAuthClientInformationFull) -> None:
         """Replace the credentials that the SDK generated with ones that need no storage."""

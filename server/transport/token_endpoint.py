@@ -41,6 +41,7 @@ from server.configuration.settings import ClientSection
 from server.installation import Installation
 from server.rate_limit import RateLimiter
 from server.transport._secret_sign_in import authenticated_bot
+from server.transport._url_spellings import names_gateway
 from server.transport.forms import BadForm, read_form
 from server.transport.http_guard import HttpRefused, RequestGuard, as_asgi_app, json_response, require_method
 from server.transport.oauth_routes import GRANT_TYPES, REGISTER_PATH, REVOKE_PATH, ConnectorRoutes, connector_metadata
@@ -75,13 +76,15 @@ log = logging.getLogger("remit.issuer")
 class TokenRequestRefused(Exception):
     """The token request was refused.
 
-    `error` is the OAuth error, `code` is Remit's error code, and `again_s` is the retry delay.
+    `error` is the OAuth error, `code` is Remit's error code, and `again_s` is the retry delay. `fix` replaces the
+    code's usual advice.
     """
 
     error: str
     code: str
     status: int = 400
     again_s: float = 0.0
+    fix: str = ""
 
 
 def resource_metadata(config: Config) -> Mapping[str, Any]:
@@ -198,16 +201,15 @@ class TokenEndpoint:
         if name is None:
             raise _invalid_client_error(ErrorCode.WRONG_CLIENT_SECRET)
         await self._check_rate(config, name)
-        if form.get("resource", "").removesuffix("/") not in ("", config.settings.http.url()):
-            raise TokenRequestRefused(error="invalid_target", code="wrong_audience")
+        if form.get("resource"):
+            _check_resource(config, form["resource"])
         return await self._issue_token(config, name, form, once=lambda _: True)
 
     async def _exchange_assertion(self, config: Config, form: Mapping[str, str]) -> Mapping[str, Any]:
         assertion = self._authenticate_client(config, form)
         name = assertion.client_id.removeprefix(CLIENT_PREFIX)
         await self._check_rate(config, name)
-        if form.get("resource") != config.settings.http.url():
-            raise TokenRequestRefused(error="invalid_target", code="wrong_audience")
+        _check_resource(config, form.get("resource", ""))
         if form.get("scope", ""):
             raise TokenRequestRefused(error="invalid_scope", code="scope_not_supported")
         once = partial(
@@ -299,6 +301,12 @@ class TokenEndpoint:
             raise TokenRequestRefused(error="invalid_authorization_details", code=error.code) from None
 
 
+def _check_resource(config: Config, resource: str) -> None:
+    if not names_gateway(config.settings.http, resource):
+        fix = f"Use {config.settings.http.url()} as the server's URL, and as `resource`."
+        raise TokenRequestRefused(error="invalid_target", code="wrong_audience", fix=fix)
+
+
 def _query_uses(client: ClientSection) -> int:
     """Let a bot check on all of its unfinished commands."""
     if not client.owner:
@@ -341,11 +349,14 @@ def _refusal_response(error: TokenRequestRefused) -> Response:
     if error.again_s:
         headers["Retry-After"] = str(int(error.again_s))
     body = {"error": error.error, "error_description": error.code}
-    if error.code in _FIXES:
-        body["fix"] = _FIXES[error.code]
+    if fix := error.fix or _FIXES.get(error.code):
+        body["fix"] = fix
     return json_response(error.status, body, headers)
 
 
 def _as_oauth_error(found: Refusal) -> Mapping[str, Any]:
     """Format an HTTP guard refusal as an OAuth error."""
-    return {"error": "invalid_request", "error_description": found.code}
+    body = {"error": "invalid_request", "error_description": found.code}
+    if found.code in ("host_not_allowed", "origin_not_allowed"):  # the other advice is about the MCP endpoint
+        body["fix"] = found.fix
+    return body

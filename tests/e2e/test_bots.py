@@ -10,8 +10,9 @@ from pathlib import Path
 
 import httpx2
 import pytest
-from mcp.client.auth.extensions.client_credentials import PrivateKeyJWTOAuthProvider, SignedJWTParameters
+from mcp.client.auth.extensions.client_credentials import SignedJWTParameters
 from mcp.client.client import Client
+from mcp.client.oauth import ClientCredentialsAuth
 from mcp.client.stdio import StdioServerParameters, stdio_client
 from mcp.client.streamable_http import streamable_http_client
 
@@ -19,7 +20,6 @@ from tests.repo.tree import ROOT
 from tests.support.access.laptops import READ, credit_proposal, is_refused, propose, succeeds
 from tests.support.desk import Desk
 from tests.support.operators import key_of
-from tests.testbeds.bots import Memory
 from tests.testbeds.shared_server import shared_server
 
 pytestmark = pytest.mark.services
@@ -48,8 +48,13 @@ def sdk_client(server, bot):
     signer = SignedJWTParameters(issuer=name, subject=name, signing_key=bot["private_key"], signing_algorithm="ES256")
     sign = signer.create_assertion_provider()
     # Version 1 of the SDK names the issuer with a slash.
-    auth = PrivateKeyJWTOAuthProvider(
-        bot["url"], Memory(), name, lambda issuer: sign(issuer.removesuffix("/") + "/"), issuer=bot["issuer"]
+    auth = ClientCredentialsAuth(
+        bot["url"],
+        issuer=bot["issuer"],
+        client_id=name,
+        assertion_provider=lambda issuer: sign(issuer.removesuffix("/") + "/"),
+        scopes=[],
+        http_client_factory=lambda: httpx2.AsyncClient(verify=server.tls, trust_env=False),
     )
     return httpx2.AsyncClient(auth=auth, verify=server.tls, trust_env=False, timeout=120)
 

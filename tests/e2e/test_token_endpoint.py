@@ -25,6 +25,7 @@ from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurv
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from mcp.client.auth.extensions.client_credentials import PrivateKeyJWTOAuthProvider, SignedJWTParameters
 from mcp.client.client import Client
+from mcp.client.oauth import ClientCredentialsAuth
 from mcp.client.streamable_http import streamable_http_client
 from mcp.shared.auth import OAuthClientInformationFull, OAuthToken
 
@@ -389,7 +390,9 @@ def test_hostile_token_request_gets_its_error_code_and_no_token(program: Program
     for name, (request, status, code) in HOSTILE.items():
         told = request(program)
         assert (told.status, told.document["error_description"]) == (status, code), name
-        assert set(told.document) == {"error", "error_description"}, name
+        assert "evil" not in told.document.get("fix", ""), name
+        advice = {"fix"} if code in ("wrong_audience", "host_not_allowed", "origin_not_allowed") else set()
+        assert set(told.document) - advice == {"error", "error_description"}, name
     assert program.issued() == before
     assert program.ask().status == 200, "and an honest one is still served"
     for line in program.issuer.logged().splitlines():
@@ -469,3 +472,44 @@ def test_a_client_can_narrow_its_reads_but_not_widen_them(program):
     assert reads not in granted(publish)["authorization_details"]
     assert granted(reads)["authorization_details"][1:] == [reads]
     assert granted(reads | {"resources": ["publish/blog/unpublished"]})["error"] == "invalid_authorization_details"
+
+
+@pytest.mark.parametrize("spelling", ["localhost:{}/mcp", "127.0.0.1:{}/mcp/", "localhost:{}/mcp/"])
+@pytest.mark.parametrize("deprecated", [False, True])
+async def test_the_sdk_signs_in_with_another_spelling_of_the_url(program: Program, spelling: str, deprecated: bool):
+    async def sign(audience: str) -> str:
+        return program.assertion(aud=audience)
+
+    url, issuer = "http://" + spelling.format(program.gateway.port), program.issuer.url
+    auth = ClientCredentialsAuth(url, issuer=issuer, client_id=CLIENT, assertion_provider=sign, scopes=[])
+    if deprecated:
+        auth = PrivateKeyJWTOAuthProvider(url, Nowhere(), CLIENT, sign, issuer=issuer)
+    async with (
+        httpx2.AsyncClient(auth=auth, timeout=ANSWER_MAX_S, trust_env=False) as http,
+        Client(streamable_http_client(url, http_client=http)) as client,
+    ):
+        assert "propose_publish" in [tool.name for tool in (await client.list_tools()).tools]
+
+
+def test_a_token_for_another_spelling_has_the_exact_audience(program: Program) -> None:
+    granted = program.ask(resource=program.gateway.mcp.replace("127.0.0.1", "localhost"))
+    claims = jwt.decode(json.loads(granted.body)["access_token"], options={"verify_signature": False})
+    assert claims["aud"] == program.gateway.mcp
+
+
+@pytest.mark.parametrize(
+    "resource",
+    ["http://localhost:1/mcp", "http://localhost:{}/other", "https://localhost:{}/mcp", "http://docker.test:{}/mcp"],
+)
+def test_the_refusal_of_another_resource_names_the_url(program: Program, resource: str) -> None:
+    refused = json.loads(program.ask(resource=resource.format(program.gateway.port)).body)
+    assert refused["error_description"] == "wrong_audience"
+    assert program.gateway.mcp in refused["fix"]
+
+
+def test_a_refused_host_gets_advice_for_the_gateway_and_the_token_endpoint(program: Program) -> None:
+    at_gateway = program.gateway.send(posted(program.gateway, b"", "/mcp", Host="docker.test:1"))
+    at_issuer = program.post(urlencode(program.form()).encode(), Host="docker.test:1")
+    assert (at_gateway.status, at_issuer.status) == (421, 421)
+    assert re.findall(r"\[(\w+)\]", json.loads(at_gateway.body)["error"]["data"]["fix"]) == ["http", "token_endpoint"]
+    assert re.findall(r"\[(\w+)\]", json.loads(at_issuer.body)["fix"]) == ["token_endpoint"]

@@ -93,7 +93,7 @@ def _methods() -> Iterator[Row]:
 def _places() -> Iterator[Row]:
     for path in (
         "/",
-        "/mcp/",
+        "/mcp//",
         "/MCP",
         "/mcp/../mcp",
         "/mcp;x",
