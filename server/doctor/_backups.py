@@ -10,6 +10,7 @@ from execution.ports import Severity, Symptom
 from execution.store._commands import registry
 from execution.text.timestamps import format_timestamp
 from server.configuration._restored_people import is_unconfirmed
+from server.configuration.home_role import exported_role
 from server.configuration.loader import Config
 from server.installation import Installation
 from server.jobs._daily_backup import DAY_MS, daily_folder, latest_backup_ms
@@ -22,17 +23,18 @@ _ELSEWHERE: Final = (
 
 
 def check_backups(config: Config, now_ms: int) -> Iterator[Symptom]:
-    """Check a shared server, which makes daily backups."""
+    """Check a shared server, which makes daily backups, or a home on PostgreSQL, which makes none."""
     if is_unconfirmed(config.home):
         detail = "this home was restored or copied, and nobody has confirmed its people and passkeys"
         fix = "Run `remit people confirm-restore`. Remit does not start until then."
         yield Symptom(code="people_unconfirmed", severity=Severity.PROBLEM, detail=detail, fix=fix)
-    if not config.settings.team.is_shared:
-        return
     if config.uses_postgresql:
-        detail = "Remit neither makes nor checks backups of a journal in PostgreSQL"
-        fix = "Schedule pg_dump, and a copy of the home."
-        yield Symptom(code="backup_not_checked", severity=Severity.NOTE, detail=detail, fix=fix)
+        if exported_role(config.home) is None:  # an exported home is a copy of this one
+            detail = "with a journal in PostgreSQL, Remit backs up neither the journal nor this home's keys"
+            fix = "Schedule pg_dump, and a copy of the home. Its keys and secrets are not in the database."
+            yield Symptom(code="backup_not_checked", severity=Severity.NOTE, detail=detail, fix=fix)
+        return
+    if not config.settings.team.is_shared:
         return
     latest_ms = latest_backup_ms(config)
     if now_ms - latest_ms > RECENT_MS:

@@ -83,4 +83,5 @@ def move_to_postgresql(
         text_line(f"The journal is in {name}: {sum(rows.values()):,} rows copied and verified.", "bold green"),
         text_line("Start Remit as before. Commands, approvals and tokens continue where they were."),
         text_line(f"{config.database} is retired. Delete it once PostgreSQL is backed up."),
+        text_line("Remit makes no backups from now on. Schedule pg_dump, and a copy of the home with its keys."),
     )
