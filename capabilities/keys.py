@@ -236,14 +236,14 @@ def _is_valid_signature(public: OperatorPublicKey, message: bytes, signature: by
 def next_kid(tenant: str, now_s: int, taken: Collection[str]) -> str:
     """`{tenant}-cap-{year}-{month}-{letter}`: when a key began and which of that month's it is.
 
-    Raises ValueError when the month's 26 letters are used up or the tenant is too long for a kid.
+    After the month's 26 letters come numbers from 27. Raises ValueError when the tenant is too long for a kid.
     """
     month = datetime.fromtimestamp(now_s, UTC).strftime("%Y-%m")
-    for letter in "abcdefghijklmnopqrstuvwxyz":
-        kid = f"{tenant}-cap-{month}-{letter}"
+    for suffix in (*"abcdefghijklmnopqrstuvwxyz", *range(27, len(taken) + 2)):
+        kid = f"{tenant}-cap-{month}-{suffix}"
         if kid not in taken and is_segment(kid):
             return kid
-    raise ValueError("all key IDs for this tenant and month are taken")
+    raise ValueError("no valid key ID is left for this tenant and month")
 
 
 def is_strong_ed25519(raw: bytes) -> bool:

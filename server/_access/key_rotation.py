@@ -10,11 +10,11 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import tomlkit
 
@@ -69,7 +69,7 @@ class RotationResult:
 
 def known_keys(config: Config) -> tuple[KnownKey, ...]:
     """Return the public keys, signing key first. Raises KeyFileError."""
-    keys, signing, replaced = load_key_set(_key_set_file(config)), _signing_kid(config), _replacement_times(config)
+    keys, signing, replaced = load_key_set(_key_set_file(config)), signing_kid(config), _replacement_times(config)
     found = [
         KnownKey(
             kid=kid,
@@ -88,12 +88,29 @@ def key_set_digest(config: Config) -> str:
     return load_key_set(_key_set_file(config)).digest
 
 
-def rotate(home: Path, now_s: int, *, by: str) -> RotationResult:
-    """Switch to a new signing key. On ConfigError or KeyFileError the old key stays in use."""
+def logged_kids(config: Config) -> set[str]:
+    """Return the ID of every key that a rotation created or replaced, including the keys that were removed since."""
+    if config.settings.issuer is None:
+        return set()
+    return {str(row[field]) for row in _read_rotations(config) for field in ("kid", "replaces")}
+
+
+def signing_kid(config: Config) -> str | None:
+    """Return the ID of the key that signs new tokens, or None if this home issues none."""
+    return None if config.settings.issuer is None else _key_file(config).stem
+
+
+def rotate(home: Path, now_s: int, *, by: str, revoked: Collection[str] = ()) -> RotationResult:
+    """Switch to a new signing key. On ConfigError or KeyFileError the old key stays in use.
+
+    The journal knows a key only by its ID, so no ID is used twice. `revoked` has the IDs that the journal has revoked,
+    which a restored home may not know.
+    """
     with _lock_home(home) as config:
         old, folder = load_signing_key(_key_file(config)), _key_file(config).parent
         keys = load_key_set(_key_set_file(config))
-        kid = next_kid(config.settings.gateway.tenant, now_s, {*keys.kids, *_kids_of_files(folder)})
+        taken = {*keys.kids, *_kids_of_files(folder), *logged_kids(config), *revoked}
+        kid = next_kid(config.settings.gateway.tenant, now_s, taken)
         new, file = generate_signing_key(kid), folder / f"{kid}.pem"
         edited = _with_key_file(config, file)
         save_private_key(new, file)
@@ -130,7 +147,7 @@ def retire(home: Path, kid: str, now_s: int, *, at_once: bool) -> None:
 
 
 def _expired_kids(config: Config, keys: KeySet, now_s: int) -> tuple[str, ...]:
-    signing = _signing_kid(config)
+    signing = signing_kid(config)
     return tuple(
         kid
         for kid, replaced_s in sorted(_replacement_times(config).items())
@@ -140,11 +157,14 @@ def _expired_kids(config: Config, keys: KeySet, now_s: int) -> tuple[str, ...]:
 
 def _replacement_times(config: Config) -> dict[str, int]:
     """When each key was last replaced, in epoch seconds."""
+    return {str(row["replaces"]): int(row["at"]) for row in _read_rotations(config)}
+
+
+def _read_rotations(config: Config) -> list[dict[str, Any]]:
     path = _key_file(config).parent / ROTATIONS_NAME
     if not path.exists():
-        return {}
-    noted = [json.loads(line) for line in path.read_text(encoding="utf-8").splitlines()]
-    return {str(row["replaces"]): int(row["at"]) for row in noted}
+        return []
+    return [json.loads(line) for line in path.read_text(encoding="utf-8").splitlines()]
 
 
 def _log_rotation(folder: Path, row: dict[str, object]) -> None:
@@ -178,10 +198,6 @@ def _delete_private_keys(folder: Path, kids: tuple[str, ...]) -> None:
 
 def _kids_of_files(folder: Path) -> set[str]:
     return {path.stem for path in folder.glob("*.pem")}
-
-
-def _signing_kid(config: Config) -> str | None:
-    return None if config.settings.issuer is None else _key_file(config).stem
 
 
 def _key_file(config: Config) -> Path:

@@ -26,7 +26,7 @@ from capabilities.keys import generate_operator_key, save_private_key
 from execution.store._access import authority
 from execution.store._maintenance import snapshot
 from execution.store.errors import StoreError
-from server._access import key_rotation, tokens
+from server._access import key_rotation, revocations, tokens
 from server._access.access import UP_EVIDENCE, AgentAccess, agents_access, serve_decision
 from server._access.signing import ActingOperator, acting_with_key
 from server._backup import backup
@@ -182,7 +182,8 @@ async def _end_earlier_access(home: Path, operator: str, chosen: list[AgentAcces
         signer, now_ms = partial(acting_with_key, at, operator), at.clock.now_ms()
         await confirm_move(signer(OperatorVerb.CONFIRM_MOVE), "isolation began")
         async with signer(OperatorVerb.KEYS_ROTATE).attempt("keys") as by:
-            current = key_rotation.rotate(home, now_ms // 1000, by=by).kid
+            revoked = await revocations.revoked_names(at, "key")
+            current = key_rotation.rotate(home, now_ms // 1000, by=by, revoked=revoked).kid
         for kid in (key.kid for key in key_rotation.known_keys(load_config(home)) if key.kid != current):
             async with signer(OperatorVerb.KEYS_RETIRE).attempt(kid, at_once=True):
                 key_rotation.retire(home, kid, now_ms // 1000, at_once=True)

@@ -55,6 +55,11 @@ def _capability_failure(error: CapabilityError) -> CommandFailed:
         case KeyFileError():
             message, fix = describe_key_file_error(error)
             return CommandFailed(str(error.code), message, fix, ExitCode.AUTH)
+        case IssueError(code=IssueCode.REVOKED, field="key"):
+            from server._access.key_advice import ROTATE_REVOKED_KEY
+
+            said = "The token was not issued: the signing key is revoked"
+            return CommandFailed(str(error.code), said, ROTATE_REVOKED_KEY, ExitCode.AUTH)
         case IssueError(code=IssueCode.REVOKED):
             return CommandFailed(
                 str(error.code), f"The token was not issued: its {error.field} is revoked", _BACK, ExitCode.AUTH

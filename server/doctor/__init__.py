@@ -76,6 +76,7 @@ async def _check_home(home: Path, *, offline: bool) -> DoctorReport:
                 "tokens", (*await issuance.check_issuance(at), *await decisions.check_decisions(at))
             )
             content += label_symptoms("keys", await key_sets.check_key_set_changes(at))
+            content += label_symptoms("keys", await key_sets.check_signing_key_revocation(at))
             content += label_symptoms("backups", await check_personal_backups(at))
             content += label_symptoms("workers", await fleet.check_workers(at, offline=offline))
             if config.settings.sso is not None:

@@ -1,4 +1,7 @@
-"""Detects a swapped key set, even if it was swapped back, from the digest journaled with each accepted proposal."""
+"""Compares the token signing keys with the journal.
+
+A swapped key set is detected, even if it was swapped back, from the digest journaled with each accepted proposal.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +17,12 @@ from execution.ports import Severity, Symptom
 from execution.store._commands import acts, journal
 from execution.store._commands.acts import OperatorAct
 from execution.store.connection import Connection
-from server._access.key_rotation import key_set_digest
+from server._access.key_advice import ROTATE_REVOKED_KEY
+from server._access.key_rotation import key_set_digest, signing_kid
+from server._access.revocations import revoked_names
 from server._permissions.operators import known_operators
 from server.agent_api.results import format_time
+from server.configuration.home_role import exported_role, has_role
 from server.configuration.roles import OperatorVerb
 from server.installation import Installation
 
@@ -58,8 +64,22 @@ async def check_key_set_changes(at: Installation) -> tuple[Symptom, ...]:
         "with the issuer's machine, run `remit revoke key KID` for each unknown key, and restore the "
         "issuer's key set."
     )
+    if at.config.uses_postgresql:
+        fix = f"An exported gateway that got a new key set later than another one causes this too. {fix}"
     detail = f"{len(unordered)} changes to the key set were not made by `remit keys`: {named}"
     return (Symptom(code="key_set_swapped", severity=Severity.WARNING, detail=detail, fix=fix),)
+
+
+async def check_signing_key_revocation(at: Installation) -> tuple[Symptom, ...]:
+    """Check that the key which signs this home's tokens is not revoked."""
+    kid = signing_kid(at.config)
+    if kid is None or not has_role(at.config.home, "issuer") or kid not in await revoked_names(at, "key"):
+        return ()
+    fix = ROTATE_REVOKED_KEY
+    if exported_role(at.config.home):
+        fix = "Rotate the key in the operator's home. Export the gateways again, and then this issuer."
+    detail = f"{kid} is revoked, so no token can be issued"
+    return (Symptom(code="issuer_key_revoked", severity=Severity.PROBLEM, detail=detail, fix=fix),)
 
 
 def _load_history(conn: Connection) -> tuple[tuple[KeySetPeriod, ...], tuple[OperatorAct, ...]]:

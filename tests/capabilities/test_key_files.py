@@ -306,8 +306,9 @@ def test_next_kid_contains_tenant_month_and_sequence_letter() -> None:
     assert next_kid("acme", now_s, ()) == "acme-cap-2026-11-a"
     assert next_kid("acme", now_s, {"acme-cap-2026-11-a"}) == "acme-cap-2026-11-b"
     taken = {f"acme-cap-2026-11-{letter}" for letter in "abcdefghijklmnopqrstuvwxyz"}
-    with pytest.raises(ValueError, match="are taken"):
-        next_kid("acme", now_s, taken)
+    assert next_kid("acme", now_s, taken) == "acme-cap-2026-11-27"
+    with pytest.raises(ValueError, match="no valid key ID"):
+        next_kid("a" * 60, now_s, ())
 
 
 def test_an_approval_verifies_with_the_key_that_signed_it_and_no_other() -> None:

@@ -143,7 +143,7 @@ def list_decisions(
         now_ms = at.clock.now_ms()
         open_at_ms = None if ended else now_ms
         known = await at.store.read(lambda conn: authority.list_decisions(conn, at.tenant, open_at_ms=open_at_ms))
-        found = [_decision_json(decision, now_ms) for decision in known]
+        found = await _decisions_json(at, known)
         columns = ["access", "agent", "covers", "until", "tokens issued", "state", "given by"]
         Output(as_json).show({"decisions": found}, render_table(columns, list(map(_listed_cells, found))))
 
@@ -155,7 +155,7 @@ def show_decision(decision_id: DecisionArgument, home: HomeOption = None, as_jso
     """Show the scope, limits and usage of an agent's access."""
 
     async def run_show_decision(at: Installation) -> None:
-        data = _decision_json(await require_decision(at, decision_id), at.clock.now_ms())
+        (data,) = await _decisions_json(at, [await require_decision(at, decision_id)])
         readable = {"access": data["decision_id"], "agent": _agent_of(data), "covers": _coverage_of(data)}
         rest = {name: value for name, value in data.items() if name not in ("decision_id", "open")}
         Output(as_json).show(data, render_document(readable | rest))
@@ -244,6 +244,18 @@ async def require_decision(at: Installation, decision_id: str) -> StoredDecision
             f"Access {decision_id} was not found.",
             "Run `remit access ls --all` to list the IDs.",
         )
+    return found
+
+
+async def _decisions_json(at: Installation, known: Sequence[StoredDecision]) -> list[dict[str, Any]]:
+    """A revocation does not change the decision's row, because it can be lifted."""
+    from server._access.revocations import access_revocations
+
+    found = [_decision_json(decision, at.clock.now_ms()) for decision in known]
+    revoked = await access_revocations(at, {data["decision_id"]: _agent_of(data) for data in found if data["open"]})
+    for data in found:
+        if revocation := revoked.get(data["decision_id"]):
+            data.update(state="revoked", open=False, revocation=revocation)
     return found
 
 

@@ -9,7 +9,14 @@ import typer
 
 from _remit.error_codes import ErrorCode
 from server.cli.help_text import new_command_group
-from server.cli.options import HomeOption, JsonOption, OperatorOption, acting_operator, with_installation
+from server.cli.options import (
+    HomeOption,
+    JsonOption,
+    OperatorOption,
+    acting_operator,
+    advice_with_home,
+    with_installation,
+)
 from server.cli.output import Output, render_document, render_table, text_line
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
@@ -58,13 +65,17 @@ def list_keys(home: HomeOption = None, as_json: JsonOption = False) -> None:
 
 @keys.command("rotate")
 def rotate(operator: OperatorOption = None, home: HomeOption = None, as_json: JsonOption = False) -> None:
-    """Switch to a new signing key. Existing tokens stay valid until they expire."""
-    from server._access import key_rotation
+    """Switch to a new signing key. Existing tokens stay valid until they expire.
+
+    Exported gateways refuse the new key's tokens until you export them again. Export an issuer after them.
+    """
+    from server._access import key_advice, key_rotation, revocations
     from server.agent_api.results import format_time
 
     async def run_rotate(at: Installation) -> None:
         async with acting_operator(at, operator, OperatorVerb.KEYS_ROTATE).attempt("keys") as by:
-            done = key_rotation.rotate(at.config.home, at.clock.now_ms() // 1000, by=by)
+            revoked = await revocations.revoked_names(at, "key")
+            done = key_rotation.rotate(at.config.home, at.clock.now_ms() // 1000, by=by, revoked=revoked)
         data = {
             "kid": done.kid,
             "replaced": done.replaced,
@@ -73,10 +84,12 @@ def rotate(operator: OperatorOption = None, home: HomeOption = None, as_json: Js
             "key_file": str(done.key_file),
         }
         told = data | {"replaced_leaves": format_time(done.leaves_s * 1000)}
-        output = Output(as_json)
-        output.show(data, text_line(f"New tokens are now signed with {done.kid}.", "bold green"), render_document(told))
-        output.note(
-            f"Copy {at.config.settings.gateway.jwks} to any gateways on other machines before you issue a new token."
+        steps = key_advice.after_rotation(at.config, key_rotation.OVERLAP_S)
+        Output(as_json).show(
+            data | {"next_steps": steps},
+            text_line(f"This home now signs new tokens with {done.kid}.", "bold green"),
+            render_document(told),
+            *(text_line(advice_with_home(step)) for step in steps),
         )
 
     with_installation(home, run_rotate)
@@ -90,8 +103,11 @@ def retire(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Remove an old signing key. If it was compromised, also run `remit revoke key KID` to pause its commands."""
-    from server._access import key_rotation
+    """Remove an old signing key. If it was compromised, also run `remit revoke key KID` to pause its commands.
+
+    Exported gateways accept its tokens until you export them again, unless the key is revoked.
+    """
+    from server._access import key_advice, key_rotation, revocations
 
     async def run_retire(at: Installation) -> None:
         async with acting_operator(at, operator, OperatorVerb.KEYS_RETIRE).attempt(kid, at_once=now):
@@ -99,8 +115,12 @@ def retire(
                 key_rotation.retire(at.config.home, kid, at.clock.now_ms() // 1000, at_once=now)
             except key_rotation.RotationRefused as error:
                 raise CommandFailed(error.code, error.message, error.fix, ExitCode.AUTH) from None
+        is_revoked = kid in await revocations.revoked_names(at, "key")
+        effect, steps = key_advice.after_retirement(at.config, kid, is_revoked=is_revoked)
         Output(as_json).show(
-            {"kid": kid, "retired": True}, text_line(f"Retired key {kid}. Its tokens are no longer accepted.")
+            {"kid": kid, "retired": True, "next_steps": steps},
+            text_line(f"Retired key {kid}. {effect}"),
+            *(text_line(advice_with_home(step)) for step in steps),
         )
 
     with_installation(home, run_retire)
@@ -141,11 +161,9 @@ def _load_known_keys(config: Config) -> tuple[KnownKey, ...]:
 
 
 async def _key_json(at: Installation, key: KnownKey) -> dict[str, Any]:
-    from capabilities.revocation import RevocationKind, RevocationScope
-    from execution.store._access import authority
+    from server._access.revocations import revoked_names
 
-    name = authority.revocation_key(RevocationScope(tenant=at.tenant, kind=RevocationKind.KEY, value=key.kid))
-    revoked = bool(await at.store.read(lambda conn: authority.restricted_scopes(conn, (name,))))
+    revoked = key.kid in await revoked_names(at, "key")
     standing = "revoked" if revoked else "signs" if key.signs else "accepted"
     return {
         "kid": key.kid,

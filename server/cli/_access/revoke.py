@@ -73,7 +73,8 @@ def revoke(
     point of no return finish the steps that need no new authorization, and a review opens for the rest. People can
     still undo and withdraw the agent's changes.
 
-    For a key or tenant, all affected commands pause, including rollbacks, until you run `remit reinstate`.
+    For a key or tenant, all affected commands pause, including rollbacks. `remit reauthorize` releases one of them, and
+    `remit reinstate` all. Never reinstate a key that has leaked: replace it with `remit keys rotate`.
     """
     revoke_any(kind, name, reason, operator, home, as_json)
 
@@ -109,6 +110,7 @@ def revoke_any(
         before = await note_existing_restriction(who, authority.revocation_key(scope), reason)
         sentences = (
             _describe_revocation(met, kind, name),
+            _key_advice(at, met, name) if kind is RevocationKind.KEY else "",
             _namesake_warning(at, scope, name),
             await _webhook_advice(at, scope),
         )
@@ -116,6 +118,14 @@ def revoke_any(
         Output(as_json).show(data, text_line(f"{kind} {name} is revoked.{advice}{before}"))
 
     with_installation(home, run_revoke_any, urgent=True)
+
+
+def _key_advice(at: Installation, met: RevocationResult, kid: str) -> str:
+    from server._access.key_advice import after_revocation
+    from server._access.key_rotation import signing_kid
+
+    steps = after_revocation(at.config, kid, signs=kid == signing_kid(at.config), has_held_commands=bool(met.held))
+    return "".join(f" {step}" for step in steps)
 
 
 def _namesake_warning(at: Installation, scope: RevocationScope, name: str) -> str:
@@ -195,7 +205,10 @@ def reinstate(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Lift a revocation. Paused commands resume; commands that were rolled back do not."""
+    """Lift a revocation. Paused commands resume; commands that were rolled back do not.
+
+    Never reinstate a key that has leaked. That also releases the commands that were forged with it.
+    """
 
     async def run_reinstate(at: Installation) -> None:
         from execution.store._access import authority
@@ -210,11 +223,12 @@ def reinstate(
 
 
 def _describe_revocation(met: RevocationResult, kind: RevocationKind, name: str) -> str:
+    until = "" if kind is RevocationKind.KEY else f" until you run `remit reinstate {kind} {name}`"
     parts = [
         (tuple(each for each in met.stopped if each not in met.halfway), "will be rolled back"),
         (met.halfway, "will stop after the current batch, and the finished batches stay in effect"),
         (met.past_pivot, "already published and will finish the steps that need no new authorization"),
-        (met.held, f"will stay on hold until you run `remit reinstate {kind} {name}`"),
+        (met.held, f"will stay on hold{until}"),
     ]
     said = [f"{pluralize(len(ids), 'command')} {what}" for ids, what in parts if ids]
     return f" {'; '.join(said)}." if said else ""
@@ -252,7 +266,6 @@ async def _scope_value(at: Installation, kind: RevocationKind, name: str) -> str
 
 async def _scope_exists(at: Installation, kind: RevocationKind, scope: RevocationScope) -> bool:
     """Whether the scope exists. Any token ID passes, because it may have been issued elsewhere and not used yet."""
-    from capabilities.jwks import load_key_set
     from execution.store._access import authority
     from server._access.tokens import issued_log_file, read_issued_log
 
@@ -261,7 +274,7 @@ async def _scope_exists(at: Installation, kind: RevocationKind, scope: Revocatio
             return True
         case RevocationKind.TENANT:
             return scope.value == at.tenant
-        case RevocationKind.KEY if scope.value in load_key_set(at.config.path(at.config.settings.gateway.jwks)).kids:
+        case RevocationKind.KEY if await _is_or_was_in_key_set(at, scope.value):
             return True
         case RevocationKind.CLIENT if any(
             row.get("client_id") == scope.value for row in read_issued_log(issued_log_file(at))
@@ -269,3 +282,15 @@ async def _scope_exists(at: Installation, kind: RevocationKind, scope: Revocatio
             return True
         case _:
             return await at.store.read(lambda conn: authority.is_known(conn, scope))
+
+
+async def _is_or_was_in_key_set(at: Installation, kid: str) -> bool:
+    """A key that this home has removed may still be trusted by an exported gateway."""
+    from capabilities.jwks import load_key_set
+    from execution.store._commands.acts import acts_on_subject
+    from server._access.key_rotation import logged_kids
+
+    if kid in load_key_set(at.config.path(at.config.settings.gateway.jwks)).kids:
+        return True
+    retirements = await at.store.read(lambda conn: acts_on_subject(conn, kid, OperatorVerb.KEYS_RETIRE))
+    return any(act.refusal is None for act in retirements) or kid in logged_kids(at.config)

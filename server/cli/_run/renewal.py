@@ -73,7 +73,7 @@ class TokenRenewal:
     problem: str | None = None
     _reported: str | None = None
     _is_outage: bool = False
-    _current: tuple[str, bytes] | None = None
+    _current: tuple[str, str, bytes] | None = None
     _issued: tuple[str, str] = ("", "")
     _fresh_ms: range = range(0)
     _backoff_ms: range = range(0)
@@ -154,7 +154,7 @@ class TokenRenewal:
             Output(as_json=False).note(with_home(note, self.home))
 
     async def check(self) -> None:
-        """Renew the token if it is due or spent, and report each change of `problem` once.
+        """Renew the token if it is due, spent or from a replaced key, and report each change of `problem` once.
 
         Call this every few seconds. It compares the time of day, because timers stand still while a laptop sleeps.
         """
@@ -181,7 +181,8 @@ class TokenRenewal:
         self.decision = decision = await tokens.load_verified_decision(at, decision_id)
         request, now_ms = self._token_request(decision), at.clock.now_ms()
         await tokens.check_issuable(at, decision, request)  # a refused attempt would be journaled each time
-        current = (decision_id, self.file.read_bytes() if self.file.exists() else b"")
+        kid = tokens.issuer_of(at).key.kid  # after a rotation, the old key may be revoked or retired at any moment
+        current = (decision_id, kid, self.file.read_bytes() if self.file.exists() else b"")
         if current == self._current and now_ms in self._fresh_ms and not await self._is_spent(request):
             self.problem = None
             return
@@ -197,7 +198,7 @@ class TokenRenewal:
         async with self.who.attempt(self.agent, act_id=token_id, **signed) as by:
             raw, claims = await tokens.issue(at, decision, request, token_id=token_id, by=by)
         tokens.write_token(self.file, raw)
-        self._current, self.problem = (decision_id, f"{raw}\n".encode()), None
+        self._current, self.problem = (decision_id, kid, f"{raw}\n".encode()), None
         self._issued, self._backoff_ms = (claims.iss, claims.jti), range(0)
         self._fresh_ms = range(now_ms, now_ms + int(renewal_delay_s(self.ttl_s) * 1000))
 

@@ -141,3 +141,13 @@ async def test_a_revoked_agent_cannot_be_renewed(home):
     form = await prepared(visitor)
     await home.remit("revoke", "agent", "writer")
     assert "remit reinstate agent writer" in (await visitor.submit(*form)).json()["say"]
+
+
+async def test_the_token_is_replaced_as_soon_as_a_revoked_key_is(home):
+    (key,) = (await home.desk.asks("keys", "ls")).document["keys"]
+    await home.desk.asks("revoke", "key", key["kid"])
+    await home.wait(2)
+    assert "remit keys rotate" in home.renewal.problem
+    await home.desk.asks("keys", "rotate")
+    await home.wait(2)
+    assert "command_id" in await home.propose()

@@ -250,3 +250,57 @@ def test_suggested_gateway_command_quotes_a_home_path_with_spaces(desk: Desk) ->
 
 def test_short_lived_token_is_renewed_at_half_its_lifetime() -> None:
     assert [renewal_delay_s(ttl_s) for ttl_s in (900, 240, 90, 2)] == [780, 120, 45, 1]
+
+
+@pytest.mark.parametrize("revoked", [True, False])
+def test_a_rotation_never_reuses_the_id_of_a_retired_key(desk: Desk, revoked: bool) -> None:
+    (first,) = private_keys(desk)
+    desk.remit("keys", "rotate")
+    assert desk.remit("keys", "retire", first, "--now").code == 0
+    if revoked:
+        assert desk.remit("revoke", "key", first).code == 0
+        (desk.home / "keys" / "rotations.jsonl").unlink()  # only the journal remembers the key
+    third = desk.remit("keys", "rotate").document["kid"]
+    assert third != first
+    assert signed_by(desk, issued(desk, "after")) == third
+
+
+def test_a_daily_rotation_finds_a_new_id_on_every_day_of_a_month(desk: Desk) -> None:
+    first_of_march_s = 1_803_859_200
+    kids = {rotate(desk.home, first_of_march_s + day * 86_400, by="operator:olivia").kid for day in range(31)}
+    assert len(kids) == 31
+
+
+def test_nothing_advises_trusting_a_revoked_key_again(desk: Desk) -> None:
+    (kid,) = private_keys(desk)
+    revoked = desk.remit("revoke", "key", kid, as_json=False).stdout
+    refused = desk.remit("token", "issue", "--agent", "writer").document["error"]["fix"]
+    symptoms = desk.remit("doctor", "--offline").document["symptoms"]
+    (found,) = (each["fix"] for each in symptoms if each["code"] == "issuer_key_revoked")
+    for advice in (revoked, refused, found):
+        assert "remit keys rotate" in advice
+        assert "remit reinstate" not in advice
+    desk.remit("keys", "rotate")
+    assert "issuer_key_revoked" not in desk.remit("doctor", "--offline").stdout
+
+
+def test_a_refused_retirement_does_not_make_a_misspelled_key_known(desk: Desk) -> None:
+    assert desk.remit("keys", "retire", "typo", "--now").error == "unknown_key"
+    assert desk.remit("revoke", "key", "typo").error == "unknown_key"
+
+
+@pytest.mark.parametrize("kind", ["agent", "decision", "client", "tenant"])
+def test_access_is_listed_as_revoked_until_it_is_reinstated(desk: Desk, kind: str) -> None:
+    def states() -> list[tuple[str, bool]]:
+        return [(each["state"], each["open"]) for each in desk.remit("access", "ls").document["decisions"]]
+
+    issued(desk, "token")
+    (access,) = desk.remit("access", "ls").document["decisions"]
+    desk.remit("access", "open", "--agent", "editor")
+    name = {"decision": access["decision_id"], "tenant": "local"}.get(kind, "writer")
+    assert desk.remit("revoke", kind, name).code == 0
+    assert states() == [("revoked", False) if kind == "tenant" else ("open", True), ("revoked", False)]
+    shown = desk.remit("access", "show", access["decision_id"]).document
+    assert (shown["state"], shown["revocation"].split()[0]) == ("revoked", kind)
+    assert desk.remit("reinstate", kind, name).code == 0
+    assert states() == [("open", True), ("open", True)]
