@@ -75,7 +75,7 @@ async def test_an_invited_colleague_approves_through_the_documented_proxy(
         office.rewrite("[mail]", f'[console]\nenabled = true\npublic_url = "{url}"\n[mail]')
         worker = await stack.enter_async_context(configured_worker(world, office))
         await stack.enter_async_context(running_console(world, office, listener))
-        stack.enter_context(documented_proxy(tmp_path, public, [listener.getsockname()[1]], "remote-access"))
+        stack.enter_context(documented_proxy(tmp_path, public, [listener.getsockname()[1]], "Only the console"))
 
         link = (await office.asks("operator", "invite", "ben", "--site", "blog")).document["url"]
         await window.follow_from_another_site(link.replace("#", "%23"))

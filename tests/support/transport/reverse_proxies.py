@@ -16,11 +16,16 @@ from tests.support.availability import require_service
 from tests.support.services import SYSTEM_PATH
 
 
+def guide_from(heading: str) -> str:
+    """The guide to several machines, from that heading on."""
+    guide = text("docs/guides/several-machines.md")
+    return guide[guide.index(f"# {heading}\n") :]
+
+
 def shown(language: str, first: str) -> str:
-    """The one block of that language in the manual that begins so."""
-    blocks: list[str] = re.findall(
-        rf"^```{language}\n(.*?)^```", text("docs/guides/remote-access.md"), re.MULTILINE | re.DOTALL
-    )
+    """The one block of that language about remote access that begins so."""
+    guide = guide_from("Allow remote access without a shared server")
+    blocks: list[str] = re.findall(rf"^```{language}\n(.*?)^```", guide, re.MULTILINE | re.DOTALL)
     [found] = [block for block in blocks if block.startswith(first)]
     return found
 
@@ -52,11 +57,11 @@ def running_nginx(nginx: str, folder: Path, server: str, port: int) -> Iterator[
 
 
 @contextlib.contextmanager
-def documented_proxy(folder, listener, ports, page="several-machines"):
+def documented_proxy(folder, listener, ports, heading="Several consoles"):
     haproxy = shutil.which("haproxy", path=SYSTEM_PATH)
     require_service("haproxy", haproxy)
     self_signed(folder)
-    config = re.search(r"```haproxy\n(.*?)```", text(f"docs/guides/{page}.md"), re.DOTALL)[1]
+    config = re.search(r"```haproxy\n(.*?)```", guide_from(heading), re.DOTALL)[1]
     config = config.replace(":443", f"fd@{listener.fileno()}").replace("/etc/ssl/console.pem", f"{folder}/server.pem")
     config = re.sub(r"(server \w+) \S+:8767", lambda found: f"{found[1]} 127.0.0.1:{ports.pop(0)}", config)
     (folder / "haproxy.cfg").write_text(f"global\n    maxconn 100\n{config}")
