@@ -7,6 +7,9 @@ the way is Foreign.
 A publication is recognised by its id and its content, which must be either the approved bytes or what the site made of
 them when it saved the draft (the baseline). If the site renamed the slug, the publication is Present but not complete,
 with the difference `slug`, so that an operator is told.
+
+The slug holds the marker, a hash of the installation and the business key, because WordPress cannot store it without
+the plugin. A partial write is completed on the same post, since sending the approved bytes again creates no second one.
 """
 
 from __future__ import annotations

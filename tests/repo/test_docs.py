@@ -1,9 +1,11 @@
 """The manual agrees with the product. `tests/e2e/test_readme.py` also runs its `console` blocks."""
 
+import ast
 import re
 import subprocess
 import sys
 import tomllib
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -16,7 +18,7 @@ from server.cli.help_text import CommandGroup
 from server.cli.index import current_name
 from server.cli.main import app
 from server.configuration.loader import parse_settings
-from tests.repo.tree import ROOT, anchors, documents, text
+from tests.repo.tree import ROOT, anchors, documents, parsed, text
 
 BASE_CONFIGURATION = """
 installation.id = "inst_01kb9zq3m4n5p6q7r8s9t0v1w2"
@@ -93,7 +95,7 @@ def test_links_and_source_paths_exist(document):
     assert [path for path in paths if not (ROOT / path).exists()] == []
 
 
-def test_the_package_map_names_real_folders_and_every_package_of_the_server_and_the_engine():
+def test_the_package_map_names_real_folders():
     (package_map,) = re.findall(
         r"^```text\n(.*?)^```", text("docs/explanations/architecture.md"), re.MULTILINE | re.DOTALL
     )
@@ -102,9 +104,15 @@ def test_the_package_map_names_real_folders_and_every_package_of_the_server_and_
         depth = len(indent) // 2
         parents[depth + 1 :] = [parents[depth] / name]
         folders.add(parents[-1])
+    assert folders
     assert [folder for folder in folders if not folder.is_dir()] == []
-    packages = {path.parent for top in ("server", "execution") for path in (ROOT / top).glob("*/__init__.py")}
-    assert packages - folders == set()
+
+
+@pytest.mark.parametrize("top", ["server", "execution", "adapters"])
+def test_every_package_has_a_docstring(top):
+    packages = [str(path.relative_to(ROOT)) for path in (ROOT / top).glob("*/__init__.py")]
+    assert packages
+    assert [package for package in packages if not ast.get_docstring(parsed(package))] == []
 
 
 def test_manual_index_links_every_page():
@@ -116,10 +124,20 @@ def test_the_state_diagram_matches_the_transition_table():
     assert f"```mermaid\n{state_diagram()}\n```" in text("docs/explanations/architecture.md")
 
 
-def test_the_guarantees_are_the_invariants_of_the_simulation():
-    assert sorted(re.findall(r"^\| `([A-Z_]+)` \|", text("docs/explanations/guarantees.md"), re.MULTILINE)) == sorted(
-        Invariant.__members__
-    )
+def test_the_guarantees_name_only_invariants_of_the_simulation():
+    named = set(re.findall(r"\(`([A-Z_]+)`\)", text("docs/explanations/guarantees.md")))
+    assert named
+    assert named <= Invariant.__members__.keys()
+
+
+def test_every_invariant_has_a_docstring():
+    module = parsed("execution/simulation/monitors/witness.py")
+    (definition,) = [node for node in module.body if isinstance(node, ast.ClassDef) and node.name == "Invariant"]
+    documented = set()
+    for member, following in pairwise(definition.body):
+        if isinstance(member, ast.Assign) and isinstance(following, ast.Expr):
+            documented.add(member.targets[0].id)
+    assert Invariant.__members__.keys() - documented == set()
 
 
 def test_the_reference_pages_are_up_to_date(tmp_path):

@@ -6,6 +6,8 @@ tables therefore takes as many round trips as its longest chain of queries.
 The coroutines are not tasks. Only one runs at a time, so the order of queries and locks is always the same, and a
 coroutine can still use the session directly. Such a statement runs before the queries that are waiting. A coroutine
 must not wait in `ask` inside a timeout or a second transaction of its own, whose limit would then hit the others.
+
+Round trips decide how long rows stay locked, and several connections would share neither a snapshot nor locks.
 """
 
 from __future__ import annotations

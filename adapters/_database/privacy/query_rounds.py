@@ -1,4 +1,8 @@
-"""Collects the queries of the search for secrets, so that those which are ready travel in one request."""
+"""Collects the queries of the search for secrets, so that those which are ready travel in one request.
+
+The search is repeated with the results so far, until it asks for nothing new. An optional query may fail without ending
+it.
+"""
 
 from __future__ import annotations
 

@@ -7,6 +7,8 @@ that ended after `since_ms`. The usage now is that sum with two corrections, all
 * the approvals that `rule_changes` lists, which are examined again (`_rule_triggers`).
 
 Once there are enough corrections, they are stored. A rollback or a crash only leaves them to the next check.
+
+A counter that is updated when a command ends would make every such commit wait for it.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Group commit: writes a batch of jobs in one transaction, in submission order.
 
 No result is delivered before the commit. If the commit is not confirmed, every job fails with `UnknownCommit`.
+
+Durable commits are the main cost. An async driver with one commit for each event had a fifteenth of the throughput.
 """
 
 from __future__ import annotations

@@ -7,6 +7,8 @@ batch that meets a deadlock or loses its connection before the commit is run aga
 A batch that only records the responses to writes decides nothing by what it reads, so it takes one round trip.
 
 A batch of reads whose queries are known in advance takes one round trip, which also ends its transaction.
+
+Waiting for the network is the main cost. Stored procedures would save it too, but would duplicate the checks in SQL.
 """
 
 from __future__ import annotations
