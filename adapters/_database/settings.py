@@ -22,7 +22,11 @@ POLICY_SETTING: Final = re.compile(r"[A-Za-z_]\w*(\.[A-Za-z_]\w*)+=[^\0]*")
 
 
 class Settings(BaseModel):
-    """A PostgreSQL, MySQL or MariaDB database (`url`), or a SQLite file (`path`)."""
+    """A PostgreSQL, MySQL or MariaDB database (`url`), or a SQLite file (`path`).
+
+    You can edit the limits, `search_path`, `time_zone`, `date_order`, `mask_credentials` and `unmasked_names`.
+    Change the other keys with `remit wrap`, which also changes the grants.
+    """
 
     model_config = ConfigDict(frozen=True, extra="forbid", hide_input_in_errors=True)
 
@@ -30,13 +34,15 @@ class Settings(BaseModel):
     read_url: str = Field(default="", description="The URL of a replica for agents' queries, without a login.")
     path: str = Field(default="", description="The absolute path of the SQLite file.")
     reader: str = Field(default="", description="The login for reads and previews.")
-    reader_password: Secret | None = None
+    reader_password: Secret | None = Field(default=None, description="The reader's password.")
     writer: str = Field(default="", description="The login for approved writes.")
-    writer_password: Secret | None = None
+    writer_password: Secret | None = Field(default=None, description="The writer's password.")
     follow_migrations: bool | None = Field(
         default=None, description="Setup has arranged to follow migrations, or with false, was told not to."
     )
-    granter_password: Secret | None = None
+    granter_password: Secret | None = Field(
+        default=None, description="The password of the login that follows migrations."
+    )
     followed_schemas: tuple[str, ...] = Field(
         default=(), description="The PostgreSQL schemas whose new tables agents get."
     )
@@ -47,11 +53,14 @@ class Settings(BaseModel):
         default="remit", description="The schema that holds the marker table. On MySQL, the start of its name."
     )
     search_path: tuple[str, ...] = Field(
-        default=(), description="The schemas in which unqualified names are looked up."
+        default=(), description="The schemas in which unqualified names are looked up. Setup copies the owner's."
     )
-    time_zone: str = Field(default="", description="PostgreSQL's TimeZone, if it is not the database's own.")
+    time_zone: str = Field(
+        default="",
+        description="PostgreSQL's TimeZone. Setup copies the owner's, so set it if your application has another.",
+    )
     date_order: Literal["", "DMY", "MDY", "YMD"] = Field(
-        default="", description="How PostgreSQL reads a date such as 01/02/03, if not as the database's DateStyle says."
+        default="", description="How PostgreSQL reads a date such as 01/02/03. Setup copies the owner's order."
     )
     leave_out: tuple[str, ...] = Field(default=(), description="Each is SCHEMA, SCHEMA.TABLE or SCHEMA.TABLE.COLUMN.")
     leave_out_patterns: tuple[str, ...] = Field(
@@ -62,18 +71,30 @@ class Settings(BaseModel):
     reasons: tuple[str, ...] = Field(default=(), description="Why setup left a name out. Each is NAME: REASON.")
     schema_outline: str = Field(default="", description="Digests of names, by which setup recognizes a rename.")
     mask: tuple[str, ...] = Field(default=(), description="The left-out columns of which reads get a pseudonym.")
-    mask_credentials: bool = Field(default=False, description="Mask secrets in settings rows, documents and URLs.")
-    unmasked_names: tuple[str, ...] = Field(default=(), description="The settings and keys that are not secrets.")
+    mask_credentials: bool = Field(
+        default=False, description="Mask secrets in settings rows, documents and URLs. A first setup turns this on."
+    )
+    unmasked_names: tuple[str, ...] = Field(
+        default=(), description="The exact names of settings and keys that are masked by mistake."
+    )
     settings_tables: tuple[str, ...] = Field(default=(), description="Each is TABLE.VALUE_COLUMN=NAME_COLUMN.")
     all_rows: bool = Field(default=False, description="Setup adds row security policies for the two logins.")
     policy_settings: tuple[str, ...] = Field(default=(), description="Each is NAME=VALUE, for row security policies.")
     confirmed_publications: tuple[str, ...] = Field(
         default=(), description="Publications of all tables whose subscribers have the marker table."
     )
-    read_rows_max: int = Field(default=1000, ge=1, le=100_000)
-    read_timeout_s: float = Field(default=15.0, gt=0, le=40)
-    write_timeout_s: float = Field(default=45.0, gt=0, le=120)
-    lock_timeout_s: float = Field(default=3.0, gt=0, le=120)
+    read_rows_max: int = Field(default=1000, ge=1, le=100_000, description="The most rows in the result of a read.")
+    read_timeout_s: float = Field(default=15.0, gt=0, le=40, description="The time for one query of a read.")
+    write_timeout_s: float = Field(
+        default=45.0,
+        gt=0,
+        le=120,
+        description="The time for one query of a preview, and for a write's transaction. "
+        "A write with a slow preview gets longer, unless this is below the default.",
+    )
+    lock_timeout_s: float = Field(
+        default=3.0, gt=0, le=120, description="The wait for a lock, after which Remit tries again later."
+    )
 
     @model_validator(mode="after")
     def _validate_target(self) -> Self:

@@ -17,37 +17,34 @@ _NAMESPACE: Final = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 
 
 class Settings(BaseModel):
-    """One cluster, the account that Remit uses there, and what agents may reach.
-
-    Attributes:
-        server: The URL of the API server.
-        context: The name of the kubeconfig context that the settings were copied from. It is only a label.
-        cluster: The name of that context's cluster. It is only a label.
-        namespaces: The namespaces that agents may use. The first is the default, and `*` allows all.
-        cluster_wide: Whether agents may use objects that have no namespace.
-        credential: A bearer token, or a kubeconfig's `user` entry as one line of JSON.
-        certificate_authority_data: Base64 of the PEM certificates to trust instead of the operating system's.
-        tls_server_name: The name in the server's certificate, if it is not the URL's host.
-        insecure_skip_tls_verify: Accept any certificate.
-        proxy: The URL of an HTTP proxy. It is a secret because it may contain a password.
-        mask_credentials: Hide values that are named or shaped like passwords from agents.
-        wait_ready_s: How long a plan waits for a workload to become ready, unless a call says. With 0, it does not.
-    """
+    """One cluster, the account that Remit uses there, and what agents may reach."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
     server: str
+    """The URL of the API server."""
     context: str = ""
+    """The name of the kubeconfig context that the settings were copied from. It is only a label."""
     cluster: str = ""
+    """The name of that context's cluster. It is only a label."""
     namespaces: tuple[str, ...] = Field(min_length=1)
+    """The namespaces that agents may use. The first is the default, and `*` allows all."""
     cluster_wide: bool = False
+    """Whether agents may use objects that have no namespace."""
     credential: Secret
+    """A bearer token, or a kubeconfig's `user` entry as one line of JSON with embedded certificates, up to 16 KiB."""
     certificate_authority_data: str = ""
+    """Base64 of the PEM certificates to trust instead of the operating system's."""
     tls_server_name: str = ""
+    """The name in the server's certificate, if it is not the URL's host."""
     insecure_skip_tls_verify: bool = False
+    """Accept any certificate."""
     proxy: Secret | None = None
+    """The URL of an HTTP proxy. It is a secret because it may contain a password."""
     mask_credentials: bool = False
+    """Hide values that are named or shaped like passwords from agents. A first setup turns this on."""
     wait_ready_s: int = Field(0, ge=0, le=Startup.WAIT_MAX_S)
+    """How long a plan waits for a workload to be ready, unless a call says. With 0, it does not. Setup writes 300."""
 
     @field_validator("server")
     @classmethod
