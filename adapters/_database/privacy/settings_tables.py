@@ -1,4 +1,7 @@
-"""Recognizes the tables that have one row for each setting, with a column for its name and one for its value."""
+"""Recognizes the tables that have one row for each setting, with a column for its name and one for its value.
+
+Either the columns' names say so, or the table has few text columns, one of which holds keys such as `smtp_password`.
+"""
 
 from __future__ import annotations
 

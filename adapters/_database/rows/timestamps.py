@@ -66,7 +66,10 @@ def can_advance(dialect: Dialect, column: Column, value: Value) -> bool:
 
 
 def is_newer(dialect: Dialect, column: Column, old: Value, new: Value) -> bool:
-    """Whether a bookkeeping timestamp has only moved on. If its name tells nothing, a future time is a deadline."""
+    """Whether a bookkeeping timestamp has only moved on. If its name tells nothing, a future time is a deadline.
+
+    A first value counts as an edit, except in a column like `updated_at`.
+    """
     after = _instant(dialect, column, new)
     if after is None:
         return False

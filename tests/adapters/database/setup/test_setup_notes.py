@@ -29,12 +29,12 @@ def tools_in(note):
 
 
 @pytest.mark.parametrize("table", TOOLS)
-def test_the_tool_in_use_is_named_with_the_setting_that_the_reference_gives(table):
+def test_the_tool_in_use_is_named_with_the_setting_that_the_guide_gives(table):
     (note,) = migration_tool_notes(SETTINGS, tables(table, "django_migrations"))
     assert tools_in(note) == [TOOLS[table]]
     setting = note.splitlines()[-1].strip()
     assert "remit_writes" in setting
-    assert f"`{setting}`" in text("docs/reference/databases.md")
+    assert f"`{setting}`" in text("docs/guides/databases.md")
 
 
 def test_a_database_without_a_known_tool_gets_a_warning_that_names_none():
