@@ -330,7 +330,7 @@ GITHUB = MINIMAL + '[github]\nowner = "o"\nrepo = "r"\n'
 
 def test_documented_github_example_is_valid() -> None:
     shown = re.search(
-        r"^(\[github\].*?)^```", (ROOT / "docs/guides/integrations.md").read_text(), re.DOTALL | re.MULTILINE
+        r"^(\[github\].*?)^```", (ROOT / "docs/guides/added-steps.md").read_text(), re.DOTALL | re.MULTILINE
     )
     assert shown is not None
     section = parse_settings(MINIMAL + shown[1], Path("remit.toml")).github
