@@ -107,23 +107,23 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "token.watch": Behaviour(
             sentence="A watched token is renewed in its file until its decision is spent or closed.",
-            source="docs/reference/access.md#budgets-and-time-limits",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "policy.changed": Behaviour(
             sentence="A change of what judged a command holds it until an operator speaks; any other edit does not.",
-            source="docs/reference/access.md#budgets-and-time-limits",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "decision.closed": Behaviour(
             sentence="Under a decision that was closed nothing is accepted any more, though its tokens are out.",
-            source="docs/reference/access.md#budgets-and-time-limits",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "decision.signed": Behaviour(
             sentence="Who opens a decision signs all that it says, and one that says something else is named.",
-            source="docs/reference/access.md#budgets-and-time-limits",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "decision.believed": Behaviour(
             sentence="No token is issued for more than an operator signed who may open decisions now.",
-            source="docs/reference/access.md#budgets-and-time-limits",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "approval.one-open": Behaviour(
             sentence="One gate asks one question at a time, whoever asks at the same moment.",
@@ -143,7 +143,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "keys.overlap": Behaviour(
             sentence="A rotated key's tokens are accepted until they have expired, and its private half goes then.",
-            source="docs/reference/access.md#budgets-and-time-limits",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "interruption.right-outcome": Behaviour(
             sentence="What comes right before a fence leaves it held, undone, finished or asked about, as it should.",
@@ -167,7 +167,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "authority.anew": Behaviour(
             sentence="Where a grant permits nothing any more, an operator's signature lets one step through, once.",
-            source="docs/reference/access.md#budgets-and-time-limits",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "approval.withdrawn": Behaviour(
             sentence="A yes that is taken back is asked for anew; after its effect was begun a person is asked.",
@@ -295,19 +295,19 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "policy.risk": Behaviour(
             sentence="No decision and no token is laxer than the risk class that the configuration names.",
-            source="docs/reference/access.md#budgets-and-time-limits",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "archive.once": Behaviour(
             sentence="A version is kept on one branch, however many ask for it at once.",
-            source="docs/guides/integrations.md",
+            source="docs/guides/added-steps.md#archive-purge-and-monitor-articles",
         ),
         "archive.kept": Behaviour(
             sentence="A publication keeps its branch, and asks once for it to be merged where that is configured.",
-            source="docs/guides/integrations.md",
+            source="docs/guides/added-steps.md#archive-purge-and-monitor-articles",
         ),
         "archive.untouched": Behaviour(
             sentence="A branch that somebody pushed to is neither taken for ours nor deleted.",
-            source="docs/guides/integrations.md",
+            source="docs/guides/added-steps.md#archive-purge-and-monitor-articles",
         ),
         "mail.at-most-once": Behaviour(
             sentence="A message is sent at most once, whatever happens to its answer.",
@@ -319,19 +319,19 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "cache.accepted-is-not-removed": Behaviour(
             sentence="A purge that was accepted and removed nothing is seen in what readers are served.",
-            source="docs/guides/integrations.md",
+            source="docs/guides/added-steps.md#archive-purge-and-monitor-articles",
         ),
         "cache.purged-again": Behaviour(
             sentence="Whatever happens to a purge, the cache is purged at least once and the article stays published.",
-            source="docs/guides/integrations.md",
+            source="docs/guides/added-steps.md#archive-purge-and-monitor-articles",
         ),
         "cache.unknown-is-said": Behaviour(
             sentence="A purge that fails for good leaves the article published, its cache state said to be unknown.",
-            source="docs/guides/integrations.md",
+            source="docs/guides/added-steps.md#archive-purge-and-monitor-articles",
         ),
         "monitoring.one-check": Behaviour(
             sentence="Whatever happens to a registration, an article has one check, for all its versions.",
-            source="docs/guides/integrations.md",
+            source="docs/guides/added-steps.md#archive-purge-and-monitor-articles",
         ),
         "webhook.at-most-once": Behaviour(
             sentence="A webhook is sent at most once; in doubt a person is told the webhook-id to look for.",
@@ -347,7 +347,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "links.gone": Behaviour(
             sentence="A link that provably leads nowhere is shown to a person; one that cannot be judged is not.",
-            source="docs/guides/integrations.md",
+            source="docs/guides/added-steps.md#archive-purge-and-monitor-articles",
         ),
         "links.private-addresses": Behaviour(
             sentence="An article's link to a private address, under whatever name, opens no connection.",
@@ -423,7 +423,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "content.bounded": Behaviour(
             sentence="No text that an agent proposes keeps a gateway, a worker or an approver's screen busy for long.",
-            source="docs/guides/wordpress.md#write-the-content; threat.30; threat.51",
+            source="docs/reference/wordpress.md#content; threat.30; threat.51",
         ),
         "tools.pinned": Behaviour(
             sentence="The list of tools is the published one, for everybody and in both eras.",
@@ -431,19 +431,19 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "agent.flood": Behaviour(
             sentence="A flood of proposals leaves as many questions for people as its token allows.",
-            source="docs/reference/access.md#budgets-and-time-limits; threat.2",
+            source="docs/guides/access.md#budgets-and-time-limits; threat.2",
         ),
         "agent.at-once": Behaviour(
             sentence="However many calls one agent makes at once, others are answered.",
-            source="docs/reference/access.md#budgets-and-time-limits; threat.2; threat.51",
+            source="docs/guides/access.md#budgets-and-time-limits; threat.2; threat.51",
         ),
         "quota.open": Behaviour(
             sentence="All agents together have no more commands open than their tenant may, whatever their tokens say.",
-            source="docs/reference/access.md#budgets-and-time-limits; threat.51",
+            source="docs/guides/access.md#budgets-and-time-limits; threat.51",
         ),
         "quota.day": Behaviour(
             sentence="What proposals bring in a day ends at the tenant's quota; the next day it begins anew.",
-            source="docs/reference/access.md#budgets-and-time-limits; threat.51",
+            source="docs/guides/access.md#budgets-and-time-limits; threat.51",
         ),
         "questions.grouped": Behaviour(
             sentence="Questions that are alike are one line of what waits for people, and hide nothing else.",
@@ -491,7 +491,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "unattended.published": Behaviour(
             sentence="A program that knows the gateway's address and holds a registered key gets a token and proposes.",
-            source="docs/guides/remote-access.md#the-token-endpoint; RFC 9728, RFC 8414, RFC 7523, RFC 9396",
+            source="docs/guides/several-machines.md#the-token-endpoint; RFC 9728, RFC 8414, RFC 7523, RFC 9396",
         ),
         "unattended.hostile": Behaviour(
             sentence="A hostile request for a token gets a stable code, and nothing is issued.",
@@ -499,7 +499,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "unattended.unread": Behaviour(
             sentence="Who proves nothing has no configuration and no key read; a changed one counts at once.",
-            source="docs/guides/remote-access.md#the-token-endpoint; threat.51",
+            source="docs/guides/several-machines.md#the-token-endpoint; threat.51",
         ),
         "unattended.once": Behaviour(
             sentence="A client's assertion works once, however many present it and after a restart.",
@@ -507,7 +507,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "unattended.decision": Behaviour(
             sentence="A closed decision and a revoked client get no token.",
-            source="docs/guides/remote-access.md#the-token-endpoint",
+            source="docs/guides/several-machines.md#the-token-endpoint",
         ),
         "token.hostile": Behaviour(
             sentence="A hostile token is refused with its code and without echo.",
@@ -515,7 +515,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "token.uses": Behaviour(
             sentence="A token for one use is accepted once, by however many processes.",
-            source="docs/reference/access.md#budgets-and-time-limits",
+            source="docs/guides/access.md#budgets-and-time-limits",
         ),
         "wire.clean": Behaviour(
             sentence="Nothing but the protocol reaches stdout.",
@@ -523,7 +523,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "http.saga": Behaviour(
             sentence="Over HTTP an approved proposal is published once, in both protocol eras.",
-            source="docs/guides/remote-access.md",
+            source="docs/guides/several-machines.md#allow-remote-access-without-a-shared-server",
         ),
         "http.another-token": Behaviour(
             sentence="A revoked token is 401 and one that never allows the tool 403, so that hosts fetch another one.",
@@ -535,23 +535,23 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "http.acknowledged": Behaviour(
             sentence="A proposal over HTTP is acknowledged within two seconds while every backend hangs.",
-            source="docs/guides/remote-access.md; incident.27",
+            source="docs/guides/several-machines.md#allow-remote-access-without-a-shared-server; incident.27",
         ),
         "http.hostile": Behaviour(
             sentence="A hostile HTTP request is refused with its code; none ends in a 500 or hangs.",
-            source="docs/guides/remote-access.md",
+            source="docs/guides/several-machines.md#allow-remote-access-without-a-shared-server",
         ),
         "connect.saga": Behaviour(
             sentence="Through `remit connect` an approved proposal is published once.",
-            source="docs/guides/remote-access.md",
+            source="docs/guides/several-machines.md#allow-remote-access-without-a-shared-server",
         ),
         "connect.unknown": Behaviour(
             sentence="A proposal whose answer was lost on the way is told as not known, and is sent once.",
-            source="docs/guides/remote-access.md",
+            source="docs/guides/several-machines.md#allow-remote-access-without-a-shared-server",
         ),
         "connect.token-file": Behaviour(
             sentence="Whatever is wrong with a token file is the answer of the call; the process goes on.",
-            source="docs/guides/remote-access.md",
+            source="docs/guides/several-machines.md#allow-remote-access-without-a-shared-server",
         ),
         "hosts.configured": Behaviour(
             sentence="The configuration printed for each host parses, and its command starts and serves.",
@@ -627,15 +627,15 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "content.stays-erased": Behaviour(
             sentence="Erased content that a backup brings back is erased again before anything else is done.",
-            source="docs/guides/erasure.md; incident.88",
+            source="docs/guides/history.md#erase-personal-data; incident.88",
         ),
         "content.erased": Behaviour(
             sentence="Erased content stands in no file of the journal any more, and every chain verifies.",
-            source="docs/guides/erasure.md; incident.88",
+            source="docs/guides/history.md#erase-personal-data; incident.88",
         ),
         "content.erased-in-archives": Behaviour(
             sentence="Erased content stands in no archive in the folder either, whatever the journal knows of that.",
-            source="docs/guides/erasure.md; incident.88",
+            source="docs/guides/history.md#erase-personal-data; incident.88",
         ),
         "watch.follows": Behaviour(
             sentence="Whoever watches a command sees every event in order, and its end by the exit code.",
@@ -667,19 +667,19 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "console.approves": Behaviour(
             sentence="What an operator signs at the console counts like what they sign at the command line.",
-            source="docs/reference/approvals.md#console-logins",
+            source="docs/guides/approving.md#log-in-to-the-console",
         ),
         "console.needs": Behaviour(
             sentence="The console opens on what needs a person, and a flood of what is alike hides nothing else.",
-            source="docs/reference/approvals.md#console-logins; threat.2",
+            source="docs/guides/approving.md#log-in-to-the-console; threat.2",
         ),
         "console.acts": Behaviour(
             sentence="Whatever is done at the console is signed, kept with its signature, and told by `remit acts`.",
-            source="docs/reference/approvals.md#console-logins",
+            source="docs/guides/approving.md#log-in-to-the-console",
         ),
         "console.browser": Behaviour(
             sentence="In a real browser an operator logs in with a key that nobody can read back, and approves.",
-            source="docs/reference/approvals.md#console-logins",
+            source="docs/guides/approving.md#log-in-to-the-console",
         ),
         "supply.audited": Behaviour(
             sentence="A known vulnerability of what is pinned fails the audit, and so does a service that is silent.",
