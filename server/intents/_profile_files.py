@@ -1,4 +1,15 @@
-"""Reads the profiles that ship with Remit and those in a home. docs/reference/intent-files.md explains the keys."""
+"""Reads the profiles that ship with Remit and those in a home. docs/reference/intent-files.md explains the keys.
+
+Besides `packages` and `tools`, a file can have the keys below. To find a version, a package must be named exactly.
+- `partial`, `adds`, `note` and `[others]`: see `Profile`.
+- `[all]`: keys for every named tool that has more than a `mode`.
+- `[[reads.NAME]]`: second reads that tools share. `then = "NAME"` in `current` or `watch` stands for them.
+- `[[older]]`: `tools` and `all` for the releases `before` a version, with their `problem`. Its `refuse` and `warn`
+    entries are added, and other keys replace the general ones.
+
+`NAME = "${args.NAME}"` is left out of a call if neither tool has NAME, so one profile serves installations with and
+without that option.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Refuses the changes that MySQL would not allow or could not roll back, and notes what it does by itself."""
+"""Refuses the changes that MySQL would not allow or could not roll back, and notes what it does by itself.
+
+Only the write finds a duplicate in a functional index, a failed CHECK with text outside ASCII, or an update that
+cascades too deeply. From MySQL 9.6 and MariaDB 12, the order of cascades is unknown.
+"""
 
 from __future__ import annotations
 

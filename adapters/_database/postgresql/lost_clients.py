@@ -1,4 +1,8 @@
-"""The settings with which PostgreSQL itself ends a transaction whose client never comes back."""
+"""The settings with which PostgreSQL itself ends a transaction whose client never comes back.
+
+Inside a request it relies on TCP keepalives, which reach only as far as a pooler or a tunnel, and from version 17 also
+on the write's time limit.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
 """Finds the timestamps in which a newer value stops neither an update nor its undo.
 
 They never apply to a row that is being deleted, because new activity may be a reason to keep it.
+
+Nor do they include deadlines and events such as `expires_at`, or a time that went back or was cleared.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Finds before the approval the constraint violations that are certain. The database finds the rest at the write."""
+"""Finds before the approval the constraint violations that are certain. The database finds the rest at the write.
+
+The rest includes a trigger's errors, exclusion constraints, one partition's constraints, and hidden or generated
+values.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Lists the columns of each row that a call reads and sets, so that changes to the same rows can take turns."""
+"""Lists the columns of each row that a call reads and sets, so that changes to the same rows can take turns.
+
+A trigger, an erased command, a change in batches and a table without a key leave no footprint, so their changes count
+as someone else's edit.
+"""
 
 from __future__ import annotations
 

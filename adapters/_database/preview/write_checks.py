@@ -1,4 +1,7 @@
-"""Decides before the approval whether the writer will be allowed to make a change, and to undo it."""
+"""Decides before the approval whether the writer will be allowed to make a change, and to undo it.
+
+PostgreSQL logs a harmless `permission denied` when the reader checks a write with EXPLAIN.
+"""
 
 from __future__ import annotations
 

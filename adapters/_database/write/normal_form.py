@@ -7,6 +7,9 @@ Both of these become `update customer set credit = credit + 5 where id = 1`:
 
 Two statements with one form wait for a person, so a doubtful case counts as the same. That is why the case of a
 table's name is ignored on MySQL, where it depends on the server.
+
+Other literals (`5.0` for `5`), a schema's name, the aliases of other tables and another order of terms count as another
+statement.
 """
 
 from __future__ import annotations

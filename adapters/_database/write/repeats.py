@@ -1,4 +1,7 @@
-"""Tells whether an identical call is a retry, or a request to set the same rows to the same values again."""
+"""Tells whether an identical call is a retry, or a request to set the same rows to the same values again.
+
+Only an UPDATE of constants on the same keys can be such a request, and only if someone has changed one of them since.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 Where a standard rule would silently lose text, such as `Vec<String>` or the backslashes of a formula, a rule here keeps
 it. Every search for a closing delimiter stops at the next opening one, so unclosed markup costs linear time.
+
+Other rules keep what an author clearly means: emphasis beside CJK text needs no spaces, a list whose numbers only rise
+or only fall keeps them, and a link definition is hidden only if it holds a URL or a path that a link uses.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Works out the arguments with which an update's own tool puts the earlier values back."""
+"""Works out the arguments with which an update's own tool puts the earlier values back.
+
+They repeat the options that the read lacks, but not an optional flag that was turned on. A field is cleared with a null
+if the tool takes one, and otherwise with "", [] or the ID 0.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Shows a pull request's checks and conflicts, and refuses a merge that cannot work."""
+"""Shows a pull request's checks and conflicts, and refuses a merge that cannot work.
+
+A merge queue is found in a ruleset, but not in a classic branch protection.
+"""
 
 from __future__ import annotations
 

@@ -64,13 +64,13 @@ UNVERSIONED_KEYS: Final = (
     "allow_masks",
     "switches_context",
     "refuse",
-    "pair_hash",
-    "undo_guess",
-    "shown_by_parent",
-    "listed_by_owner",
-    "preconditions",
-    PREVIEWS_ONLY,
-    SETUP_ASKED,
+    "pair_hash",  # of the pair that setup guessed
+    "undo_guess",  # an undo that --undo can confirm
+    "shown_by_parent",  # whether the GET above this path returns the written field
+    "listed_by_owner",  # where the GET of its owner lists the object
+    "preconditions",  # the arguments that make the request conditional
+    PREVIEWS_ONLY,  # raw pairs may call this read although it is off
+    SETUP_ASKED,  # setup asks about this tool's preview only while the key is missing
 )
 _OWN_KEYS: Final = (
     "mode",

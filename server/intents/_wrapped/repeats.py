@@ -1,4 +1,8 @@
-"""Names the objects that a wrapped tool's call changes, and reads whether they still show a finished call."""
+"""Names the objects that a wrapped tool's call changes, and reads whether they still show a finished call.
+
+`repeat_when_changed` compares a pair's values only if it is confirmed, or if its read is the GET of the written URL.
+With any pair, a call is new once its arguments lead to another object, unless that is beyond a list's first page.
+"""
 
 from __future__ import annotations
 

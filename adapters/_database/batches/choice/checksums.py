@@ -1,4 +1,8 @@
-"""Has the database compute a checksum of each row to delete, and of each row that goes with it or refers to it."""
+"""Has the database compute a checksum of each row to delete, and of each row that goes with it or refers to it.
+
+A column that is added meanwhile counts as edited unless it is NULL or holds its default. A computed default, such as a
+random ID, cannot be recognized, so those rows are skipped.
+"""
 
 # ruff: noqa: S608 (names are quoted)
 
