@@ -2,6 +2,8 @@
 
 Revocations and freezes refuse reads, because an emergency stop must also keep data from leaving. Freeze windows only
 schedule changes, so they do not.
+
+Only the agent that asked gets a result. A revocation or a freeze also withholds earlier results.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""What an audit says of each command. Unlike a finding, it opens no review and changes no status."""
+"""What an audit says of each command. Unlike a finding, it opens no review and changes no status.
+
+If two tools of a wrapped server name one object differently, Remit's own later call makes the earlier one look changed.
+"""
 
 from __future__ import annotations
 

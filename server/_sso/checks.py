@@ -1,4 +1,8 @@
-"""Asks the provider again about each linked person, with their refresh token."""
+"""Asks the provider again about each linked person, with their refresh token.
+
+A provider that responds but fails for one account pauses that person's access. An outage of Dex's directory looks like
+this for everyone.
+"""
 
 from __future__ import annotations
 

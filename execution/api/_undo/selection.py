@@ -1,4 +1,8 @@
-"""Works out the plan that undoes an agent's work in a period, as far as the journal can tell. Nothing is written."""
+"""Works out the plan that undoes an agent's work in a period, as far as the journal can tell. Nothing is written.
+
+The time of each write decides. If two tools of a wrapped server changed one object, the second call may be taken for
+someone's edit. Of an intent that is checked only by its lookups, only the last command on each object is undone.
+"""
 
 from __future__ import annotations
 

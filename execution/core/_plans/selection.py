@@ -50,7 +50,12 @@ class Selection:
 
 
 class StayReason(StrEnum):
-    """Why a command is not undone, in the order in which pages list them."""
+    """Why a command is not undone, in the order in which pages list them.
+
+    BLOCKED: a later command that wrote the same field stays. WITH_PLAN: another call of its plan stays. OWN_UNDO: it
+    ran in batches, cannot be checked for later changes, or its plan reaches beyond the chosen systems. NOT_ALLOWED: its
+    undo takes a post down, which needs the `repair` role. HARMLESS: there is nothing to put back.
+    """
 
     EDITED = "edited"
     BLOCKED = "blocked"

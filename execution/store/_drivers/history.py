@@ -12,6 +12,11 @@ cannot be told from a failover or a recovery, every active worker must answer th
 
 Every write transaction starts with `write_refusal` or `write_conditions`, because a pooler can switch servers without
 the client reconnecting.
+
+Untested expectations for managed services: an RDS Multi-AZ instance and Cloud SQL move the same disk, and Azure's
+flexible server promotes its only, synchronous standby, so work continues. An RDS Multi-AZ cluster and a restart of
+Aurora need the roll call. A logical replica, `pg_repack` of `host_marks`, and a promoted standby that restarts before
+Remit has connected all look like a restore.
 """
 
 from __future__ import annotations

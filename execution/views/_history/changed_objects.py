@@ -1,4 +1,7 @@
-"""Lists the objects that a command changed, and the names under which a search finds them."""
+"""Lists the objects that a command changed, and the names under which a search finds them.
+
+A search may spell a binary key as `0a1b`, `0x0a1b`, `x'0a1b'` or a UUID. A moved file has both its names.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Decide whether the approval page may link to the staged draft, which the approver opens while signed in."""
+"""Decide whether the approval page may link to the staged draft, which the approver opens while signed in.
+
+A script there would act with the approver's rights. An embed, a shortcode, a bare URL, a custom field or content that a
+plugin adds therefore removes the link.
+"""
 
 from __future__ import annotations
 
