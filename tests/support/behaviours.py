@@ -103,7 +103,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "issuer.stolen-key": Behaviour(
             sentence="A used token that its issuer never noted is named by doctor.",
-            source="docs/explanations/security.md#if-the-issuer-key-leaks; threat.47",
+            source="docs/guides/keys.md; threat.47",
         ),
         "token.watch": Behaviour(
             sentence="A watched token is renewed in its file until its decision is spent or closed.",
