@@ -21,6 +21,7 @@ from capabilities.credential import redact
 from execution.text.invisible_chars import escape_invisible
 
 if TYPE_CHECKING:
+    from adapters.transport.network import NetworkSettings
     from server.configuration.loader import ConfigSecret
     from server.configuration.settings import LogLevel
 
@@ -110,17 +111,23 @@ def hide_in_logs(secrets: Collection[ConfigSecret]) -> None:
 
 
 @contextmanager
-def tracing(endpoint: str | None) -> Iterator[None]:
-    """Send the spans of this process to an OTLP endpoint; without one none is recorded. Raises ConfigError."""
+def tracing(endpoint: str | None, *, network: NetworkSettings | None = None) -> Iterator[None]:
+    """Send the spans of this process to an OTLP endpoint; without one none is recorded. Raises ConfigError.
+
+    Only `network` can name a proxy for them.
+    """
     if endpoint is None:
         yield
         return
     try:
         from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
+        from opentelemetry.propagate import set_global_textmap
         from opentelemetry.sdk.resources import Resource
         from opentelemetry.sdk.trace import TracerProvider
         from opentelemetry.sdk.trace.export import BatchSpanProcessor
 
+        from adapters.transport.network import DIRECT
+        from server.observability._trace_routes import CollectorSession, NamedSystemsPropagator
         from server.observability.spans import RedactingExporter
     except ImportError:
         from server.configuration.loader import ConfigError
@@ -128,8 +135,10 @@ def tracing(endpoint: str | None) -> Iterator[None]:
         fix = "Install the extra `traces`, or remove the endpoint."
         raise ConfigError("traces.endpoint", "OpenTelemetry's SDK is not installed", fix) from None
     provider = TracerProvider(resource=Resource.create({"service.name": "remit"}))
-    exporter = RedactingExporter(OTLPSpanExporter(endpoint=endpoint, timeout=EXPORT_S_MAX))
+    session = CollectorSession(network or DIRECT)
+    exporter = RedactingExporter(OTLPSpanExporter(endpoint=endpoint, timeout=EXPORT_S_MAX, session=session))
     provider.add_span_processor(BatchSpanProcessor(exporter))
+    set_global_textmap(NamedSystemsPropagator())
     set_tracer_provider(provider)
     try:
         yield

@@ -1,15 +1,34 @@
 """A proposal's trace context is stored, displayed, and linked from later spans."""
 
+import json
+import sys
+from pathlib import Path
 from typing import Any
 
+import anyio
 import pytest
 
+from tests.cluster.deployment import configure
 from tests.e2e.http_world import http_agent, reachable, token_of
-from tests.e2e.world import ARTICLE, Home, answer
+from tests.e2e.world import ARTICLE, REMIT, Home, answer, environment
+from tests.repo.tree import ROOT
 from tests.support.diagnostics import collecting
 
 TRACE = "4bf92f3577b34da6a3ce929d0e0e4736"
 META: Any = {"traceparent": f"00-{TRACE}-00f067aa0ba902b7-01", "tracestate": "congo=t61rcWkgMzE"}
+RECORDING_SERVER = """
+import json, sys
+sys.path.insert(0, sys.argv[1])
+from plain_mcp import handshake, text
+TOOLS = [{"name": name, "description": name, "inputSchema": {"type": "object"}} for name in ("look", "make")]
+for line in sys.stdin:
+    with open(sys.argv[2], "a") as log:
+        log.write(line)
+    request = json.loads(line)
+    if "id" in request:
+        body = {"result": {"tools": TOOLS}} if request["method"] == "tools/list" else handshake(request) or text("done")
+        print(json.dumps({"jsonrpc": "2.0", "id": request["id"]} | body), flush=True)
+"""
 
 
 @pytest.mark.behaviour("trace.linked")
@@ -37,3 +56,42 @@ async def test_trace_context_is_stored_displayed_and_linked_from_spans(home: Hom
     assert b"CREATE_WORDPRESS_DRAFT" in sent
     assert token.encode() not in sent
     assert b"Use fresh water" not in sent
+
+
+@pytest.mark.parametrize("is_configured", [False, True])
+async def test_spans_take_only_the_proxy_of_the_configuration(home: Home, is_configured: bool) -> None:
+    with collecting() as (endpoint, direct), collecting() as (named, configured), collecting() as (other, ambient):
+        configure(home.path, traces={"endpoint": endpoint})
+        if is_configured:
+            configure(home.path, network={"proxy": named.removesuffix("/v1/traces"), "no_proxy": []})
+        proxies = dict.fromkeys(("HTTP_PROXY", "http_proxy", "ALL_PROXY"), other.removesuffix("/v1/traces"))
+        with reachable(home, "--no-worker", **proxies, NO_PROXY="", no_proxy="") as at:
+            async with http_agent(at.mcp, token_of(home)) as writer:
+                await writer.propose(wait_seconds=0)
+    assert (bool(direct), bool(configured), ambient) == (not is_configured, is_configured, [])
+
+
+@pytest.mark.parametrize("send_to", [[], ["echo"]])
+async def test_export_sends_a_context_only_with_writes_to_a_named_server(
+    home: Home, tmp_path: Path, send_to: list[str]
+) -> None:
+    (tmp_path / "server.py").write_text(RECORDING_SERVER)
+    requests = tmp_path / "requests"
+    command = [sys.executable, str(tmp_path / "server.py"), str(ROOT / "tests/testbeds"), str(requests)]
+    wrap = ["wrap", "echo", "--home", str(home.path), "--read", "look", "--ask", "make", "--yes", "--", *command]
+    wrapped = await anyio.run_process([*REMIT, *wrap], env=environment(), check=False)
+    assert wrapped.returncode == 0, wrapped.stdout + wrapped.stderr
+    with collecting() as (endpoint, _):
+        configure(home.path, traces={"endpoint": endpoint, "send_to": send_to})
+        with reachable(home) as at:
+            async with http_agent(at.mcp, token_of(home, "--intent", "echo")) as writer:
+                assert not (await writer.client.call_tool("query_echo_look", {"arguments": {}}, meta=META)).is_error
+                proposed = await writer.client.call_tool("propose_echo_make", {"arguments": {}}, meta=META)
+                command_id = (await writer.settled(answer(proposed)["command_id"]))["command_id"]
+                assert home.approve(command_id).code == 0
+                assert (await writer.settled(command_id))["state"] == "SUCCESS"
+    sent = [json.loads(line).get("params") or {} for line in requests.read_text().splitlines()]
+    assert {"look", "make"} <= {each.get("name") for each in sent}
+    traced = [(each.get("name"), each["_meta"]["traceparent"][3:35]) for each in sent if "traceparent" in str(each)]
+    assert traced == ([("make", TRACE)] if send_to else [])
+    assert "tracestate" not in requests.read_text()
