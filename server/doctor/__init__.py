@@ -95,8 +95,15 @@ def startup_checks(config: Config) -> tuple[CheckResult, ...]:
     return (
         *label_symptoms("packages", packages.check_packages()),
         *label_symptoms("files", files.check_private_files(config)),
+        *label_symptoms("disk", _check_shared_folder(config)),
         *label_symptoms("configuration", _check_sandbox_timings(config)),
     )
+
+
+def _check_shared_folder(config: Config) -> Iterator[Symptom]:
+    symptom = disk.check_filesystem(config.home)
+    if symptom.code == disk.NOT_LOCAL and not config.uses_postgresql:
+        yield symptom
 
 
 def _checks_without_journal(home: Path) -> tuple[tuple[CheckResult, ...], Config | None]:

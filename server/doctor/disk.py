@@ -11,6 +11,7 @@ from typing import Final
 
 from _remit import platform
 from execution.ports import Clock, Severity, Symptom
+from server.configuration.loader import DATABASE_NAME
 
 MOUNTS: Final = platform.MOUNTS
 SYNCS: Final = 8
@@ -21,14 +22,19 @@ SLOW_S: Final = 0.05
 """Each commit waits for one fsync, and a five-step saga makes 12 commits."""
 ROOM_LOW_BYTES: Final = 500 * 1024 * 1024
 ROOM_OUT_BYTES: Final = 50 * 1024 * 1024
-SQLITE_ONLY: Final = frozenset({"home_on_a_network", "fsync_too_fast", "fsync_slow"})
+NOT_LOCAL: Final = "home_on_a_network"
+SQLITE_ONLY: Final = frozenset({NOT_LOCAL, "fsync_too_fast", "fsync_slow"})
 _IN_MEMORY: Final = frozenset({"tmpfs", "ramfs"})
-_OVER_A_NETWORK: Final = ("nfs", "cifs", "smb", "9p", "fuse", "ceph", "glusterfs", "lustre", "afs")
+_LOCAL: Final = frozenset(
+    {"ext2", "ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "bcachefs", "jfs", "reiserfs", "nilfs2", "ubifs"}
+    | {"overlay", "aufs", "ecryptfs", "ntfs3", "exfat", "vfat", "hfsplus"}
+)
+"""Every virtual machine and storage product shares folders under a type of its own, so the local ones are listed."""
 
 
 def check_disk(home: Path, clock: Clock) -> tuple[Symptom, ...]:
     """Check the folder that holds the journal."""
-    return (_check_fsync_speed(home, clock), _check_filesystem(home), _check_free_space(home))
+    return (_check_fsync_speed(home, clock), check_filesystem(home), _check_free_space(home))
 
 
 def _check_fsync_speed(home: Path, clock: Clock) -> Symptom:
@@ -68,14 +74,19 @@ def _measure_fsyncs(home: Path, clock: Clock) -> list[float]:
         return times
 
 
-def _check_filesystem(home: Path) -> Symptom:
-    kind = platform.filesystem_type(home)
+def check_filesystem(home: Path) -> Symptom:
+    """Check the file system of the SQLite journal, which a link can put outside the home."""
+    kind = platform.filesystem_type(home / DATABASE_NAME)
     if kind in _IN_MEMORY:
         fix = "Move the home to a disk. In memory, it is lost at the next reboot."
         return Symptom(code="home_in_memory", severity=Severity.WARNING, detail=kind, fix=fix)
-    if kind.startswith(_OVER_A_NETWORK):
-        fix = "Move the home to a local disk. SQLite's write-ahead log is not safe on a network file system."
-        return Symptom(code="home_on_a_network", severity=Severity.WARNING, detail=kind, fix=fix)
+    if kind and kind not in _LOCAL:
+        detail = f"{kind} is not known to be a local file system"
+        fix = (
+            "Move the home to a local disk, or in a container to a named volume. SQLite's write-ahead log can be "
+            "corrupted on a network file system, and in a folder that Docker Desktop, Podman or a VM shares."
+        )
+        return Symptom(code=NOT_LOCAL, severity=Severity.WARNING, detail=detail, fix=fix)
     return Symptom(code="filesystem_local", detail=kind or "unknown")
 
 
