@@ -111,7 +111,7 @@ async def _open_installation(
             ids=ids,
             store=store,
             catalog=catalog,
-            status=StatusReader(store, catalog, clock),
+            status=StatusReader(store, catalog, clock, checks_workers=True),
             engine=engine_settings(config.settings),
             identity=identity,
         )

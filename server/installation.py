@@ -96,6 +96,7 @@ class Installation:
         from server._permissions.person_limits import PersonLimits
         from server._permissions.size_limits import ConfiguredSizeLimits
 
+        self.status.assume_worker()
         return Worker(
             store=self.store,
             catalog=self.catalog,

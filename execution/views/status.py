@@ -56,6 +56,7 @@ from execution.store._access import authority
 from execution.store._batches.jobs import PrefetchingWork
 from execution.store._batches.read_ahead import prefetched, rehearsed_queries
 from execution.store._commands import acts, attachments, journal, registry
+from execution.store._fleet.absence import find_absence
 from execution.store._objects import history as object_history
 from execution.store._objects.targets import replaced_by
 from execution.store.connection import Connection
@@ -75,6 +76,7 @@ from execution.views._results.tool_calls import (
 )
 from execution.views._results.undone import puts_back_shown_values, with_finished_undo, with_undo_status
 from execution.views._results.verification import Verification, verification_of
+from execution.views._waits.no_worker import depends_on_worker, with_absence
 from execution.views._waits.same_object import with_later_write
 from execution.views._waits.turns import with_turn
 from execution.views.follow_ups import follow_ups
@@ -107,12 +109,20 @@ NOTHING_KNOWN: Final[Mapping[Blocker, RaisedBlocker]] = MappingProxyType({})
 
 
 class StatusReader:
-    """Reads statuses without blocking the writer. Each result comes from one snapshot."""
+    """Reads statuses without blocking the writer. Each result comes from one snapshot.
 
-    def __init__(self, store: Store, catalog: Catalog, clock: Clock) -> None:
+    With `checks_workers`, a status says so if no worker is running. That relies on the workers' heartbeats.
+    """
+
+    def __init__(self, store: Store, catalog: Catalog, clock: Clock, *, checks_workers: bool = False) -> None:
         self._store = store
         self._catalog = catalog
         self._clock = clock
+        self._checks_workers = checks_workers
+
+    def assume_worker(self) -> None:
+        """Stop looking for heartbeats, because this process runs a worker, whose first one may be yet to come."""
+        self._checks_workers = False
 
     async def view(self, command_id: str) -> CommandView | None:
         """Return a command's status, or None if it does not exist. A step's ID returns the status of its saga."""
@@ -204,18 +214,35 @@ class StatusReader:
 
     def read_listed_view(self, conn: Connection, root: Command) -> CommandView:
         """Like `read_listed_views` for one command, and without reading ahead."""
-        return self._load_status_view(conn, root.command_id)
+        view = self._load_status_view(conn, root.command_id)
+        return self._with_worker_absence(conn, [view], [root])[0]
 
     def _view_for_command_id(self, conn: Connection, command_id: str) -> CommandView | None:
         command = registry.find(conn, command_id)
         if command is None:
             return None
-        return self._load_status_view(conn, command.root_id, with_contents=True)
+        view = self._load_status_view(conn, command.root_id, with_contents=True)
+        root = command if command.command_id == command.root_id else registry.find(conn, command.root_id)
+        return self._with_worker_absence(conn, [view], [root or command])[0]
 
     def _load_status_views(self, conn: Connection, roots: Sequence[Command]) -> tuple[CommandView, ...]:
         rehearsals = [partial(_prefetch_listed_saga, root) for root in roots]
         with prefetched(conn, partial(rehearsed_queries, conn, rehearsals)):
-            return tuple(self._load_status_view(conn, root.command_id) for root in roots)
+            views = [self._load_status_view(conn, root.command_id) for root in roots]
+        return self._with_worker_absence(conn, views, roots)
+
+    def _with_worker_absence(
+        self, conn: Connection, views: Sequence[CommandView], roots: Sequence[Command]
+    ) -> tuple[CommandView, ...]:
+        """This comes last, because it replaces whatever else a status says that Remit is doing."""
+        now_ms = self._clock.now_ms()
+        dependent = {
+            view.command_id for view, root in zip(views, roots, strict=True) if depends_on_worker(view, root, now_ms)
+        }
+        absence = find_absence(conn, now_ms) if self._checks_workers and dependent else None
+        if absence is None:
+            return tuple(views)
+        return tuple(with_absence(view, absence) if view.command_id in dependent else view for view in views)
 
     def _load_status_view(self, conn: Connection, root_id: str, *, with_contents: bool = False) -> CommandView:
         """Build a saga's status, and add what the rest of the journal knows about it.

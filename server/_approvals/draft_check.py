@@ -10,7 +10,7 @@ from execution.bus._signals import NEW_READ
 from execution.core._editor_changes import REVISED
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import Phase
-from execution.store._fleet import workers
+from execution.store._fleet.absence import is_worker_running
 from execution.store._reads import reads
 from execution.store._reads.rechecks import find_recheck, request_recheck
 from execution.store.errors import StoreError
@@ -46,7 +46,7 @@ async def check_draft(at: Installation, saga: SagaState, operator: str) -> bool:
     """
     if not editable_draft_id(saga):
         return True
-    if not await at.store.read(lambda conn: workers.live_workers(conn, at.clock.now_ms())):
+    if not await at.store.read(lambda conn: is_worker_running(conn, at.clock.now_ms())):
         return False
 
     async def has_request() -> bool:

@@ -11,7 +11,7 @@ from typing import Final
 from execution.bus._signals import NEW_READ
 from execution.core._calls.batches import runs_in_batches
 from execution.core.command import Command
-from execution.store._fleet import workers
+from execution.store._fleet.absence import is_worker_running
 from execution.store._reads import reads
 from execution.store._reads.rechecks import find_recheck, found_change, request_recheck
 from execution.store.errors import StoreError
@@ -73,7 +73,7 @@ async def with_current_notes(installation: Installation, shown: RequestScreen) -
         return shown
     store, clock, root = installation.store, installation.clock, shown.saga.root
     problem = _NOT_COMPARED
-    if await store.read(lambda conn: workers.live_workers(conn, clock.now_ms())):
+    if await store.read(lambda conn: is_worker_running(conn, clock.now_ms())):
         await recheck_diff(installation, root, _TERMINAL, wait=True)
         problem = await _wait_for_result(installation, root, _TERMINAL_WAIT_S)
     notes = await store.read(lambda conn: approval_notes(conn, shown.saga, clock.now_ms(), installation.config))
@@ -83,7 +83,7 @@ async def with_current_notes(installation: Installation, shown: RequestScreen) -
 async def recheck_selection(installation: Installation, command_ids: Sequence[str], operator: str = _TERMINAL) -> None:
     """Compare as many proposals as a few seconds allow. They take turns, because dry runs can lock the same rows."""
     store, clock = installation.store, installation.clock
-    if not await store.read(lambda conn: workers.live_workers(conn, clock.now_ms())):
+    if not await store.read(lambda conn: is_worker_running(conn, clock.now_ms())):
         return
     loop = asyncio.get_running_loop()
     until_s = loop.time() + _SELECTION_WAIT_S

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from execution.bus._signals import NEW_READ
 from execution.ports._reads import ReadFailed
-from execution.store._fleet import workers
+from execution.store._fleet.absence import is_worker_running
 from execution.store._reads import reads
 from execution.store._reads.reads import ReadRecord
 from server.agent_api._proposals.dry_runs import DryRun, NotRead
@@ -20,7 +20,7 @@ _POLL_S: Final = 0.05
 
 async def read_for_operator(at: Installation, operator: str, run: DryRun) -> dict[str, Any]:
     """Return the worker's findings. Raises NotRead."""
-    if not await at.store.read(partial(workers.live_workers, now_ms=at.clock.now_ms())):
+    if not await at.store.read(partial(is_worker_running, now_ms=at.clock.now_ms())):
         raise NotRead("Only a running Remit can read the system: start `remit up`.")
     request = _new_request(at, operator, run)
     await at.store.transact(lambda conn: reads.add(conn, request), locks=reads.LOCKS)

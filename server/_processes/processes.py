@@ -23,7 +23,7 @@ from server._children.sandbox_process import running_sandbox
 from server._connections.bus import open_bus
 from server._processes.journal_wait import JournalWait, StartAbandoned
 from server._processes.worker_health import WorkerHealth
-from server.configuration.loader import TOKEN_FILE_VARIABLE, Config
+from server.configuration.loader import TOKEN_FILE_VARIABLE, Config, ConfigError
 from server.installation import Installation
 from server.jobs._idle import idle_poll
 from server.jobs.heartbeat import tick_periodically
@@ -33,6 +33,7 @@ from server.observability.logs import JsonFormatter, tracing
 if TYPE_CHECKING:
     from starlette.types import ASGIApp
 
+    from adapters.transport.network import NetworkSettings
     from execution.engine.leased_saga import WorkerContext
     from execution.engine.throttle import Throttle
     from execution.ports import Ports
@@ -99,7 +100,7 @@ async def _build_metrics_app(at: Installation, tools: GatewayTools) -> ASGIApp:
     from server.transport.http_guard import RequestGuard, allowed_hosts_and_origins
     from server.transport.metrics import Metrics, metrics_app
 
-    metrics = Metrics(at.store, at.clock, at.tenant, lambda: tools.deduplicated)
+    metrics = Metrics(at.store, at.clock, at.tenant, lambda: tools.deduplicated, catalog=at.catalog)
     await metrics.begin()
     return metrics_app(metrics, RequestGuard(allowed_hosts_and_origins(at.config.settings.metrics), "metrics"))
 
@@ -129,6 +130,7 @@ async def run_gateway(
             tools = at.tools(wake=bus.offer if isinstance(bus, NetworkBus) else bus.publish, stop=stop)
             tasks = [asyncio.create_task(front(at, tools, stop), name="gateway")]
             if with_worker:
+                at.status.assume_worker()
                 # A stdio gateway starts with each session of its client, which is too often to start every server.
                 is_shared = isinstance(endpoint, socket.socket)
                 working = _run_worker_and_jobs(at, stop, formatter, bus, grace_s, checks_servers=is_shared)
@@ -181,10 +183,22 @@ async def _start_process(wait: JournalWait) -> AsyncIterator[Installation]:
 
     config = wait.config
     refuse_if_writable_by_others(config)
-    with tracing(config.settings.traces.endpoint):
+    with tracing(config.settings.traces.endpoint, network=_network_for_spans(config)):
         async with wait.installation() as at:
             warn_at_start(config)
             yield at
+
+
+def _network_for_spans(config: Config) -> NetworkSettings | None:
+    if config.settings.traces.endpoint is None:
+        return None
+    from adapters.transport.network import NetworkSettings, Proxy
+
+    try:
+        return config.network()
+    except ConfigError:  # only a worker gets the proxy's password
+        section = config.settings.network
+        return NetworkSettings(proxy=Proxy.parse(section.proxy) if section.proxy else None, no_proxy=section.no_proxy)
 
 
 @asynccontextmanager

@@ -167,7 +167,10 @@ class ConnectorsSection(ConfigSection):
 
 
 class MetricsSection(ListenerSection):
-    """The Prometheus endpoint, served by `remit serve --http`. It covers all processes that use the journal."""
+    """The Prometheus endpoint, served by `remit serve --http`. It covers all processes that use the journal.
+
+    REMIT_METRICS_ADDRESS, such as `10.0.0.5:9464`, turns it on at that address and allows that Host.
+    """
 
     port: int = Field(default=9464, ge=0, le=65_535)
     """Port to listen on."""

@@ -52,6 +52,7 @@ HOME_DEFAULT: Final = "remit-home"
 HOME_VARIABLE: Final = "REMIT_HOME"
 TOKEN_FILE_VARIABLE: Final = "REMIT_TOKEN_FILE"  # noqa: S105 (the name of a variable)
 LOG_LEVEL_VARIABLE: Final = "REMIT_LOG_LEVEL"
+_METRICS_ADDRESS_VARIABLE: Final = "REMIT_METRICS_ADDRESS"
 OPERATOR_KEY_VARIABLE: Final = "REMIT_OPERATOR_KEY"
 FILES_KEPT_MAX: Final = 4
 CONFIG_BYTES_MAX: Final = 4 * 1024 * 1024
@@ -357,6 +358,8 @@ def load_config(
     if instead:
         settings = settings.model_copy(update={"http": settings.http.model_copy(update=instead)})
         _check_settings(settings, home / CONFIG_NAME)
+    if address := os.environ.get(_METRICS_ADDRESS_VARIABLE):
+        settings = _with_metrics_at(settings, address)
     named, own = token_file or os.environ.get(TOKEN_FILE_VARIABLE), settings.gateway.token_file
     return Config(
         home=home,
@@ -366,6 +369,25 @@ def load_config(
         log_level=_log_level(settings),
         token_file=_absolute_path(named) if named else None if own is None else home / own,
     )
+
+
+def _with_metrics_at(settings: Settings, address: str) -> Settings:
+    """Serve the metrics at an address that is known only at the start, such as a pod's, and allow it as a Host."""
+    import ipaddress
+
+    host, _, port = address.rpartition(":")
+    try:
+        ip = ipaddress.ip_address(host.removeprefix("[").removesuffix("]"))
+        is_valid = not ip.is_unspecified and 0 < int(port) < 2**16
+    except ValueError:
+        is_valid = False
+    if not is_valid:
+        fix = "Set it to the IP address that Prometheus connects to and a port, such as 10.0.0.5:9464."
+        raise ConfigError(f"environment, {_METRICS_ADDRESS_VARIABLE}", "not one IP address with a port", fix)
+    host_header = f"[{ip}]:{int(port)}" if isinstance(ip, ipaddress.IPv6Address) else f"{ip}:{int(port)}"
+    allowed_hosts = (*settings.metrics.allowed_hosts, host_header)
+    changes = {"enabled": True, "host": str(ip), "port": int(port), "allowed_hosts": allowed_hosts}
+    return settings.model_copy(update={"metrics": settings.metrics.model_copy(update=changes)})
 
 
 def database_from_environment() -> DatabaseSection | None:

@@ -10,7 +10,9 @@ from execution.core._principals import person_in_name
 from execution.policy.restrictions import ITSELF
 from execution.store._access import authority
 from execution.store._batches.lockstep import read_each
+from execution.store._fleet.absence import find_absence
 from execution.views._waits.conditions import WEBHOOK_FAILING
+from execution.views._waits.no_worker import NO_WORKER_FIX, NO_WORKER_HEADLINE
 from server._access.access import agents_access
 from server._conditions.current import current_conditions
 from server.console._layout.wording import display_name, restriction_headline
@@ -42,7 +44,8 @@ class Notice:
 
 async def load_notices(visit: OperatorRequest) -> list[Notice]:
     """Return the notices that this person may see, urgent ones first."""
-    notices = await _freezes(visit)
+    notices = await _missing_worker(visit)
+    notices += await _freezes(visit)
     if visit.viewer.sees_all:  # these can be about any system or person
         notices += await _system_problems(visit)
         notices += await _ending_agents(visit)
@@ -56,6 +59,14 @@ async def active_restrictions(visit: OperatorRequest) -> list[authority.Restrict
     restrictions = await visit.at.store.read(authority.restrictions)
     kept = (each for each in restrictions if not (each.by == ITSELF and each.scope.startswith("revoked:token:")))
     return [restriction for restriction in kept if not restriction.scope.startswith("freeze:command:")]
+
+
+async def _missing_worker(visit: OperatorRequest) -> list[Notice]:
+    absence = await visit.at.store.read(partial(find_absence, now_ms=visit.now_ms))
+    if absence is None or not absence.is_lasting:
+        return []
+    detail = f"Nothing is previewed or carried out, and no alerts are sent. {NO_WORKER_FIX}"
+    return [Notice(headline=NO_WORKER_HEADLINE, detail=detail, is_urgent=True)]
 
 
 async def _freezes(visit: OperatorRequest) -> list[Notice]:

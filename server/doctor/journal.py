@@ -15,6 +15,7 @@ from execution.store._access.authority import Restriction
 from execution.store._commands import registry
 from execution.store._commands.registry import ByDefinition
 from execution.store._fleet import periodic_jobs, workers
+from execution.store._fleet.absence import LASTING_MS, WorkerAbsence, find_absence
 from execution.store._fleet.periodic_jobs import JobRun
 from execution.store._maintenance import archives, diagnostics, erased
 from execution.store._maintenance.diagnostics import WAL_BYTES_MAX, Backlog, FileCondition
@@ -27,15 +28,15 @@ from server._access.freezes import describe_origin, describe_scope, freezes_wide
 from server._permissions.operators import known_operators
 from server._setup.upgrade import format_counts
 from server.doctor.open_files import FileHolder, processes_holding
-from server.doctor.report import FROZEN
+from server.doctor.report import FROZEN, NO_WORKER
 from server.installation import Installation
 from server.jobs.archive import archive_folder
 
 FRAMES_KEPT_MAX: Final = 2_000
 CLOCK_BACK_S: Final = 2.0
 OVERDUE_S: Final = 60.0
-WORKER_SEEN_S: Final = 60.0
-"""Six worker heartbeats."""
+WORKER_SEEN_S: Final = LASTING_MS / 1000
+"""The time after which a missing worker is a warning."""
 REVIEW_OLD_S: Final = 86_400.0
 APPROVAL_SOON_S: Final = 6 * 3_600.0
 SHUT: Final = frozenset(
@@ -120,6 +121,7 @@ async def content_symptoms(at: Installation) -> tuple[Symptom, ...]:
 
     waits, unknown, audited, gone = await at.store.read(read_journal)
     is_at_work = await at.store.read(lambda conn: workers.is_any_at_work(conn, now_ms))
+    absence = await at.store.read(lambda conn: find_absence(conn, now_ms))
     return (
         *(() if at.config.uses_postgresql else (_check_durability(settings["synchronous"], at),)),
         _check_history(changed, at),
@@ -127,7 +129,8 @@ async def content_symptoms(at: Installation) -> tuple[Symptom, ...]:
         *_check_archives(at, kept),
         *_check_erasures(*erasures),
         _check_clock(waits.clock_high_ms, now_ms),
-        *_check_backlog(waits, unknown, now_ms, is_at_work=is_at_work),
+        *_check_absence(absence, now_ms),
+        *_check_backlog(waits, unknown, now_ms, has_worker=absence is None, is_at_work=is_at_work),
         *_check_restrictions(await at.store.read(authority.restrictions)),
         _check_unsigned_lifts(gone),
         *_check_operator_backlog(waits, now_ms),
@@ -207,28 +210,34 @@ def _check_clock(high_ms: int, now_ms: int) -> Symptom:
     return Symptom(code="clock_went_back", severity=Severity.PROBLEM, detail=detail, fix=fix)
 
 
-def _check_backlog(waits: Backlog, unknown: ByDefinition, now_ms: int, *, is_at_work: bool) -> Iterator[Symptom]:
-    seen_s = (now_ms - waits.seen_ms) / 1000
+def _check_absence(absence: WorkerAbsence | None, now_ms: int) -> Iterator[Symptom]:
+    """This is never a problem, because a home may simply be stopped. A new home has nothing to report."""
+    if absence is None or (absence.last_seen_ms is None and not absence.is_lasting):
+        return
+    detail = "no worker has ever run, so commands are not being run"
+    if absence.last_seen_ms is not None:
+        silent_s = max(0, now_ms - absence.last_seen_ms) / 1000
+        detail = f"no worker heartbeat for {format_age(silent_s)}, so commands are not being run"
+    severity = Severity.WARNING if absence.is_lasting else Severity.NOTE
+    fix = "Start `remit up`, its service, or `remit worker`."
+    yield Symptom(code=NO_WORKER, severity=severity, detail=detail, fix=fix)
+
+
+def _check_backlog(
+    waits: Backlog, unknown: ByDefinition, now_ms: int, *, has_worker: bool, is_at_work: bool
+) -> Iterator[Symptom]:
     total = sum(waits.states.values())
     detail = f"{total} commands, {waits.unsent} unsent outbox entries, {waits.watched} unconfirmed attempts"
     yield Symptom(code="backlog", detail=detail)
     if waits.overdue:
         late_s = (now_ms - (waits.overdue_since_ms or now_ms)) / 1000
-        worker = "no worker is running" if seen_s > WORKER_SEEN_S else "a worker is running"
+        worker = "a worker is running" if has_worker else "no worker is running"
         detail = f"{waits.overdue} commands are overdue, the oldest by {format_age(late_s)}; {worker}"
         fix = "Start `remit worker` (or `remit serve`), or check its log."
         if is_at_work:
             detail = f"{waits.overdue} commands are queued behind other work, the oldest for {format_age(late_s)}"
             fix = "They run in turn. To finish sooner, add a worker or raise their system's `concurrent`."
         yield Symptom(code="work_overdue", severity=Severity.WARNING, detail=detail, fix=fix)
-    elif waits.seen_ms and seen_s > WORKER_SEEN_S:
-        detail = f"no worker heartbeat for {format_age(seen_s)}, so commands are not being run"
-        yield Symptom(
-            code="no_worker",
-            severity=Severity.WARNING,
-            detail=detail,
-            fix="Start `remit up`, its service, or `remit worker`.",
-        )
     if unknown:
         fix = "Run a worker of the release that accepted these commands until they finish."
         detail = f"{format_counts(unknown)}: this release cannot finish them"

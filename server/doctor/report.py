@@ -12,6 +12,7 @@ from execution.views._waits.conditions import Condition
 
 FROZEN: Final = ErrorCode.FROZEN
 WAITING: Final = "commands_waiting"
+NO_WORKER: Final = "no_worker"
 CLIENT_BROKEN: Final = "client_entry_broken"
 FAILING: Final = "system_unavailable"
 UNTESTED: Final = "credentials_not_tested"
@@ -102,6 +103,8 @@ class DoctorReport:
         if not self.ok:
             problems = _count_of(self.count(Severity.PROBLEM), "problem")
             return f"Remit is not ready: {problems}{f' and {warnings}' if warnings else ''}."
+        if any(each.symptom.code == NO_WORKER and each.symptom.severity is Severity.WARNING for each in self.checked):
+            return "No worker is running, so no command can run."
         if WAITING in codes:
             return "Commands are waiting for a system that is unavailable or rejects Remit's credentials."
         if FAILING in codes:

@@ -44,6 +44,7 @@ from server.jobs._emergencies import emergency_alerts
 from server.jobs._loosening import ModeWatch, loosening_alerts
 from server.jobs._pending_groups import ALIKE_SHOWN, suggested_command
 from server.jobs._reminder_alerts import reminder_alerts
+from server.jobs._restore_alert import restore_alerts
 from server.jobs.outages import outage_alerts
 from server.jobs.waiting import describe_change
 
@@ -109,6 +110,7 @@ async def claim_due_alerts(at: Installation, now_ms: int) -> tuple[Alert, ...]:
     """Return the alerts that this worker should send now, and record them as sent."""
     due = await at.store.read(partial(_due_topics, at, now_ms))
     found = [await _claim_alert(at, each, now_ms) for each in due]
+    found += await restore_alerts(at.store, now_ms)
     found += await outage_alerts(at.store, at.catalog, now_ms)
     found += await loosening_alerts(at)
     found += await emergency_alerts(at)

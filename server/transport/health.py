@@ -19,7 +19,9 @@ from capabilities.errors import KeyFileError
 from capabilities.jwks import load_key_set
 from execution.ports import Clock
 from execution.store._drivers.engine import database_path
+from execution.store._fleet.absence import is_worker_running
 from execution.store._fleet.periodic_jobs import last_seen_ms, record_running
+from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.writer import Store
 
@@ -50,7 +52,7 @@ class HealthEndpoints:
         """Whether to send work here, and why not."""
         try:
             async with asyncio.timeout(READ_S_MAX):
-                seen_ms = await self.store.read(last_seen_ms)
+                seen = await self.store.read(self._is_worker_healthy)
         except (StoreError, TimeoutError):
             return False, {"journal": "unavailable"}
         path = database_path(self.store.engine.url)
@@ -58,12 +60,15 @@ class HealthEndpoints:
             return False, {"journal": "disk_full"}
         if not await self._can_be_written():
             return False, {"journal": "not_writable"}
-        age_ms = self.clock.now_ms() - seen_ms
-        seen = age_ms <= WORKER_SEEN_S * 1000
         told = {"journal": "open", "worker": "alive" if seen else "not_seen", "keys": self._check_key_set()}
         if self.stop.is_set():
             return False, told | {"process": "ending"}
         return seen or not self.with_worker, told
+
+    def _is_worker_healthy(self, conn: Connection) -> bool:
+        """Whether a worker is running and keeps recording the journal's position, which some writes must wait for."""
+        now_ms = self.clock.now_ms()
+        return is_worker_running(conn, now_ms) and now_ms - last_seen_ms(conn) <= WORKER_SEEN_S * 1000
 
     async def _can_be_written(self) -> bool:
         """Probe with a write, because a failed disk is often remounted read-only."""

@@ -1,12 +1,13 @@
 """Prometheus metrics, served on their own port if the configuration enables them.
 
 Each scrape reads the journal: gauges show its current state, and counters count what was written since this process
-started. One exporting process per journal is enough. Labels come from fixed lists and never contain ids, names or user
-text.
+started. One exporting process per journal is enough. Labels come from fixed lists and from the names of configured
+systems. They never contain ids, the names of people or agents, or user text.
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Mapping
 from typing import Final
 
@@ -17,6 +18,7 @@ from starlette.responses import Response
 from starlette.types import ASGIApp
 
 from capabilities.errors import CredentialCode, ScopeCode
+from execution.catalog import Catalog
 from execution.core.events import FactType
 from execution.core.states import TERMINAL, State
 from execution.core.transitions import Trigger
@@ -24,13 +26,16 @@ from execution.ports import Clock
 from execution.store._maintenance.counters import (
     CounterPosition,
     EventCounts,
+    StoreMetrics,
     UnfinishedStats,
     current_position,
     read_metrics,
 )
 from execution.store._maintenance.diagnostics import Backlog, wal_bytes
+from execution.store.connection import Connection
 from execution.store.writer import Store
 from server.agent_api.errors import KNOWN_CODES, standard_refusal
+from server.transport._outage_gauges import OutageFacts, OutageGauges, read_outage_facts
 from server.transport.http_guard import HttpRefused, RequestGuard, as_asgi_app, require_method
 
 PATH: Final = "/metrics"
@@ -46,9 +51,22 @@ _CODES: Final = frozenset({*KNOWN_CODES, *CredentialCode, *ScopeCode})
 
 
 class Metrics:
-    """The metrics of one journal. `deduplicated` counts duplicate proposals to this process."""
+    """The metrics of one journal. `deduplicated` counts duplicate proposals to this process.
 
-    def __init__(self, store: Store, clock: Clock, tenant: str, deduplicated: Callable[[], int]) -> None:
+    `catalog` is needed to report failing systems.
+    """
+
+    def __init__(
+        self,
+        store: Store,
+        clock: Clock,
+        tenant: str,
+        deduplicated: Callable[[], int],
+        *,
+        catalog: Catalog | None = None,
+    ) -> None:
+        self._catalog = catalog
+        self._scraping = asyncio.Lock()
         self._store = store
         self._clock = clock
         self._tenant = tenant
@@ -57,6 +75,7 @@ class Metrics:
         self._position: CounterPosition | None = None
         self._registry = CollectorRegistry()
         self._gauges = _create_gauges(self._registry)
+        self._outages = OutageGauges(self._registry)
         self._found = Histogram(
             "remit_reconcile_seconds",
             "Time from a lost response until its outcome was established.",
@@ -84,13 +103,19 @@ class Metrics:
 
     async def text(self) -> bytes:
         """Everything, in Prometheus' text format. Raises StoreError."""
-        now_ms, position = self._clock.now_ms(), self._position
-        assert position is not None, "initialized before first use"
-        read = await self._store.read(lambda conn: read_metrics(conn, self._tenant, position, now_ms - OVERDUE_MS))
-        self._position = read.happened.position
-        self._count_events(read.happened)
-        self._update_gauges(read.stands, read.unfinished, now_ms)
-        return generate_latest(self._registry)
+        async with self._scraping:  # two scrapes that began at the same position would both count what follows it
+            now_ms = self._clock.now_ms()
+            read, outages = await self._store.read(lambda conn: self._read_journal(conn, now_ms))
+            self._position = read.happened.position
+            self._count_events(read.happened)
+            self._update_gauges(read.stands, read.unfinished, now_ms)
+            self._outages.update(outages, now_ms)
+            return generate_latest(self._registry)
+
+    def _read_journal(self, conn: Connection, now_ms: int) -> tuple[StoreMetrics, OutageFacts]:
+        assert self._position is not None, "initialized before first use"
+        read = read_metrics(conn, self._tenant, self._position, now_ms - OVERDUE_MS)
+        return read, read_outage_facts(conn, self._catalog, self._tenant, now_ms)
 
     def _register_counter(self, name: str, text: str, *labels: str) -> Counter:
         return Counter(name, text, labels, registry=self._registry)
@@ -99,7 +124,7 @@ class Metrics:
         for kind, count in happened.events.items():
             self._events.labels(kind if kind in _TYPES else OTHER).inc(count)
         for kind, by in _PREVENTED.items():
-            self._prevented.labels(by).inc(happened.events.get(kind, 0))
+            self._prevented.labels(by).inc(happened.events.get(kind, 0) - happened.skipped.get(kind, 0))
         repeated = self._deduplicated()
         self._prevented.labels("proposal").inc(repeated - self._repeated)
         self._repeated = repeated

@@ -10,6 +10,7 @@ import pytest
 from tests.e2e.http_world import http_agent, reachable, token_of
 from tests.e2e.world import ARTICLE, Home
 from tests.support.diagnostics import measuring
+from tests.support.services import free_port
 
 ID: Final = re.compile(r"(cmd|tok|dec|saga|wf|inst|att|rev)_[0-9a-z]{26}")
 
@@ -77,3 +78,25 @@ def refused(url: str, method: str = "GET", **headers: str) -> int:
         urllib.request.urlopen(request, timeout=60)
     caught.value.close()
     return caught.value.code
+
+
+async def test_steps_with_nothing_to_write_prevent_no_duplicate(home: Home) -> None:
+    url = measuring(home)
+    with reachable(home) as at:
+        async with http_agent(at.mcp, token_of(home, "--uses", "2", "--open", "2")) as writer:
+            for name in ("creates-the-tag", "finds-the-tag"):
+                command_id = (await writer.propose(article_id=name, title=name, tags=["espresso"]))["command_id"]
+                await writer.settled(command_id)
+                assert home.approve(command_id).code == 0
+                assert (await writer.settled(command_id))["state"] == "SUCCESS"
+        now = figures(url)
+    assert now['remit_events_total{type="ADOPTED"}'] > 2
+    assert now['remit_duplicates_prevented_total{by="first_look"}'] == 0
+
+
+def test_an_address_from_the_environment_turns_the_metrics_on_and_keeps_the_host_check(home: Home) -> None:
+    address = f"127.0.0.2:{free_port()}"  # like a pod's, this is not among the names that are always allowed
+    with reachable(home, "--no-worker", REMIT_METRICS_ADDRESS=address) as at:
+        assert figures(f"http://{address}/metrics")["remit_worker_up"] == 0
+        assert refused(f"http://{address}/metrics", Host="remit.example.org") == 421
+        assert at.get("/metrics").status == 404

@@ -369,7 +369,7 @@ def _update_columns(draft: UnitOfWork, command_id: str, decision: StepDecision) 
 
 def _transition_event_body(decision: StepDecision) -> dict[str, Any] | None:
     if decision.code is None and not decision.difference:
-        return None
+        return {"skipped": True} if decision.skipped else None
     body: dict[str, Any] = {"code": decision.code}
     if decision.failure is not None:
         body["class"] = decision.failure

@@ -140,6 +140,8 @@ class StepDecision:
     outage: bool = False
     work_failed: bool = False
     """The system accepted the write and then reported that it failed, so its receipt no longer counts."""
+    skipped: bool = False
+    """The step succeeds because it has nothing to write."""
 
 
 def after_response(at: StepState, answer: WriteOutcome, jitter: float) -> StepDecision:
@@ -501,7 +503,13 @@ def _success_decision(trigger: T, sighting: Present, receipt: Receipt) -> StepDe
     facts = {"code": "several_rows", **count_duplicates(sighting, receipt.resource_id, stays=True)} if several else {}
     seen, difference = sighting.seen, sighting.difference
     return StepDecision(
-        moves=(trigger,), receipt=receipt, verified=seen, finding=finding, difference=difference, facts=facts
+        moves=(trigger,),
+        receipt=receipt,
+        verified=seen,
+        finding=finding,
+        difference=difference,
+        facts=facts,
+        skipped=sighting.skipped,
     )
 
 

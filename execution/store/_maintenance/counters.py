@@ -5,12 +5,13 @@ On PostgreSQL, an event that becomes visible out of order is not counted, so the
 
 from __future__ import annotations
 
+import json
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
-from sqlalchemy import Connection, bindparam, func, select
+from sqlalchemy import Connection, bindparam, case, func, literal_column, select
 
 from execution.core.events import FactType
 from execution.core.outcomes import PENDING
@@ -29,8 +30,10 @@ _DECIDED: Final = frozenset({FactType.APPROVED, FactType.REJECTED})
 E: Final = schema.EVENTS.c
 R: Final = schema.REFUSALS.c
 C: Final = schema.COMMANDS.c
+_FOUND: Final = [literal_column(f"'{trigger.value}'") for trigger in (Trigger.ADOPTED, Trigger.FOUND_PRESENT)]
+_BODY_IF_FOUND: Final = case((E.type.in_(_FOUND), E.body))
 _NEW: Final = CompiledQuery(
-    select(E.position, E.command_id, E.seq, E.type, E.at_ms)
+    select(E.position, E.command_id, E.seq, E.type, E.at_ms, _BODY_IF_FOUND)
     .where(E.position > bindparam("after"))
     .order_by(E.position)
     .limit(EVENTS_MAX),
@@ -60,13 +63,17 @@ class CounterPosition:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EventCounts:
-    """Event and refusal counts by type, and durations in seconds of finished reconciliations and approvals."""
+    """Event and refusal counts by type, and durations in seconds of finished reconciliations and approvals.
+
+    `skipped` counts those of the events with which a step succeeded because it had nothing to write.
+    """
 
     position: CounterPosition
     events: Mapping[str, int]
     refusals: Mapping[str, int]
     doubts_s: tuple[float, ...]
     approvals_s: tuple[float, ...]
+    skipped: Mapping[str, int] = field(default_factory=dict)
 
 
 def current_position(conn: Connection) -> CounterPosition:
@@ -79,8 +86,11 @@ def current_position(conn: Connection) -> CounterPosition:
 def counts_since(conn: Connection, position: CounterPosition) -> EventCounts:
     """What was written after a position, and the position to go on from."""
     events, doubts, approvals, last = Counter[str](), list[float](), list[float](), position.event
-    for at, command_id, seq, kind, at_ms in _NEW.rows(conn, position.event):
+    skipped = Counter[str]()
+    for at, command_id, seq, kind, at_ms, body in _NEW.rows(conn, position.event):
         events[kind] += 1
+        if body and json.loads(body).get("skipped"):
+            skipped[kind] += 1
         last = at
         if kind in _FOUND_OUT:
             doubts += _duration_s(conn, command_id, seq, at_ms, Trigger.OUTCOME_LOST)
@@ -93,6 +103,7 @@ def counts_since(conn: Connection, position: CounterPosition) -> EventCounts:
         refusals={code: count for code, count, _ in refused},
         doubts_s=tuple(doubts),
         approvals_s=tuple(approvals),
+        skipped=skipped,
     )
 
 
@@ -129,6 +140,14 @@ def unfinished_stats(conn: Connection, tenant: str) -> UnfinishedStats:
         oldest_ms={State(state): at for state, at in oldest},
         in_doubt=conn.execute(doubtful).scalar() or 0,
     )
+
+
+def count_retrying(conn: Connection, tenant: str) -> int:
+    """Count the unfinished commands with a step that waits for a retry. Their own state stays RUNNING meanwhile."""
+    steps = schema.COMMANDS.alias("steps")
+    waiting = select(func.count()).where(steps.c.root_id == C.command_id, steps.c.state == State.RETRY_PENDING.value)
+    unfinished = (C.tenant == tenant) & C.parent_id.is_(None) & C.state.in_(_OPEN)
+    return conn.execute(select(func.count()).where(unfinished, waiting.scalar_subquery() > 0)).scalar_one()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

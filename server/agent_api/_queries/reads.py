@@ -25,7 +25,7 @@ from execution.core.states import State
 from execution.ports import Clock, IdGenerator
 from execution.ports._reads import ReadFailed
 from execution.store._batches.jobs import PrefetchingWork
-from execution.store._fleet import workers
+from execution.store._fleet.absence import is_worker_running
 from execution.store._reads import reads
 from execution.store._reads.reads import ReadRecord
 from execution.store.connection import Connection
@@ -187,7 +187,7 @@ class ReadService:
             if waited_s * 1000 > read.deadline_at_ms - read.created_at_ms:  # also if the clock was set back
                 raise ReadFailed(reads.TIMED_OUT)
             unclaimed = read.state == State.QUEUED and waited_s > WORKER_START_S
-            if unclaimed and not await self.store.read(lambda conn: workers.live_workers(conn, self.clock.now_ms())):
+            if unclaimed and not await self.store.read(lambda conn: is_worker_running(conn, self.clock.now_ms())):
                 await self.store.transact(partial(self._abandon_read, read.command_id), locks=reads.LOCKS)
                 self.signals.deliver(read.command_id)
             await self.signals.wait(read.command_id, mark, self.signals.pause_s(waited_s), self.stop)

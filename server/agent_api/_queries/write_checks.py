@@ -9,7 +9,7 @@ from execution.admission._reads import OPEN_READS_MAX, QUOTA_PERIOD_MS, ReadQuot
 from execution.bus._signals import NEW_READ
 from execution.core.states import State
 from execution.proposal import Proposer
-from execution.store._fleet import workers
+from execution.store._fleet.absence import is_worker_running
 from execution.store._reads import reads as _reads
 from execution.store._reads.reads import ReadRecord
 from execution.store._reads.write_checks import TIMEOUT_MS, new_write_check, shown_writes
@@ -34,7 +34,7 @@ async def read_writes(reads: ReadService, command_ids: Sequence[str], proposer: 
         if found is None or not found.is_open:
             return shown_writes(found) if found else {}
         is_unclaimed = found.state == State.QUEUED and waited_s > WORKER_START_S
-        if is_unclaimed and not await reads.store.read(partial(workers.live_workers, now_ms=reads.clock.now_ms())):
+        if is_unclaimed and not await reads.store.read(partial(is_worker_running, now_ms=reads.clock.now_ms())):
             break
     return {}
 

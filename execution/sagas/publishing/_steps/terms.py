@@ -57,7 +57,7 @@ from execution.text._phrases import with_agent_advice
 
 CANDIDATES_SHOWN_MAX: Final = 5
 EXISTING_CHARS_MAX: Final = 240
-_NOT_NEEDED: Final = Present(receipt=Receipt(resource_id="none", data={"status": "not_needed"}))
+_NOT_NEEDED: Final = Present(receipt=Receipt(resource_id="none", data={"status": "not_needed"}), skipped=True)
 _BY_NAME: Final = LookupContract(
     strength="strong",
     covers="every tag on the site, by name, whoever created it",

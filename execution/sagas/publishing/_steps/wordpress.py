@@ -281,7 +281,7 @@ async def _find_trashed(ports: Ports, context: StepContext) -> LookupResult:
 async def _find_staged_trashed(ports: Ports, context: StepContext) -> LookupResult:
     """A draft that replaced a deleted post is now the public post, so there is nothing to trash."""
     if resolved_params(context).mode is PublishMode.RECREATE:
-        return Present(receipt=Receipt(resource_id="none", data={"status": "not_needed"}))
+        return Present(receipt=Receipt(resource_id="none", data={"status": "not_needed"}), skipped=True)
     return await _find_trashed(ports, context)
 
 

@@ -1,0 +1,49 @@
+"""The status of a command that cannot go on because no worker is running."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from execution.core.command import Command
+from execution.core.states import Blocker
+from execution.proposal import CommandView, WaitingFor
+from execution.store._fleet.absence import WorkerAbsence
+
+NO_WORKER_HEADLINE: Final = "No worker is running."
+NO_WORKER_FIX: Final = "Remit continues once an administrator starts `remit up`, its service, or `remit worker`."
+_NOTICE: Final = f"{NO_WORKER_HEADLINE} {NO_WORKER_FIX}"
+_POLL_S: Final = 60
+
+
+def depends_on_worker(view: CommandView, root: Command, now_ms: int) -> bool:
+    """Whether the command's next move is a worker's, and no worker holds it."""
+    waiting = view.waiting_for
+    if waiting is None or (root.lease_until_ms or 0) > now_ms:
+        return False
+    if waiting.needs_person:
+        return view.next_action == "wait"  # the person has decided, and a worker must apply the decision
+    if view.state == Blocker.SCHEDULED or waiting.window_ends_ms is not None:
+        return root.next_check_at_ms is not None and root.next_check_at_ms <= now_ms
+    return True
+
+
+def with_absence(view: CommandView, absence: WorkerAbsence) -> CommandView:
+    """Name the cause, and ask for a person once the absence has lasted."""
+    waiting = view.waiting_for
+    assert waiting is not None, "`depends_on_worker` checks this"
+    has_other_cause = bool(waiting.system or waiting.advice or waiting.needs_person)
+    if has_other_cause and not absence.is_lasting:
+        return view
+    view = view.with_message(replace(view.message_parts, activity=_NOTICE, outage=""))
+    if not absence.is_lasting:
+        return replace(view, waiting_for=replace(waiting, advice=_NOTICE))
+    since_ms = max(waiting.since_ms, absence.last_seen_ms or 0)
+    waiting = WaitingFor(what="a running worker", who="an operator", since_ms=since_ms, advice=_NOTICE)
+    return replace(
+        view,
+        waiting_for=waiting,
+        answers=replace(view.answers, human=f"{waiting.who}: {NO_WORKER_HEADLINE}"),
+        next_action="tell_user",
+        next_poll_after_s=max(view.next_poll_after_s, _POLL_S),
+    )
