@@ -56,7 +56,6 @@ from execution.store._access import authority
 from execution.store._batches.jobs import PrefetchingWork
 from execution.store._batches.read_ahead import prefetched, rehearsed_queries
 from execution.store._commands import acts, attachments, journal, registry
-from execution.store._fleet.absence import find_absence
 from execution.store._objects import history as object_history
 from execution.store._objects.targets import replaced_by
 from execution.store.connection import Connection
@@ -76,7 +75,6 @@ from execution.views._results.tool_calls import (
 )
 from execution.views._results.undone import puts_back_shown_values, with_finished_undo, with_undo_status
 from execution.views._results.verification import Verification, verification_of
-from execution.views._waits.no_worker import depends_on_worker, with_absence
 from execution.views._waits.same_object import with_later_write
 from execution.views._waits.turns import with_turn
 from execution.views.follow_ups import follow_ups
@@ -235,14 +233,11 @@ class StatusReader:
         self, conn: Connection, views: Sequence[CommandView], roots: Sequence[Command]
     ) -> tuple[CommandView, ...]:
         """This comes last, because it replaces whatever else a status says that Remit is doing."""
-        now_ms = self._clock.now_ms()
-        dependent = {
-            view.command_id for view, root in zip(views, roots, strict=True) if depends_on_worker(view, root, now_ms)
-        }
-        absence = find_absence(conn, now_ms) if self._checks_workers and dependent else None
-        if absence is None:
+        if not self._checks_workers or all(view.waiting_for is None for view in views):
             return tuple(views)
-        return tuple(with_absence(view, absence) if view.command_id in dependent else view for view in views)
+        from execution.views._waits.no_worker import with_worker_absence  # finished commands do not need it
+
+        return with_worker_absence(conn, views, roots, self._clock.now_ms())
 
     def _load_status_view(self, conn: Connection, root_id: str, *, with_contents: bool = False) -> CommandView:
         """Build a saga's status, and add what the rest of the journal knows about it.

@@ -54,7 +54,7 @@ class OutageGauges:
         self._worker_up = gauge("remit_worker_up", "1 if a worker is running, otherwise 0.")
         self._restored = gauge("remit_frozen_after_restore", "1 while a restore or failover keeps everything frozen.")
         self._freezes = gauge("remit_freezes", "Freezes in force, without holds on single commands.")
-        self._retrying = gauge("remit_commands_retrying", "Unfinished commands with a step that waits for a retry.")
+        self._retrying = gauge("remit_commands_retrying", "Unfinished commands with a step that is being retried.")
         self._journal_bytes = gauge("remit_journal_bytes", "Size of the journal's tables and indexes.")
         self._failing = gauge(
             "remit_system_failing_seconds", "Time for which a system has been in this state.", "system", "state"

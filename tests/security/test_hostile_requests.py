@@ -12,6 +12,7 @@ import socket
 import sqlite3
 import time
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any, Final
 
 import pytest
@@ -38,6 +39,14 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Home:
 def gateway(home: Home) -> Iterator[Reachable]:
     with reachable(home, "--no-worker") as at:
         yield at
+
+
+@pytest.fixture
+def new_gateway(tmp_path: Path) -> Iterator[tuple[Home, Reachable]]:
+    """A status query waits only in the first minute without a worker, which the shared gateway may have passed."""
+    home = Home.made(tmp_path / "home")
+    with reachable(home, "--no-worker") as at:
+        yield home, at
 
 
 @pytest.fixture(scope="module")
@@ -168,10 +177,9 @@ def test_slowly_sent_body_is_refused_with_408(gateway: Reachable, token: str) ->
 
 
 @pytest.mark.behaviour("agent.at-once")
-def test_agent_with_too_many_waiting_calls_does_not_block_other_agents(
-    home: Home, gateway: Reachable, token: str
-) -> None:
-    greedy = token_of(home, agent="greedy")
+def test_agent_with_too_many_waiting_calls_does_not_block_other_agents(new_gateway: tuple[Home, Reachable]) -> None:
+    home, gateway = new_gateway
+    greedy, token = token_of(home, agent="greedy"), token_of(home)
     article = {**ARTICLE, "article_id": "greedy", "wait_seconds": 0}
     accepted = gateway.send(calling(gateway.port, greedy, tool_call("propose_publish", **article)).raw())
     command_id = accepted.document["result"]["structuredContent"]["command_id"]

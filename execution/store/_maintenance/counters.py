@@ -143,9 +143,12 @@ def unfinished_stats(conn: Connection, tenant: str) -> UnfinishedStats:
 
 
 def count_retrying(conn: Connection, tenant: str) -> int:
-    """Count the unfinished commands with a step that waits for a retry. Their own state stays RUNNING meanwhile."""
+    """Count the unfinished commands with a step that is being retried. Their own state stays RUNNING meanwhile."""
     steps = schema.COMMANDS.alias("steps")
-    waiting = select(func.count()).where(steps.c.root_id == C.command_id, steps.c.state == State.RETRY_PENDING.value)
+    # A step's `not_before_ms` is the start of its outage. It stays during each try, so the count does not flicker.
+    in_outage = steps.c.parent_id.is_not(None) & steps.c.not_before_ms.is_not(None) & steps.c.state.in_(_OPEN)
+    is_retrying = in_outage | (steps.c.state == State.RETRY_PENDING.value)
+    waiting = select(func.count()).where(steps.c.root_id == C.command_id, is_retrying)
     unfinished = (C.tenant == tenant) & C.parent_id.is_(None) & C.state.in_(_OPEN)
     return conn.execute(select(func.count()).where(unfinished, waiting.scalar_subquery() > 0)).scalar_one()
 

@@ -2,39 +2,59 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
 from execution.core.command import Command
 from execution.core.states import Blocker
 from execution.proposal import CommandView, WaitingFor
-from execution.store._fleet.absence import WorkerAbsence
+from execution.store._fleet.absence import WorkerAbsence, find_absence
+from execution.store.connection import Connection
 
 NO_WORKER_HEADLINE: Final = "No worker is running."
 NO_WORKER_FIX: Final = "Remit continues once an administrator starts `remit up`, its service, or `remit worker`."
 _NOTICE: Final = f"{NO_WORKER_HEADLINE} {NO_WORKER_FIX}"
+_ALSO: Final = "No worker is running either, so an administrator must also start `remit up` or `remit worker`."
 _POLL_S: Final = 60
 
 
-def depends_on_worker(view: CommandView, root: Command, now_ms: int) -> bool:
+def with_worker_absence(
+    conn: Connection, views: Sequence[CommandView], roots: Sequence[Command], now_ms: int
+) -> tuple[CommandView, ...]:
+    """Return the statuses of these roots, which say so if they need a worker and none is running."""
+    dependent = set()
+    for view, root in zip(views, roots, strict=True):
+        if _depends_on_worker(view, root, now_ms):
+            dependent.add(view.command_id)
+    absence = find_absence(conn, now_ms) if dependent else None
+    if absence is None:
+        return tuple(views)
+    return tuple(_with_absence(view, absence) if view.command_id in dependent else view for view in views)
+
+
+def _depends_on_worker(view: CommandView, root: Command, now_ms: int) -> bool:
     """Whether the command's next move is a worker's, and no worker holds it."""
     waiting = view.waiting_for
     if waiting is None or (root.lease_until_ms or 0) > now_ms:
         return False
-    if waiting.needs_person:
+    if waiting.needs_person and waiting.system is None:
         return view.next_action == "wait"  # the person has decided, and a worker must apply the decision
     if view.state == Blocker.SCHEDULED or waiting.window_ends_ms is not None:
         return root.next_check_at_ms is not None and root.next_check_at_ms <= now_ms
     return True
 
 
-def with_absence(view: CommandView, absence: WorkerAbsence) -> CommandView:
+def _with_absence(view: CommandView, absence: WorkerAbsence) -> CommandView:
     """Name the cause, and ask for a person once the absence has lasted."""
     waiting = view.waiting_for
-    assert waiting is not None, "`depends_on_worker` checks this"
+    assert waiting is not None, "`_depends_on_worker` checks this"
     has_other_cause = bool(waiting.system or waiting.advice or waiting.needs_person)
     if has_other_cause and not absence.is_lasting:
         return view
+    if waiting.system and waiting.needs_person:  # the person has to correct both causes
+        waiting = replace(waiting, advice=f"{waiting.advice} {_ALSO}")
+        return replace(view.with_notes(_ALSO), waiting_for=waiting)
     view = view.with_message(replace(view.message_parts, activity=_NOTICE, outage=""))
     if not absence.is_lasting:
         return replace(view, waiting_for=replace(waiting, advice=_NOTICE))

@@ -6,6 +6,7 @@ import logging
 import pytest
 
 from _remit import platform
+from adapters.sandbox.faults import FaultKind
 from execution.store import incarnation
 from server._processes.processes import warn_at_start
 from server.agent_api.results import full_status
@@ -26,7 +27,7 @@ async def gateway(office):
 
 
 async def started_metrics(at):
-    metrics = Metrics(at.store, at.clock, at.tenant, lambda: 0)
+    metrics = Metrics(at.store, at.clock, at.tenant, lambda: 0, catalog=at.catalog)
     await metrics.begin()
     return metrics
 
@@ -70,6 +71,22 @@ async def test_a_missing_worker_is_named_everywhere_until_one_runs(world, office
 
     await beat(world, world.clock.now_ms())
     assert await places_that_say_so() == dict.fromkeys(said, False)
+
+
+@pytest.mark.parametrize("status", [503, 401])
+async def test_a_command_that_waits_for_its_system_is_counted_and_names_a_missing_worker_too(world, gateway, status):
+    metrics = await started_metrics(gateway)
+    world.arm("GET /wp-json", FaultKind.STATUS_BEFORE, status=status)
+    command_id = await world.accepted()
+    await world.turn(command_id)
+    assert NO_WORKER not in (await gateway.status.view(command_id)).say_to_user
+    now = await scrape(metrics)
+    assert (now["remit_commands_retrying"], now['remit_system_waiting_steps{system="wordpress/blog"}']) == (1, 1)
+
+    await beat(world, world.clock.now_ms() - 180_000)
+    view = await gateway.status.view(command_id)
+    assert (NO_WORKER in view.say_to_user, NO_WORKER in view.waiting_for.advice) == (True, True)
+    assert ("credentials" in view.say_to_user, "automatically" in view.say_to_user) == (status == 401, False)
 
 
 async def test_a_brief_absence_is_named_without_asking_for_a_person(world, gateway):
