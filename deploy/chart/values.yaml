@@ -23,6 +23,14 @@ listen:
   host: 0.0.0.0
   port: 8780
 
+metrics:
+  # Serves /metrics on the pod's own address, without a login. Neither the Service nor the Ingress leads there.
+  enabled: false
+  port: 9464
+  # Creates a PodMonitor for the Prometheus Operator, with these labels. Otherwise the pod gets prometheus.io annotations.
+  podMonitor: false
+  podMonitorLabels: {}
+
 ingress:
   enabled: true
   className: ""

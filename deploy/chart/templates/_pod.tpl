@@ -9,6 +9,10 @@ image: {{ required "Set image to the image that you built from deploy/Dockerfile
 env:
   - {name: REMIT_HOME, value: /var/lib/remit/home}
   - {name: HOME, value: /var/lib/remit}
+  {{- if (.Values.metrics).enabled }}
+  - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+  - {name: REMIT_METRICS_ADDRESS, value: "$(POD_IP):{{ .Values.metrics.port }}"}
+  {{- end }}
 resources: {{ toJson .Values.resources }}
 securityContext:
   allowPrivilegeEscalation: false

@@ -14,6 +14,10 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: remit
         checksum/cluster: {{ toJson .Values.cluster | sha256sum | quote }}
+        {{- if and (.Values.metrics).enabled (not .Values.metrics.podMonitor) }}
+        prometheus.io/scrape: "true"
+        prometheus.io/port: {{ quote .Values.metrics.port }}
+        {{- end }}
     spec:
       serviceAccountName: {{ .Release.Name }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
@@ -52,6 +56,9 @@ spec:
             {{- end }}
           ports:
             - {name: http, containerPort: {{ .Values.listen.port }}}
+            {{- if (.Values.metrics).enabled }}
+            - {name: metrics, containerPort: {{ .Values.metrics.port }}}
+            {{- end }}
           # There is no liveness probe, because `remit up` restarts its own processes.
           readinessProbe:
             httpGet: {path: /readyz, port: http}

@@ -149,6 +149,7 @@ def test_the_compose_service_changes_a_database(image, proxy, tmp_path):
     with closing(sqlite3.connect(shop / "shop.db")) as database:
         database.executescript("CREATE TABLE price (id integer PRIMARY KEY, cents); INSERT INTO price VALUES (1, 3)")
         os.chown(shop / "shop.db", USER_ID, USER_ID)
+        container.execute("python", "-c", "import nats, opentelemetry.exporter.otlp.proto.http.trace_exporter")
         container.remit("wrap", "shop", "--database", "/srv/shop.db", "--operator", "anna", "--yes")
 
         with container.serving(service["command"], tmp_path / "up.log"), proxy.http() as http:
