@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from sqlalchemy import Connection, bindparam, case, func, literal_column, select
+from sqlalchemy import Connection, String, bindparam, case, func, literal_column, select
 
 from execution.core.events import FactType
 from execution.core.outcomes import PENDING
@@ -30,7 +30,7 @@ _DECIDED: Final = frozenset({FactType.APPROVED, FactType.REJECTED})
 E: Final = schema.EVENTS.c
 R: Final = schema.REFUSALS.c
 C: Final = schema.COMMANDS.c
-_FOUND: Final = [literal_column(f"'{trigger.value}'") for trigger in (Trigger.ADOPTED, Trigger.FOUND_PRESENT)]
+_FOUND: Final = [literal_column(f"'{trigger.value}'", String) for trigger in (Trigger.ADOPTED, Trigger.FOUND_PRESENT)]
 _BODY_IF_FOUND: Final = case((E.type.in_(_FOUND), E.body))
 _NEW: Final = CompiledQuery(
     select(E.position, E.command_id, E.seq, E.type, E.at_ms, _BODY_IF_FOUND)
