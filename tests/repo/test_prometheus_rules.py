@@ -35,12 +35,13 @@ HISTORIES = [
 
 
 def promtool(*words):
-    done = subprocess.run([program("promtool"), *words], capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
+    command = [program("promtool"), *words]
+    return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
 
 
 def test_promtool_accepts_the_rules_and_each_alert_names_a_command():
-    promtool("check", "rules", "--lint-fatal", RULES)
+    checked = promtool("check", "rules", "--lint-fatal", RULES)
+    assert checked.returncode == 0, checked.stdout
     [group] = yaml.safe_load(RULES.read_text())["groups"]
     alerts = [rule for rule in group["rules"] if "alert" in rule]
     assert len(alerts) == 7
@@ -60,4 +61,5 @@ def test_the_real_waits_fire_one_alert_for_an_incident_and_none_for_a_restart(tm
             }
         )
     (tmp_path / "tests.yaml").write_text(yaml.safe_dump({"rule_files": [str(RULES)], "tests": tests}))
-    promtool("test", "rules", tmp_path / "tests.yaml")
+    tested = promtool("test", "rules", tmp_path / "tests.yaml")
+    assert tested.returncode == 0, tested.stdout
