@@ -30,8 +30,10 @@ if TYPE_CHECKING:
     from pydantic import BaseModel
 
     from execution.core._calls.written_values import WrittenValue
+    from execution.core._draft_state import DraftLookup
     from execution.core._plans.added_steps import AddedStep
     from execution.core._plans.step_copies import ArgumentLimits
+    from execution.core.command import StepContext
     from execution.ports.media import DownloadFailed
 
 
@@ -328,6 +330,8 @@ class CatalogEntry:
     It returns None if the command has no such read."""
     learned_warnings: Callable[[Connection, str, Sequence[Mapping[str, Any]]], list[str]] | None = None
     """`learned_warnings(conn, tenant, plans)` warns of these frozen plans from what other commands have recorded."""
+    draft_state: Callable[[Ports, StepContext], Awaitable[DraftLookup | CannotTell | None]] | None = None
+    """`draft_state(ports, context)` reads what people have done with the draft of a waiting command."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

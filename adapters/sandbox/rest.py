@@ -83,10 +83,10 @@ def parse_text_field(fields: Mapping[str, JsonValue], name: str, before: str) ->
 
 
 def parse_date_field(fields: Mapping[str, JsonValue], before: int | None) -> int | None:
-    """Unix seconds."""
-    given = fields.get("date_gmt", fields.get("date"))
+    """Unix seconds. As in WordPress, null resets the date."""
+    given = fields.get("date_gmt", fields.get("date", False))
     if not isinstance(given, str):
-        return before
+        return None if given is None else before
     try:
         return int(datetime.fromisoformat(given).replace(tzinfo=UTC).timestamp())
     except ValueError:

@@ -126,6 +126,9 @@ class WordPressStructure:
             deleted.append("featured_media")
         return tuple(deleted)
 
+    def admin_url(self) -> str:
+        return f"{self.read.site_url.rstrip('/')}/wp-admin/"
+
     async def newer_autosave(self, post_id: str) -> Autosave | CannotTell | None:
         post = await self._current_version(post_id)
         if isinstance(post, CannotTell):

@@ -75,6 +75,7 @@ class WordPressReader:
 
     def __init__(self, system: HttpSystem, language: str = "") -> None:
         self._system = system
+        self.site_url = system.url
         self.language = {"lang": language} if language else {}
         self.cache = system.cache if isinstance(system, WordPressHttp) else ReadCache()
 

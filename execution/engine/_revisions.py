@@ -6,8 +6,11 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
+from execution.catalog import Catalog
 from execution.core._decisions.apply import action_of, gate_of, void_approvals
+from execution.core._draft_state import DraftLookup
 from execution.core._editor_changes import REVISED
+from execution.core._read_scope import reusing_reads
 from execution.core.command import SagaState, StepContext, parse_params
 from execution.core.definition import ApprovalGate, SagaDefinition
 from execution.core.next_action import Next
@@ -20,6 +23,8 @@ from execution.engine.observer import Observer, step_context
 from execution.engine.performer import Performer
 from execution.ports import Ports
 from execution.store._commands import registry
+from execution.store._reads import reads
+from execution.store._reads.draft_states import is_recorded, record_draft_state
 from execution.store.writer import Store
 
 
@@ -66,10 +71,17 @@ def has_revisions(definition: SagaDefinition[Ports]) -> bool:
 
 
 async def renew_if_revised(
-    store: Store, observer: Observer, definition: SagaDefinition[Ports], root_id: str, *, waits: bool = False
+    store: Store,
+    observer: Observer,
+    catalog: Catalog,
+    definition: SagaDefinition[Ports],
+    root_id: str,
+    *,
+    waits: bool = False,
 ) -> bool:
     """Void the outdated request of a waiting saga and wake it, so that it makes a new one. Raises Stale.
 
+    The state of its draft is recorded too, for the approver's pages.
     Return False if the object could not be read now. With `waits`, wait for the system's permit, or raise SystemPaused.
     """
     saga = await store.read(lambda conn: registry.load_saga(conn, root_id))
@@ -87,9 +99,17 @@ async def renew_if_revised(
     elif not observer.pace.try_acquire(system):
         return False
     try:
-        found = await read_revision(observer.performer, saga, gate, context)
+        with reusing_reads():
+            found = await read_revision(observer.performer, saga, gate, context)
+            state = (
+                found
+                if isinstance(found, CannotTell)
+                else await _read_draft_state(observer, catalog, definition, gate, context)
+            )
     finally:
         observer.pace.release(system)
+    if isinstance(state, DraftLookup):
+        await _record_draft_state(store, saga, state, observer.clock.now_ms())
     if is_revised(found, context):
         draft = UnitOfWork(saga, actor="remit", now_ms=observer.clock.now_ms())
         void_approvals(draft, REVISED)
@@ -97,4 +117,29 @@ async def renew_if_revised(
         draft.set(root_id, next_check_at_ms=draft.now_ms)
         draft.add_wakeup()
         await store.commit(draft.unit())
-    return not isinstance(found, CannotTell)
+    return not isinstance(state, CannotTell)
+
+
+async def _read_draft_state(
+    observer: Observer,
+    catalog: Catalog,
+    definition: SagaDefinition[Ports],
+    gate: ApprovalGate[Ports],
+    context: StepContext,
+) -> DraftLookup | CannotTell | None:
+    read = catalog.intents[definition.intent].draft_state
+    if read is None:
+        return None
+
+    async def read_as_subject(ports: Ports, context: StepContext) -> Mapping[str, Any] | CannotTell:
+        found = await read(ports, context)
+        return found if isinstance(found, CannotTell) else {"draft": found}
+
+    # The performer limits the time of the read, and turns an adapter's errors into CannotTell.
+    result = await observer.performer.subject(replace(gate, subject=read_as_subject), context)
+    return result if isinstance(result, CannotTell) else result["draft"]
+
+
+async def _record_draft_state(store: Store, saga: SagaState, state: DraftLookup, now_ms: int) -> None:
+    if not await store.read(lambda conn: is_recorded(conn, saga.root.command_id, state, now_ms)):
+        await store.transact(lambda conn: record_draft_state(conn, saga.root, state, now_ms), locks=reads.LOCKS)

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from execution.admission.new_saga import ARTIFACT
 from execution.core._decisions.decide import StepDecision
+from execution.core._draft_state import scheduled_post_facts
 from execution.core.definition import Compare, ThreeWayComparison
 from execution.core.outcomes import CannotTell, Foreign, LookupResult, Present, Refused, WriteOutcome
 from execution.engine.leased_saga import LeasedSaga
@@ -32,7 +33,10 @@ async def conflict_facts(
     if not _is_conflict_with_diff(seen):
         return {}
     compare = drive.action(command_id).compare
-    return {} if compare is None else await store_comparison(drive, command_id, compare)
+    facts = {} if compare is None else await store_comparison(drive, command_id, compare)
+    if isinstance(seen, Foreign) and seen.receipt is not None:
+        return {**facts, **scheduled_post_facts(seen.receipt)}
+    return facts
 
 
 def with_facts(decision: StepDecision, facts: Mapping[str, Any]) -> StepDecision:

@@ -94,6 +94,10 @@ class SiteStructure(Protocol):
         """Return an autosave that has changes which the post lacks."""
         ...
 
+    def admin_url(self) -> str:
+        """Return the URL of the site's administration pages, with a final slash. This sends no request."""
+        ...
+
     async def revision_state(self, post_id: str) -> str | CannotTell:
         """Say whether a revision has the post's text: "kept", "can_be_added" with the next write, or "none"."""
         ...

@@ -30,6 +30,14 @@ class Timestamp(str):
     """A time as `format_timestamp` or `format_in_zone` writes it."""
 
 
+class Link(str):
+    """A URL on a configured system, which a page shows as a link."""
+
+
+class Remark(str):
+    """One of a status's warnings that only informs, so a page does not call it a warning."""
+
+
 class OptionName(str):
     """An option of the command line, such as `--until`, for which the console's forms have a field."""
 

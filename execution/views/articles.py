@@ -24,9 +24,15 @@ from execution.proposal import IntakeRefused, StatusMessage
 from execution.store._commands import journal
 from execution.store.connection import Connection
 from execution.text._articles.advice import NOT_A_DRAFT
-from execution.text._phrases import ForAgent, join_phrases, phrase, with_agent_advice, with_review_hint
+from execution.text._phrases import ForAgent, Remark, join_phrases, phrase, with_agent_advice, with_review_hint
 from execution.text._plurals import list_first
-from execution.views._kept_drafts import kept_draft_note, public_duplicate
+from execution.views._draft_states import scheduled_draft_message, scheduled_draft_note
+from execution.views._kept_drafts import (
+    kept_draft_note,
+    kept_pictures_note,
+    public_draft_url,
+    public_duplicate,
+)
 from execution.views.presenter import Findings, Presenter
 from execution.views.titles import SPOKEN_CHARS_MAX, shorten_title, undone_noun
 
@@ -135,6 +141,8 @@ _FAILURES: Final = {
 }
 
 
+_STAYS_PUBLIC: Final = "Remit does not take it down: for that, set its status back to Draft in WordPress."
+_PICTURES_STAY: Final = "Its pictures stay public."
 _CORRECTED_NAMED_MAX: Final = 6
 CACHE_UNKNOWN: Final = "cache state unknown"
 _GAPS: Final = {
@@ -186,7 +194,8 @@ class ArticlePresenter(Presenter):
         return _FAILURES.get(code or "", "")
 
     def rollback_note(self) -> str:
-        return kept_draft_note(self.saga) or super().rollback_note()
+        kept = join_phrases((kept_draft_note(self.saga), _PICTURES_STAY if kept_pictures_note(self.saga) else ""))
+        return kept or super().rollback_note()
 
     def accepted_steps(self) -> list[Command]:
         return []
@@ -210,15 +219,15 @@ class ArticlePresenter(Presenter):
     def special_message(self, past: str) -> StatusMessage | None:
         root = self.saga.root
         rows = self.saga.members
-        if (
-            root.phase is Phase.PRE_PIVOT
-            and "public_at" in latest_revision(self.saga)
-            and not public_duplicate(self.saga)
-        ):
+        if scheduled := scheduled_draft_message(self.saga, self.now_ms):
+            return scheduled
+        is_unwritten = root.phase in (Phase.PRE_PIVOT, Phase.UNWINDING) and not root.is_terminal
+        if is_unwritten and public_draft_url(self.saga) and not public_duplicate(self.saga):
             waits = "Approval moves it to the proposed URL."
             review = with_review_hint("An administrator must review this") if root.human_review_required else ""
             after = review or ("" if root.ending else waits)
-            return StatusMessage("was made public by someone who published its draft in WordPress", activity=after)
+            details = (_STAYS_PUBLIC,) if root.ending else ()
+            return StatusMessage("was made public by someone who published its draft in WordPress", details, after)
         if not root.is_terminal:
             if any(row.effect_class is EffectClass.PIVOT and row.error_code == ErrorCode.INCOMPLETE for row in rows):
                 return StatusMessage("is on the site, but some fields are missing", activity="Remit is adding them.")
@@ -243,7 +252,10 @@ class ArticlePresenter(Presenter):
         return correctable_problems(self.saga, ending)
 
     def warnings(self) -> tuple[str, ...]:
-        return article_warnings(self.saga)
+        # After the pivot, the status is about the change itself, and does not speak of the draft.
+        is_written = self.saga.root.phase is not Phase.PRE_PIVOT and self.saga.root.ending is None
+        scheduled = scheduled_draft_note(self.saga, self.now_ms) if is_written else ""
+        return (*filter(None, [scheduled]), *article_warnings(self.saga))
 
     def page_differs(self) -> bool:
         return page_check(self.saga) in ("cached", "altered", "differs", "not_redirected", DESCRIPTION_DROPPED)
@@ -278,7 +290,7 @@ def _approver_notes(saga: SagaState) -> tuple[str, ...]:
     notes = [*_shown_to_approver(saga, "visibility_change"), *_shown_to_approver(saga, "visibility")]
     if corrected := corrected_fields(latest_revision(saga)):
         names = list_first([name.replace("_", " ") for name in corrected], _CORRECTED_NAMED_MAX)
-        notes.append(f"It includes changes that an editor made to the draft: {names}.")
+        notes.append(Remark(f"It includes changes that an editor made to the draft: {names}."))
     if not saga.root.is_terminal and (duplicate := public_duplicate(saga)):
         notes.append(duplicate)
     return tuple(notes)
@@ -389,6 +401,7 @@ def article_warnings(saga: SagaState) -> tuple[str, ...]:
                 (
                     page,
                     kept_draft_note(saga),
+                    kept_pictures_note(saga),
                     *_approver_notes(saga),
                     *rendering_losses(saga),
                     description,

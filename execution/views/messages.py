@@ -107,6 +107,7 @@ class MessageFacts:
     outage: str = ""
     wording: StatusWording | None = None
     is_running: bool = False
+    now_ms: int | None = None
 
 
 def _name_steps(saga: SagaState, names: Iterable[str], separator: str = ", ") -> str:
@@ -115,9 +116,9 @@ def _name_steps(saga: SagaState, names: Iterable[str], separator: str = ", ") ->
     return in_plain_words(listed) if saga.root.object_kind == ARTICLE else listed
 
 
-def presenter_of(saga: SagaState, wording: StatusWording | None = None) -> Presenter:
+def presenter_of(saga: SagaState, wording: StatusWording | None = None, now_ms: int | None = None) -> Presenter:
     """Return the presenter for the saga's kind of object."""
-    return (ArticlePresenter if saga.root.object_kind == ARTICLE else Presenter)(saga, wording)
+    return (ArticlePresenter if saga.root.object_kind == ARTICLE else Presenter)(saga, wording, now_ms)
 
 
 def say_to_user(saga: SagaState, told: MessageFacts) -> str:
@@ -127,7 +128,7 @@ def say_to_user(saga: SagaState, told: MessageFacts) -> str:
 
 def status_message(saga: SagaState, told: MessageFacts) -> StatusMessage:
     """Describe the command in sentences that are each true on their own."""
-    presenter = presenter_of(saga, told.wording)
+    presenter = presenter_of(saga, told.wording, told.now_ms)
     if not saga.root.is_terminal:
         return _unfinished_message(presenter, told)
     finding = _LOOK if any(review.closed_at_ms is None for review in saga.reviews) else ""

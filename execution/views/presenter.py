@@ -30,8 +30,9 @@ class Presenter:
     revision_is_repeat = True
     """Whether a new version of an object that already succeeded must name that command in `repeat_of`."""
 
-    def __init__(self, saga: SagaState, wording: StatusWording | None = None) -> None:
+    def __init__(self, saga: SagaState, wording: StatusWording | None = None, now_ms: int | None = None) -> None:
         self.saga = saga
+        self.now_ms = now_ms
         self.wording = wording
 
     def name(self) -> str:

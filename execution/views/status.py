@@ -460,13 +460,13 @@ def build_status(
     """
     root = saga.root
     summary = summarize_saga(saga, definition, standing)
-    presenter = presenter_of(saga, wording)
+    presenter = presenter_of(saga, wording, now_ms)
     waiting = waiting_for(saga, summary, raised, definition)
     takes_down = definition is not None and definition.takes_down
     problems = () if takes_down else presenter.problems(findings)
     message_facts = _message_facts(saga, summary, definition, standing, waiting, problems)
     is_running = now_ms is not None and is_pivot_running(saga, now_ms)
-    message_facts = replace(message_facts, wording=wording, is_running=is_running)
+    message_facts = replace(message_facts, wording=wording, is_running=is_running, now_ms=now_ms)
     failures = failure_sentences(saga)
     message = status_message(saga, message_facts).with_failures(*failures)
 

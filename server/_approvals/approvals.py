@@ -44,20 +44,20 @@ from execution.store._objects.same_values import unknown_with_same_values
 from execution.store._reads.rechecks import find_recheck
 from execution.store.connection import Connection
 from execution.text._phrases import Timestamp, phrase
-from execution.views._kept_drafts import earlier_kept_drafts, public_duplicate
+from execution.views._kept_drafts import earlier_kept_drafts
 from execution.views._plans.groups import load_group
 from execution.views._results.tool_calls import undeclared_arguments
 from execution.views.deadline import approve_by_ms
 from execution.views.status import approval_view
 from server._access.operation_errors import explain_refusals
 from server._approvals.blockers import blockers_of, read_authorization_problem
+from server._approvals.draft_check import read_draft_notice, refuse_if_draft_blocks
 from server._approvals.live_article import read_live_article, read_referenced_text, with_revision
 from server._approvals.notes import approval_notes
 from server._approvals.plan_screen import PlanApprovalScreen
 from server._approvals.recent_calls import RECENT_CALLS_MAX, RECENT_MS, each_with_recent_calls, with_recent_calls
 from server._approvals.related_requests import same_values_caution
 from server._approvals.request import (
-    DUPLICATE_HEADING,
     FOR_MACHINES,
     REVERTED_HEADING,
     SHOWN_SEPARATELY,
@@ -199,7 +199,8 @@ def _with_advice(
     if SAME_VALUES_AS in screen.subject:
         screen = replace(screen, same_values=same_values_caution(conn, saga))
     if "tags" in screen.subject:
-        screen = replace(screen, kept_drafts=earlier_kept_drafts(conn, saga.root))
+        draft = read_draft_notice(conn, saga, at.clock.now_ms())
+        screen = replace(screen, draft=draft, kept_drafts=earlier_kept_drafts(conn, saga.root))
     if _concerns_copies(at, screen):
         from server._approvals.step_cautions import step_cautions  # most sites have no added steps
 
@@ -222,7 +223,6 @@ def _correction_cautions(at: Installation, conn: Connection, screen: RequestScre
 
     changes = read_editor_changes(at, conn, saga)
     cautions = {
-        DUPLICATE_HEADING: list(filter(None, [public_duplicate(saga)])),
         REVERTED_HEADING: reverted_changes(at, conn, screen) if has_earlier else [],
         "The structured data lacks the editor's changes": outdated_structured_data(changes, screen.proposed),
     }
@@ -315,6 +315,8 @@ async def approve(
         check_run_time(at, shown, run_at_ms)
     _check_key_approves(settings, name, bare_signature)
     await _check_same_call_is_settled(at, shown.saga)
+    if shown.draft and shown.draft.blocks_approval:
+        await refuse_if_draft_blocks(at, shown.saga, PERSON + name)
     record_emergency = None
     if emergency_reason:
         # This commits with the approval, so a crash cannot leave an emergency approval without its review.

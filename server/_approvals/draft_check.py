@@ -6,14 +6,19 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final
 
+from _remit.error_codes import ErrorCode
 from execution.bus._signals import NEW_READ
 from execution.core._editor_changes import REVISED
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import Phase
 from execution.store._fleet.absence import is_worker_running
 from execution.store._reads import reads
+from execution.store._reads.draft_states import find_draft_state
 from execution.store._reads.rechecks import find_recheck, request_recheck
+from execution.store.connection import Connection
 from execution.store.errors import StoreError
+from execution.views._draft_states import DraftNotice, draft_notice
+from server.exits import CommandFailed
 from server.installation import Installation
 
 _CLAIM_WAIT_S: Final = 1.0
@@ -61,6 +66,26 @@ async def check_draft(at: Installation, saga: SagaState, operator: str) -> bool:
     except StoreError:  # the page is still useful
         return False
     return await _wait_until(has_request, _RENEWAL_WAIT_S) and was_read
+
+
+def read_draft_notice(conn: Connection, saga: SagaState, now_ms: int) -> DraftNotice | None:
+    """Describe the state in which a worker last found the waiting draft, unless it was ordinary."""
+    if not editable_draft_id(saga):
+        return None
+    return draft_notice(saga, find_draft_state(conn, saga.root.command_id, now_ms))
+
+
+async def refuse_if_draft_blocks(at: Installation, saga: SagaState, operator: str) -> None:
+    """Raise CommandFailed if an approval could only end in a review. The editor may just have changed that."""
+    await check_draft(at, saga, operator)
+    notice = await at.store.read(lambda conn: read_draft_notice(conn, saga, at.clock.now_ms()))
+    if notice and notice.blocks_approval:
+        raise blocked_by_draft(notice)
+
+
+def blocked_by_draft(notice: DraftNotice) -> CommandFailed:
+    """Return the error for an approval that the draft's state does not allow."""
+    return CommandFailed(ErrorCode.DRAFT_CHANGED, f"Nothing was approved. {notice.heading}.", notice.text_with_url)
 
 
 async def _read_draft(at: Installation, saga: SagaState, operator: str) -> bool:

@@ -16,6 +16,7 @@ from execution.store._reads import reads
 from execution.store._reads.rechecks import find_recheck, found_change, request_recheck
 from execution.store.errors import StoreError
 from server._approvals.approvals import load_pending_approval
+from server._approvals.draft_check import check_draft, editable_draft_id
 from server._approvals.notes import approval_notes, is_too_outdated_to_run
 from server._approvals.request import CustomApprovalScreen, RequestScreen
 from server.exits import CommandFailed
@@ -32,6 +33,7 @@ _TERMINAL: Final = "terminal"
 """Who asks, because showing a proposal needs no operator's key."""
 _NOT_COMPARED: Final = "Remit could not check just now whether these changes are still current. Is `remit up` running?"
 _STILL_COMPARING: Final = "Remit is still checking whether these changes are current. It checks again before it writes."
+_DRAFT_NOT_READ: Final = "Remit could not read the draft just now, so this may lack changes made in WordPress."
 _NOT_READ: Final = (
     "Remit could not read the system just now to check whether these changes are still current. "
     "It checks again before it writes."
@@ -67,6 +69,8 @@ def _next_recheck_ms(last: reads.ReadRecord) -> int:
 
 async def with_current_notes(installation: Installation, shown: RequestScreen) -> RequestScreen:
     """Compare a proposal for a terminal, which cannot update itself later and so must say if no answer came."""
+    if editable_draft_id(shown.saga):
+        return await _with_current_draft(installation, shown)
     if not isinstance(shown, CustomApprovalScreen) or not shown.can_be_outdated():
         return shown
     if runs_in_batches(shown.saga):  # its approval sets limits, and does not depend on the present values
@@ -78,6 +82,20 @@ async def with_current_notes(installation: Installation, shown: RequestScreen) -
         problem = await _wait_for_result(installation, root, _TERMINAL_WAIT_S)
     notes = await store.read(lambda conn: approval_notes(conn, shown.saga, clock.now_ms(), installation.config))
     return replace(shown, notes=(*notes, problem) if problem else notes)
+
+
+async def _with_current_draft(installation: Installation, shown: RequestScreen) -> RequestScreen:
+    """Load the request again once the draft has been read, because an editor's changes replace it."""
+    if not await installation.store.read(lambda conn: workers.live_workers(conn, installation.clock.now_ms())):
+        return shown
+    was_read = await check_draft(installation, shown.saga, _TERMINAL)
+    shown = await load_pending_approval(installation, shown.approval.root_id)
+    notes = [*shown.notes]
+    if shown.draft and not shown.draft.is_risk:  # a risk is among the cautions
+        notes.append(f"{shown.draft.heading}. {shown.draft.text}")
+    if not was_read:
+        notes.append(_DRAFT_NOT_READ)
+    return replace(shown, notes=tuple(notes))
 
 
 async def recheck_selection(installation: Installation, command_ids: Sequence[str], operator: str = _TERMINAL) -> None:
@@ -92,7 +110,11 @@ async def recheck_selection(installation: Installation, command_ids: Sequence[st
             return
         with suppress(CommandFailed):  # someone has just decided it
             shown = await load_pending_approval(installation, command_id)
-            if isinstance(shown, CustomApprovalScreen) and shown.can_be_outdated():
+            if editable_draft_id(shown.saga):
+                with suppress(TimeoutError):
+                    async with asyncio.timeout_at(until_s):
+                        await check_draft(installation, shown.saga, operator)
+            elif isinstance(shown, CustomApprovalScreen) and shown.can_be_outdated():
                 await recheck_diff(installation, shown.saga.root, operator, wait=True)
                 await _wait_for_result(installation, shown.saga.root, until_s - loop.time())
 

@@ -17,6 +17,7 @@ from execution.core._calls.shown_values import is_on_request
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import undoes
 from execution.core._decisions.schedules import RENEWS_UNTIL
+from execution.core._draft_state import DraftState
 from execution.core._editor_changes import SCHEDULE
 from execution.core._plans.groups import Reversibility
 from execution.core._plans.same_finding import has_only_own_fields
@@ -38,6 +39,7 @@ from server.agent_api.results import format_time
 
 if TYPE_CHECKING:
     from execution.sagas.publishing._content.inline_images import InlineImage
+    from execution.views._draft_states import DraftNotice
     from server._approvals.added_steps import StepsView
     from server._approvals.search_view import SearchView
 
@@ -186,10 +188,9 @@ _TAKE_OVER_HEADING: Final = "Overwrites content that Remit did not create"
 LOST_TEXT_HEADING: Final = "Removes much of a text"
 MAYBE_SENT_HEADING: Final = _CAUTIONS["earlier_copies"]
 OUTDATED_STEP_HEADING: Final = "Sends an outdated version of the article"
-DUPLICATE_HEADING: Final = "A duplicate is public"
+CORRECTED_HEADING: Final = "Includes an editor's changes to the draft"
 REVERTED_HEADING: Final = "Reverts or drops a person's correction"
 GRAVE_HEADINGS: Final = (
-    DUPLICATE_HEADING,
     REVERTED_HEADING,
     MAYBE_SENT_HEADING,
     OUTDATED_STEP_HEADING,
@@ -256,6 +257,8 @@ class RequestScreen:
     """The time that was chosen for an earlier request. An approval keeps it, unless the approver says otherwise."""
     can_be_undone: bool = False
     """Set by `with_undo_outlook`."""
+    draft: DraftNotice | None = None
+    """The state of an article's draft in WordPress, if someone has changed it."""
 
     @property
     def title(self) -> str:
@@ -301,6 +304,8 @@ class RequestScreen:
     @property
     def draft_url(self) -> str:
         """Where the site shows the draft in its theme. It is empty unless the draft was found to be harmless."""
+        if self.draft and self.draft.state in (DraftState.TRASHED, DraftState.DELETED):
+            return ""
         baseline = self.subject.get("baseline") or {}
         url = str(baseline.get("preview"))
         return url if baseline.get("harmless") is True and url.startswith(("https://", "http://")) else ""
@@ -483,6 +488,8 @@ class ApprovalScreen(RequestScreen):
         """Return what the approver must not overlook, by heading."""
         found = {heading: list(self.subject.get(name) or ()) for name, heading in _CAUTIONS.items()}
         found[_CAUTIONS["search_risks"]] = list(map(reworded_for_people, found[_CAUTIONS["search_risks"]]))
+        if self.draft and self.draft.is_risk:
+            found[self.draft.heading] = [self.draft.text_with_url]
         found |= self.unsigned_cautions
         found |= self.step_risks()
         found |= self._content_cautions()
@@ -490,9 +497,7 @@ class ApprovalScreen(RequestScreen):
         if self.subject.get("target", {}).get("mode") == "take_over":
             found[_TAKE_OVER_HEADING] = [self.subject.get("replaces", {}).get("title", self.slug)]
         if changed := self.subject.get("revision", {}).get("changed"):
-            found["Includes an editor's changes to the draft"] = [
-                _NOT_KEPT.get(name) or field_label(name) for name in changed
-            ]
+            found[CORRECTED_HEADING] = [_NOT_KEPT.get(name) or field_label(name) for name in changed]
         found["May lack an editor's changes to an earlier draft"] = list(self.kept_drafts)
         found[LOST_TEXT_HEADING] = list(self._describe_lost_text())
         found["Removed from the live article"] = [*self._describe_removals(), *self._removed_structured_data()]

@@ -15,6 +15,7 @@ from execution.core.states import AttemptCause, AttemptSettlement, CommandKind, 
 from execution.proposal import CommandView
 from execution.text._phrases import for_people, join_phrases, phrase, timestamp
 from execution.text._plurals import list_first
+from execution.views._draft_states import scheduled_draft_note
 from execution.views._kept_drafts import public_draft_url, public_duplicate
 from execution.views._plans.groups import CallState
 from execution.views._step_titles import reviewed_title
@@ -79,7 +80,13 @@ class ReviewBriefing:
 async def load_briefing(at: Installation, case: ReviewCase, view: CommandView) -> ReviewBriefing:
     """Sum up the case. `view` is the status of its command."""
     main_change = await find_status(at, view.step_of) if view.step_of else view
-    live = (_describe_main_change(case, main_change), _describe_step_result(case), _describe_finished_steps(case))
+    scheduled = scheduled_draft_note(case.saga, at.clock.now_ms())
+    live = (
+        _describe_main_change(case, main_change),
+        scheduled,
+        _describe_step_result(case),
+        _describe_finished_steps(case),
+    )
     return ReviewBriefing(
         title=await at.store.read(lambda conn: reviewed_title(conn, case.saga)),
         planned=_describe_planned(case, view),

@@ -27,6 +27,7 @@ from execution.store._approvals import orphans
 from execution.store._commands import registry
 from execution.store._objects.search import OPEN
 from execution.text._phrases import for_people
+from execution.views._draft_states import public_draft_label
 from execution.views._stops.cancellation import describe_cancellation
 from execution.views.causes import causes_of
 from execution.views.review_case import load_review_case
@@ -36,7 +37,7 @@ from server._access.freezes import describe_scope, restrictions_blocking
 from server._access.signing import recent_acts_json
 from server._approvals import approvals
 from server._approvals.diff import GONE, edited_fields, read_text
-from server._approvals.draft_check import check_draft, is_being_renewed
+from server._approvals.draft_check import check_draft, is_being_renewed, read_draft_notice
 from server._approvals.live_article import live_article
 from server._approvals.new_preview import can_unguard_changes, new_preview_obstacle
 from server._approvals.notes import approval_notes
@@ -166,6 +167,8 @@ async def command_page(visit: OperatorRequest) -> Response:
         changes=await _diffs_of_edit(visit, shown) if shown and visit.active else {},
         cancellation=await visit.at.store.read(lambda conn: describe_cancellation(conn, saga.root)),
         editing=draft_editing(visit, shown),
+        draft=await visit.at.store.read(lambda conn: read_draft_notice(conn, saga, visit.now_ms)),
+        draft_label=public_draft_label(saga),
         in_plan=link_of(saga.root),
         undoes=undoes(saga.root),
         undo_obstacle=await undo_offer(visit, saga.root),
@@ -212,11 +215,15 @@ async def approval_page(visit: OperatorRequest) -> Response:
     if visit.active:  # a refresh does not show the steps
         shown = with_undo_outlook(visit.at, shown)
     obstacle = approval_obstacle(visit, shown.saga, shown.approval)
+    draft_heading = shown.draft.heading if shown.draft else ""
+    if shown.draft and shown.draft.blocks_approval:
+        obstacle = f"{draft_heading}, so this cannot be approved now."
     outdated = await is_outdated(visit.at, shown)
     inbox = await load_attention(visit)
+    version = f"{shown.approval.approval_id} {shown.approval.content_hash} {bool(obstacle)} {draft_heading}"
     news = {
         # A colleague's first approval leaves the version as it is, because this person still signs the same text.
-        "version": f"{shown.approval.approval_id} {shown.approval.content_hash} {bool(obstacle)}",
+        "version": version.rstrip(),
         "shown": shown,
         "view": view,
         "outdated": outdated,

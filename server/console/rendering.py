@@ -19,7 +19,9 @@ from execution.core._person import agent_with_person, person_of, requester_of, u
 from execution.core._plans.step_runs import kind_label
 from execution.core.command import Command
 from execution.policy._permissions import Action
+from execution.text._phrases import Remark
 from execution.text.invisible_chars import escape_invisible
+from execution.views._kept_drafts import was_left_in_place
 from execution.views._stops.change_requests import NO_REASON
 from execution.views.causes import explain_transport_error
 from execution.views.objects import ArticleState
@@ -153,7 +155,9 @@ _TEMPLATES.filters |= {
     "who": wording.display_name,
     "took": wording.format_short_duration,
 }
+_TEMPLATES.tests["remark"] = lambda text: isinstance(text, Remark)
 _TEMPLATES.globals |= {
+    "was_left_in_place": was_left_in_place,
     "ArticleState": ArticleState,
     "is_exception": is_exception,
     "says_no_rule_exists": says_no_rule_exists,

@@ -1,6 +1,8 @@
 """Renews an approval request when an editor changes its draft, so that the approver sees the current text.
 
-This only saves a second approval. The engine makes the same check before it publishes.
+The same read records the draft's state for the inbox, such as unsaved changes or a schedule.
+
+The renewal only saves a second approval. The engine makes the same check before it publishes.
 """
 
 from __future__ import annotations
@@ -62,5 +64,5 @@ async def _check_waiting_drafts(
     for root in waiting:
         if definition := at.catalog.find(root.command_type, root.definition_version):
             with suppress(Stale):  # the command changed meanwhile; a later run checks it again
-                await renew_if_revised(at.store, observer, definition, root.command_id)
+                await renew_if_revised(at.store, observer, at.catalog, definition, root.command_id)
     return following

@@ -64,7 +64,7 @@ async def _recheck_draft(env: WorkerContext, definition: SagaDefinition[Ports], 
     observer = Observer(performer=env.performer, clock=env.clock, pace=env.pace, installation=env.installation)
     for _ in range(_DRAFT_TRIES):
         with suppress(Stale, SystemPaused):  # it was signed just now, or the site is down
-            if await renew_if_revised(env.store, observer, definition, root_id, waits=True):
+            if await renew_if_revised(env.store, observer, env.catalog, definition, root_id, waits=True):
                 return {"result": UNCHANGED}
         await asyncio.sleep(_DRAFT_RETRY_S)
     return _UNKNOWN

@@ -37,6 +37,7 @@ from execution.sagas.publishing._planning.plan import (
     publishing_policy_hash,
     risk_minimum,
 )
+from execution.sagas.publishing._site.draft_state import read_draft_state
 from execution.sagas.publishing._site.links import CHECK_SITE_LINKS
 from execution.sagas.publishing._site.search.field_effects import warnings_for_plans
 from execution.sagas.publishing._site.take_over import check_take_over
@@ -199,6 +200,7 @@ def publish_intent(settings: PublishSettings) -> CatalogEntry:
         undo=ArticleUndo(),
         learned_warnings=warnings_for_plans,
         written_values=read_article_values,
+        draft_state=read_draft_state,
         in_group=EDITS_IN_GROUPS,
     )
 

@@ -219,22 +219,23 @@ def _approve_one(
     run_at: str | None,
 ) -> None:
     from server._approvals import approvals
-    from server._approvals.recheck import is_outdated, with_current_notes
+    from server._approvals.recheck import is_outdated
     from server._approvals.run_time import run_time_to_sign
     from server._rules.rules import store_rule
     from server.cli._approvals.approve_similar import render_offer, similar_rule
     from server.cli._approvals.outcome import show_outcomes
     from server.cli._approvals.view import approval_flags, render_decision_commands
 
+    output, is_shown = Output(as_json), show or content_hash is None
+
     async def run_approve_one(at: Installation) -> None:
-        output = Output(as_json)
-        shown = await approvals.load_pending_approval(at, command)
+        shown = await _load_request(at, command, is_shown=is_shown)
         run_at_ms = run_time_to_sign(at, shown, run_at)
         similar = await similar_rule(at, shown) if allow_similar else None
-        if show or content_hash is None:
-            shown = await with_current_notes(at, shown)
+        if is_shown:
             outdated = await is_outdated(at, shown)
-            asks = not (show or as_json or outdated) and on_terminal()
+            refusal = _refusal_to_approve(shown, command, is_outdated=outdated)
+            asks = not (show or as_json or refusal) and on_terminal()
             options = _quoted_options(at.config, home, operator_key)
             follows = (
                 []
@@ -249,8 +250,8 @@ def _approve_one(
                 output.show(document, *screen, *follows)
             if show:
                 return
-            if outdated:
-                raise _out_of_date(command)
+            if refusal:
+                raise refusal
             if not asks:
                 signed = " ".join([*options, *approval_flags(allow_similar=allow_similar, run_at=run_at)])
                 raise _hash_needed(command, shown.approval.content_hash, signed)
@@ -274,6 +275,23 @@ def _not_confirmed(command: str, code: str) -> CommandFailed:
     if code:
         return CommandFailed("not_confirmed", f"Nothing was approved, because you did not type {code}.", fix)
     return CommandFailed("not_confirmed", "Nothing was approved, because you did not answer yes.", fix)
+
+
+async def _load_request(at: Installation, command: str, *, is_shown: bool) -> RequestScreen:
+    """A request that is shown is first compared with its system."""
+    from server._approvals import approvals
+    from server._approvals.recheck import with_current_notes
+
+    shown = await approvals.load_pending_approval(at, command)
+    return await with_current_notes(at, shown) if is_shown else shown
+
+
+def _refusal_to_approve(shown: RequestScreen, command: str, *, is_outdated: bool) -> CommandFailed | None:
+    from server._approvals.draft_check import blocked_by_draft
+
+    if shown.draft and shown.draft.blocks_approval:
+        return blocked_by_draft(shown.draft)
+    return _out_of_date(command) if is_outdated else None
 
 
 def _out_of_date(command: str) -> CommandFailed:

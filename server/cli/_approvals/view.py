@@ -305,13 +305,16 @@ def render_decision_commands(
     approval, source = shown.approval, "the HTML and " if shown.proposed else ""
     approve = [f"remit approve {approval.root_id}", f"--hash {approval.content_hash}", *options]
     approve += approval_flags(allow_similar=allow_similar, run_at=run_at)
+    heading = "To approve exactly this:"
     if is_outdated:
-        approve = [f"remit approve {approval.root_id} --preview-again", *options]
+        heading, approve = "To preview it again:", [f"remit approve {approval.root_id} --preview-again", *options]
+    elif shown.draft and shown.draft.blocks_approval:
+        heading, approve = "It cannot be approved now. To check again:", [f"remit approve {approval.root_id}", *options]
     reject = [f"remit reject {approval.root_id}", "--because other --reason 'what is wrong'", *options]
     folded = [" \\\n    ".join(words) for words in (approve, reject)]
     is_from_agent = describe_proposer(shown.saga.root).startswith("agent:")
     return [
-        text_line("To preview it again:" if is_outdated else "To approve exactly this:", "bold"),
+        text_line(heading, "bold"),
         text_line(f"  {folded[0]}"),
         text_line("To reject (`remit reject --help` lists the reasons):", "bold"),
         text_line(f"  {folded[1]}"),

@@ -14,6 +14,7 @@ from capabilities.keys import APPROVAL_DOMAIN
 from execution.core._calls.signed_changes import UNKNOWN
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import undoes
+from execution.core._editor_changes import corrected_fields, latest_revision
 from execution.core.command import Command
 from execution.proposal import ApprovalView, CallView, CommandView
 from execution.store._batches.lockstep import read_each
@@ -59,6 +60,11 @@ class QueueItem:
         return [] if isinstance(self.shown, PlanApprovalScreen) else risks_of(self.shown)
 
     @property
+    def is_corrected(self) -> bool:
+        """Whether it is an article whose draft an editor has corrected."""
+        return is_corrected(self.shown)
+
+    @property
     def approval(self) -> ApprovalView:
         """The approvals given so far."""
         return approval_view(self.shown.saga)
@@ -71,6 +77,11 @@ class _ListedRequest:
     shown: approvals.RequestScreen
     is_outdated: bool
     revision: RevisionComparison | None
+
+
+def is_corrected(shown: approvals.RequestScreen) -> bool:
+    """Whether the request includes an editor's corrections."""
+    return bool(corrected_fields(latest_revision(shown.saga)))
 
 
 def sequence_of(root: Command) -> str:
@@ -184,16 +195,24 @@ def _exclusion_reason(visit: OperatorRequest, request: _ListedRequest, change: C
     if isinstance(shown, approvals.CustomApprovalScreen) and (summary := summarize_call(shown)).has_unshown:
         return f"{summary.counts} This list cannot show them all."
     if not change and shown.needs_own_page():
-        headings = [f"{risk.heading}." for risk in risks_of(shown)]
-        if (added := shown.added_steps()) and added.has_final_step:
-            headings.append("One of its steps cannot be recalled.")
-        return " ".join(headings) or "It has details that this list cannot show."
+        return _reasons_for_own_page(shown)
     others = (rows for heading, rows in shown.sections().items() if heading not in ("Arguments", "Steps"))
     size = sum(len(name) + len(text) for rows in others for name, text in rows) + (change.size if change else 0)
     if size > ARGUMENT_CHARS_MAX or (shown.live and shown.has_shortened_diff()):
         return "It is too long for this list."
     revision = request.revision
     return f"An earlier version was {revision.decision}." if revision and revision.same_object else ""
+
+
+def _reasons_for_own_page(shown: approvals.RequestScreen) -> str:
+    headings = [f"{risk.heading}." for risk in risks_of(shown)]
+    if shown.draft:
+        headings.insert(0, f"{shown.draft.heading}.")
+    if is_corrected(shown):
+        headings.append("It was corrected in WordPress.")
+    if (added := shown.added_steps()) and added.has_final_step:
+        headings.append("One of its steps cannot be recalled.")
+    return " ".join(headings) or "It has details that this list cannot show."
 
 
 async def selected_views(

@@ -11,14 +11,16 @@ from server._approvals.call_summary import summarize_call
 from server._approvals.plan_screen import PlanApprovalScreen
 from server._approvals.request import (
     ADDITIONS_HEADING,
+    CORRECTED_HEADING,
     GRAVE_HEADINGS,
     WARNING_HEADING,
     CustomApprovalScreen,
     RequestScreen,
 )
 
-_SHOWN_ELSEWHERE: Final = ("Point of no return", "Warnings", ADDITIONS_HEADING)
-"""A plan's highlights have the first two. Many plugins add to every post, so the third is only a note."""
+_SHOWN_ELSEWHERE: Final = ("Point of no return", "Warnings", ADDITIONS_HEADING, CORRECTED_HEADING)
+"""A plan's highlights have the first two. The others are only notes: many plugins add to every post, and an editor's
+correction is no risk."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,6 +37,8 @@ def risks_of(request: RequestScreen) -> list[Risk]:
     """Return the risks, worst first. An ordinary change has none."""
     risks = _risks_of_changes(request)
     for heading, texts in request.cautions().items():
+        if request.draft and heading == request.draft.heading:  # pages show it apart, with its link
+            continue
         if heading == WARNING_HEADING:  # the box itself has this heading
             risks.append(Risk(texts=texts))
         elif heading not in _SHOWN_ELSEWHERE:
@@ -50,7 +54,11 @@ def notes_of(request: RequestScreen) -> list[str]:
         summary = summarize_call(request)
         above = {*summary.doubts, *summary.exceptions, *summary.overview}
         return [text for text in (*summary.notes, *summary.patterns) if text not in above]
-    return [f"{ADDITIONS_HEADING}: {text}" for text in request.cautions().get(ADDITIONS_HEADING, ())]
+    cautions = request.cautions()
+    notes = [f"{ADDITIONS_HEADING}: {text}" for text in cautions.get(ADDITIONS_HEADING, ())]
+    if corrected := cautions.get(CORRECTED_HEADING):
+        notes.append(f"{CORRECTED_HEADING}: {'; '.join(corrected)}")
+    return notes
 
 
 def _risks_of_changes(request: RequestScreen) -> list[Risk]:

@@ -9,7 +9,7 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
-from execution.text._phrases import OffPage, StepName, Timestamp, for_people, join_phrases, parts_of
+from execution.text._phrases import Link, OffPage, StepName, Timestamp, for_people, join_phrases, parts_of
 from server._approvals.stored_wording import reworded_for_people
 from server.console._layout import wording
 
@@ -31,9 +31,15 @@ def render_timestamp(text: str | None) -> Markup:
     )
 
 
-def render_message(text: str) -> Markup:
-    """Render one of Remit's messages by its parts. What is not marked may be a user's text, and stays as it is."""
-    return Markup().join(map(_render_part, parts_of(for_people(text))))
+def render_message(text: str, *, links: bool = True) -> Markup:
+    """Render one of Remit's messages by its parts. What is not marked may be a user's text, and stays as it is.
+
+    A message that stands inside a link cannot have `links` of its own.
+    """
+    parts = parts_of(for_people(text))
+    if not links:
+        parts = tuple(str(part) if isinstance(part, Link) else part for part in parts)
+    return Markup().join(map(_render_part, parts))
 
 
 def render_warning(text: str) -> Markup:
@@ -42,7 +48,7 @@ def render_warning(text: str) -> Markup:
 
 
 def _render_part_with_code(part: str) -> Markup:
-    if isinstance(part, (OffPage, StepName, Timestamp)):
+    if isinstance(part, (Link, OffPage, StepName, Timestamp)):
         return _render_part(part)
     return wording.render_with_code(reworded_for_people(part))
 
@@ -51,6 +57,8 @@ def _render_part(part: str) -> Markup:
     match part:
         case OffPage():
             return Markup()
+        case Link():
+            return wording.render_link(part)
         case StepName():
             return wording.render_untrusted(f"“{wording.step_label(part)}”")
         case Timestamp():

@@ -26,6 +26,7 @@ from execution.ports._categories import PRIMARY_CATEGORY
 from execution.ports._post_fields import VISIBILITY, changed_fields
 from execution.ports._search import DEFAULTS
 from execution.sagas.publishing._content.pictures import library_label
+from execution.sagas.publishing._site.draft_state import accepts_draft_status
 from execution.sagas.publishing._site.search.guard import REPORTED, current_values, recorded_stamps
 from execution.sagas.publishing._site.target import NEW_POST, rebased_version, resolved_params, site_of
 from execution.sagas.publishing.params import DRAFT, PublishParams, artifact_ref, new_tags, status_of
@@ -45,7 +46,7 @@ async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any
     values = await site.field_values(post_id=draft.resource_id)
     if isinstance(values, CannotTell):
         return context.revision if values.code == ErrorCode.GONE else values
-    if values["status"] not in ("draft", "pending", status_of(context) if params.mode in NEW_POST else "publish"):
+    if not accepts_draft_status(context, values["status"]):
         return context.revision
     search_stamps = recorded_stamps(context, DRAFT)
     values = {**values, **await current_values(site, draft.resource_id, search_stamps)}

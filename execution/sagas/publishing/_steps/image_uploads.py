@@ -1,6 +1,6 @@
 """Steps that upload an image before the draft that uses it, and delete it if the saga is compensated.
 
-Anyone who knows the URL can read a media library file before the article is approved. Each image has its own step and
+Anyone can list and read the media library's files before the article is approved. Each image has its own step and
 marker, and is reconciled separately. If a gate found the image in the library, the step writes and deletes nothing.
 """
 
@@ -21,8 +21,8 @@ from execution.core.states import EffectClass, ResendPolicy
 from execution.ports import Image, MediaLibrary, Ports
 from execution.sagas.publishing._content.pictures import NOT_UPLOADED, Picture, picture_in_slot
 from execution.sagas.publishing._site.deleted_posts import accept_missing_with_receipt
-from execution.sagas.publishing._steps.kept_drafts import kept_draft_result, was_kept
-from execution.sagas.publishing._steps.wordpress import DRAFT, SYSTEM, TRASH_DRAFT
+from execution.sagas.publishing._steps.kept_drafts import is_draft_public, kept_draft_result, was_kept
+from execution.sagas.publishing._steps.wordpress import DRAFT, SYSTEM, TRASH_DRAFT, site_of
 from execution.sagas.publishing.params import INLINE_IMAGE, article_resource, artifact_ref, step_marker
 from execution.text._images import INLINE_IMAGES_MAX
 
@@ -173,6 +173,9 @@ class ImageUpload:
             return kept_draft_result(image)
         own_draft_remains = DRAFT in context.receipts and TRASH_DRAFT not in context.receipts
         if isinstance(seen, Foreign) and seen.code == ErrorCode.IN_USE and own_draft_remains:
+            # The draft has a review, and one more for each picture would ask the same question.
+            if not context.unproven and await is_draft_public(site_of(ports, context), context.receipts[DRAFT]):
+                return kept_draft_result(image)
             return CannotTell(code=ErrorCode.IN_USE)
         return accept_missing_with_receipt(seen, context, self.compensation_name)
 

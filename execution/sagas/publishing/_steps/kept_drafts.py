@@ -9,11 +9,15 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from _remit.error_codes import ErrorCode
+from execution.core._draft_state import ADMIN_URL, UNSAVED, DraftState
 from execution.core.command import StepContext
 from execution.core.kinds import DRAFT_KEPT
-from execution.core.outcomes import Foreign, LookupResult, Present, Receipt
+from execution.core.outcomes import Absent, CannotTell, Foreign, LookupResult, Present, Receipt
+from execution.ports import WordPress
+from execution.sagas.publishing._site.draft_state import admin_url_of, unsaved_work
 
-_NEVER_PUBLIC: Final = ("draft", "pending", "private")
+_PUBLIC: Final = (DraftState.PUBLISHED, DraftState.SCHEDULED)
 """A scheduled draft would go live without approval, so it still needs a review."""
 
 
@@ -34,4 +38,33 @@ def keep_if_edited(seen: LookupResult, context: StepContext, draft: Receipt) -> 
         return seen
     now = seen.receipt.data
     is_current = str(now.get("modified_gmt")) >= str(draft.data.get("modified_gmt"))
-    return kept_draft_result(seen.receipt) if is_current and now.get("status") in _NEVER_PUBLIC else seen
+    return kept_draft_result(seen.receipt) if is_current and now.get("status") not in _PUBLIC else seen
+
+
+async def keep_if_worked_on(site: WordPress, seen: LookupResult, context: StepContext, draft: Receipt) -> LookupResult:
+    """Decide whether a draft that is about to be removed stays, because of saved or unsaved work."""
+    if "stamps" not in draft.data:
+        return seen
+    if isinstance(seen, Foreign) and seen.receipt is not None and seen.receipt.data.get("status") in _PUBLIC:
+        return replace(seen, receipt=_with_data(seen.receipt, ADMIN_URL, admin_url_of(site)))
+    if not isinstance(seen, Absent) or seen.receipt is None:
+        return keep_if_edited(seen, context, draft)
+    # WordPress stores another user's autosave beside the draft, whose version stays the same.
+    autosave = await unsaved_work(site, draft.resource_id)
+    if autosave is None or isinstance(autosave, CannotTell):
+        return autosave or seen
+    if context.unproven:
+        return Foreign(code=ErrorCode.CHANGED, receipt=seen.receipt)
+    return kept_draft_result(_with_data(seen.receipt, UNSAVED, True))
+
+
+async def is_draft_public(site: WordPress, draft: Receipt) -> bool:
+    """Whether the draft is known to be public or scheduled, so that readers need its pictures."""
+    if "stamps" not in draft.data:
+        return False
+    seen = await site.read(post_id=draft.resource_id)
+    return isinstance(seen, Present) and seen.receipt.data.get("status") in _PUBLIC
+
+
+def _with_data(receipt: Receipt, name: str, value: str | bool) -> Receipt:
+    return replace(receipt, data={**receipt.data, name: value})

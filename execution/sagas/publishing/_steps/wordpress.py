@@ -44,7 +44,7 @@ from execution.sagas.publishing._site.target import PUBLISH as PUBLISH
 from execution.sagas.publishing._site.target import site_of as site_of
 from execution.sagas.publishing._site.verification import with_public_page, with_rendering
 from execution.sagas.publishing._steps.finishing import finishing_step
-from execution.sagas.publishing._steps.kept_drafts import keep_if_edited, was_kept
+from execution.sagas.publishing._steps.kept_drafts import keep_if_worked_on, was_kept
 from execution.sagas.publishing.params import DRAFT as DRAFT
 from execution.sagas.publishing.params import (
     PublishMode,
@@ -271,7 +271,7 @@ async def _find_trashed(ports: Ports, context: StepContext) -> LookupResult:
     expected = context.expected_version or draft.version
     seen = await site_of(ports, context).observe_trashed(post_id=draft.resource_id, expected_version=expected)
     if not context.receipts.keys() & {TRASH_DRAFT, TRASH_STAGED}:
-        seen = keep_if_edited(seen, context, draft)
+        seen = await keep_if_worked_on(site_of(ports, context), seen, context, draft)
     if context.unproven and _is_working_copy(ports, context):
         # An earlier attempt may have deleted it. If the read was stale, the recheck of that attempt finds the draft.
         return seen
