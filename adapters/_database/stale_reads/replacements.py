@@ -93,11 +93,12 @@ class _Changes:
             value = written.values.get(name)
             if value is None:
                 before = self._value(table, change.before, name)
-                value = ReplacedValue(object=row_id, field=name, before=before, after=after, how=how)
+                is_new = before is NO_ROW
+                value = ReplacedValue(object=row_id, field=name, before=before, after=after, how=how, is_new=is_new)
                 written.values[name] = value
                 self.origins[value] = (table, written)
             value.after = after
-            if how != "edits" and value.before is not NO_ROW:
+            if how != "edits" and not value.is_new:
                 value.how = how
 
     def _value(self, table: Table, row: Row | None, name: str) -> Any:

@@ -81,6 +81,17 @@ class PlannedObjects:
                     continue
         return Untouched(name)
 
+    def origin(self, name: str) -> str | None:
+        """Return the name that the object has until the plan runs, or None if a move leaves nothing under this one."""
+        for effect in reversed(self._effects):
+            if not isinstance(effect, _Moved):
+                continue
+            if is_within(name, effect.destination):
+                name = effect.source + name.removeprefix(effect.destination)
+            elif is_within(name, effect.source):
+                return None
+        return name
+
     def is_disturbed(self, name: str) -> bool:
         """Whether a call so far changes the object in an unknown way."""
         return any(isinstance(effect, _Disturbed) and is_within(name, effect.name) for effect in self._effects)

@@ -42,13 +42,17 @@ def compare_with_read(shown: Any, present: Any, cut_mark: str) -> Likeness:
     return Likeness.PARTLY_SAME if fits else Likeness.UNCLEAR
 
 
+def is_unchanged(value: ReplacedValue) -> bool:
+    """Whether the write leaves the value as it finds it."""
+    return value.holds(value.after) if value.holds else bool(value.before == value.after)
+
+
 def is_already_written(value: ReplacedValue, shown: Any) -> bool:
     """Whether someone else has made the same change, so that nothing is lost.
 
     That does not hold for a number, also inside a text or a document: two agents both turn 10 into 11.
     """
-    is_unchanged = value.holds(value.after) if value.holds else value.before == value.after
-    if not is_unchanged:
+    if not is_unchanged(value):
         return False
     present_text = _as_text(value.before)
     if _NUMBER.fullmatch(present_text.strip()):

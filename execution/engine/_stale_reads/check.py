@@ -23,6 +23,7 @@ from execution.core._calls.undo import UNDOES
 from execution.core._plans.groups import link_of
 from execution.core._principals import PERSON
 from execution.core._stale_reads.own_writes import pack_changes
+from execution.core._stale_reads.planned_writes import PlannedWrites
 from execution.core._stale_reads.replacements import ReplacedValue, Replacements, collecting_replacements
 from execution.core.command import Command, StepContext
 from execution.core.definition import CheckFinding, CheckGate
@@ -78,7 +79,7 @@ class ReadCheck:
         self._based_on = based_on(root)
         # A read that began after the proposal cannot have shaped it.
         self._reader = Reader(root.tenant, root.principal, root.created_at_ms - CONTENT_KEPT_MS, root.created_at_ms)
-        self._written: dict[tuple[str, str], set[tuple[str, str]]] = {}
+        self._planned: dict[tuple[str, str], PlannedWrites] = {}
 
     async def run(self, intent: CatalogEntry, gate: CheckGate[Ports], context: StepContext) -> CheckResult:
         """Run a check, and `apply` this one to its result."""
@@ -135,33 +136,29 @@ class ReadCheck:
     async def _objection(self, system: str, place: str, replacements: Replacements) -> _Objection | None:
         if link_of(self._root) is not None or step_link_of(self._root) is not None:
             return None  # a plan's calls were checked with the plan, and no agent proposes an added step
-        values = self._first_writes(system, place, replacements)
+        comparisons = self._planned.setdefault((system, place), PlannedWrites()).add(replacements)
         named = None
         if self._based_on:
             named = await self._env.store.read(partial(named_reads, reader=self._reader, command_ids=self._based_on))
             if problem := self._problem_with_named_reads(named, replacements):
                 return problem
-        if not values:
-            return None
-        search = ReadSearch(
-            store=self._env.store,
-            catalog=self._env.catalog,
-            root=self._root,
-            reader=self._reader,
-            system=system,
-            place=place,
-            replacements=replacements,
-            named=named,
-        )
-        return self._judge(await search.run(values), values, replacements)
-
-    def _first_writes(self, system: str, place: str, replacements: Replacements) -> list[ReplacedValue]:
-        """Return the values to check. What a later call of a plan finds is the work of an earlier one."""
-        written = self._written.setdefault((system, place), set())
-        checked = (each for each in replacements.values if each.how != "edits")
-        first = [each for each in checked if (each.object, each.field) not in written]
-        written.update((each.object, each.field) for each in replacements.values)
-        return [each for each in first if each.before is not ReplacedValue.UNKNOWN]
+        warning = None
+        for comparison in comparisons:
+            search = ReadSearch(
+                store=self._env.store,
+                catalog=self._env.catalog,
+                root=self._root,
+                reader=self._reader,
+                system=system,
+                place=place,
+                replacements=comparison.replacements,
+                named=named,
+            )
+            objection = self._judge(await search.run(comparison.values), comparison.values, comparison.replacements)
+            if objection is not None and objection.code:
+                return objection
+            warning = warning or objection
+        return warning
 
     def _problem_with_named_reads(self, named: Sequence[KeptRead], replacements: Replacements) -> _Objection | None:
         usable = {read.command_id for read in named}

@@ -150,8 +150,8 @@ async def _compare_with_reading(
     watch = DeclaredWatch(declaration)
     reading = await read_as_planned(declaration, current, ctx, scope)
     value, proposed = watch.sides(ctx, reading or Reading.unreadable())
-    if reading is not None:  # before the plan's objects get this call's result
-        _report_current_value(declaration, current, reads, ctx, (reading, proposed))
+    # This comes before the plan's objects get the call's result.
+    _report_current_value(declaration, current, reads, ctx, (reading or Reading.unreadable(), proposed))
     is_predicted = proposed is not None or not current.proposes_from_state
     if (objects := planned_objects(declaration, ctx)) and (name := object_name(current, scope)):
         objects.write(name, Reading.of(proposed) if is_predicted else None)

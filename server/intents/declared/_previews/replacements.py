@@ -6,13 +6,14 @@ import posixpath
 import unicodedata
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, Final, Literal
 
 from adapters.upstream.responses import CallResponse, parse_json
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._calls.readings import Reading
+from execution.core._plans.planned_objects import Untouched
 from execution.core._stale_reads.replacements import AgentRead, ReplacedValue, Replacements
 from execution.core.events import canonical
 from execution.text._text_pairs import texts_in
@@ -21,7 +22,7 @@ from server.intents.declared._fields.steady import steady
 from server.intents.declared._objects.filesystem import WHOLE_FILE_READS, files_in_read
 from server.intents.declared._objects.watch import DeclaredWatch, comparable, object_name
 from server.intents.declared._previews.earlier_reads import responses_of
-from server.intents.declared._previews.planned_reads import present_name
+from server.intents.declared._previews.planned_reads import planned_objects, with_other_object
 from server.intents.declared.encoding import build_request
 from server.intents.declared.expressions import BadValue, Scope, render_templates
 from server.intents.declared.models import settings_scope
@@ -46,10 +47,28 @@ class CurrentValue:
     proposed: Any
 
     def replacements(self) -> Replacements | None:
-        """Return None if an earlier call of the plan changes the object."""
-        name = object_name(self.table, self.scope)
-        if name and present_name(self.declaration, self.ctx, name) != name:
+        """In a plan, the object has the name under which its agent could read it, whatever earlier calls move."""
+        name = self._object
+        objects = planned_objects(self.declaration, self.ctx)
+        if not name or objects is None:
+            return self._of_present_value()
+        origin = objects.origin(name)
+        if origin is None:
             return None
+        at_origin = replace(self, scope=with_other_object(self.scope, name, origin))
+        if at_origin._object != origin:
+            return None
+        follows_moves = origin == name or self.declaration.compares_readings
+        if isinstance(objects.state(name), Untouched) and follows_moves:
+            return at_origin._of_present_value()
+        return at_origin._of_planned_value()
+
+    def _of_planned_value(self) -> Replacements:
+        """Only the earlier call that changes the object knows its present value."""
+        replaced = (each for each in self._values if self.reading.missing or each.before != each.after)
+        return Replacements(values=[replace(each, before=ReplacedValue.UNKNOWN) for each in replaced])
+
+    def _of_present_value(self) -> Replacements | None:
         if self.reading.missing or self._request is None:
             return None if self.table.proposes_from_state else _NOT_READ
         return Replacements(
