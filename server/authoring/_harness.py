@@ -22,7 +22,7 @@ from execution.api.compiler import compile_intent
 from execution.api.model import Intent, Result
 from execution.audit import Auditor
 from execution.audit.report import AuditScope
-from execution.catalog import Catalog, Place
+from execution.catalog import Catalog, CatalogEntry, Place
 from execution.core._calls.attachments import unsealed_saga
 from execution.core.command import SagaState, parse_receipt
 from execution.core.outcomes import LookupResult, WriteOutcome
@@ -96,6 +96,7 @@ class Harness:
         place: str = _TEST,
     ) -> None:
         self.clock = _SkippingClock()
+        self._jitter = SystemJitter()
         self._place = place
         self._intent, self._settings, self._client, self._on_wait = intent, settings, client, on_wait
         self._faults = _Faults(hooks or Hooks())
@@ -125,14 +126,16 @@ class Harness:
         if self._client is not None:
             older = [replace(each, connect=lambda _: self._client) for each in intent.older]
             intent = replace(intent, connect=lambda _: self._client, older=older)
-        self._compiled = compile_intent(intent, {self._place: Place(settings=self._settings)}, hooks=self._faults)
+        self._compiled = self._compile(intent)
         self._env = Worker(
             store=self.store,
             catalog=Catalog([self._compiled]),
-            ports=Ports(artifacts=StoredArtifacts(self.store), intents={self._compiled.name: self._clients}),
+            ports=Ports(
+                artifacts=StoredArtifacts(self.store), journal=self.store, intents={self._compiled.name: self._clients}
+            ),
             clock=self.clock,
             ids=self._ids,
-            chance=SystemJitter(),
+            chance=self._jitter,
             settings=EngineSettings(),
             owner=self._ids.new("worker"),
             installation=self._identity.installation,
@@ -245,6 +248,9 @@ class Harness:
     async def saga(self, command_id: str) -> SagaState:
         """Return the command's rows in the journal."""
         return await self.store.hot(lambda conn: load_saga(conn, command_id))
+
+    def _compile(self, intent: Intent) -> CatalogEntry:
+        return compile_intent(intent, {self._place: Place(settings=self._settings)}, hooks=self._faults)
 
     def _queue_fault_for_step(self, step: str, fault: InjectedFault) -> None:
         steps = self._compiled.definition.steps

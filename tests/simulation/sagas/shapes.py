@@ -1,0 +1,153 @@
+"""Draws a saga, and what goes wrong in its run, from a seed."""
+
+import random
+from dataclasses import dataclass, field
+
+FAULTS = ("lose_request", "lose_response", "lose_response", "crash_before", "crash_after", "refuse", "refuse", "busy")
+
+
+@dataclass
+class StepShape:
+    """How an author has written one step, and how its system behaves."""
+
+    name: str
+    has_compensation: bool = False
+    is_harmless: bool = False
+    lookup: str | None = None
+    """What it returns for a match: "true", "object" or "list"."""
+    returns: str = "id"
+    """What the action returns: "id", "object", "nothing", "other_field" or "response"."""
+    refuses_by: str = "raising"
+    """Or "returning" the exception, or a "response" with HTTP 402."""
+    is_idempotent: bool = False
+    is_bounded: bool = False
+    is_job: bool = False
+    on_rejected: str = "compensate"
+    undoes_by: str = "key"
+    """Or by the "id" in the step's result."""
+    has_undo_lookup: bool = False
+    finds_cancelled: bool = False
+    when: str | None = None
+    """The argument that decides whether it runs."""
+    is_when_async: bool = False
+
+
+@dataclass
+class NestedShape:
+    name: str
+    parts: list
+    on_failure: str
+    when: str | None = None
+    is_when_async: bool = False
+
+
+@dataclass
+class Fault:
+    kind: str
+    write: str
+    times: int = 1
+
+
+@dataclass
+class Shape:
+    """`cancel_at` counts the waits and reviews before the cancellation."""
+
+    parts: list
+    faults: list[Fault] = field(default_factory=list)
+    undo_faults: list[Fault] = field(default_factory=list)
+    cancel_at: int | None = None
+
+    @property
+    def steps(self):
+        return list(walk(self.parts))
+
+    @property
+    def pivot(self):
+        final = [step for step in self.steps if not (step.has_compensation or step.is_harmless)]
+        return final[0] if final else self.steps[-1]
+
+    @property
+    def planned(self):
+        """The steps whose conditions on the arguments hold."""
+        return list(walk(self.parts, only_planned=True))
+
+    def step_of(self, write):
+        return next(step for step in self.steps if step.name == write.removeprefix("undo_"))
+
+
+def walk(parts, *, only_planned=False):
+    for part in parts:
+        if only_planned and part.when == "no":
+            continue
+        if isinstance(part, NestedShape):
+            yield from walk(part.parts, only_planned=only_planned)
+        else:
+            yield part
+
+
+def draw_shape(seed):
+    rng = random.Random(seed)
+    names = (f"step_{letter}" for letter in "abcdefghijklmnopqrstuvwxyz")
+    parts = [_draw_preparation(rng, names, depth=0) for _ in range(rng.randint(0, 3))]
+    ending = rng.choice(("final", "final", "final", "compensable", "harmless"))
+    pivot = _draw_step(rng, next(names), has_compensation=ending == "compensable", is_harmless=ending == "harmless")
+    parts.append(pivot)
+    if ending == "final":
+        parts += [_with_condition(rng, _draw_step(rng, next(names))) for _ in range(rng.randint(0, 2))]
+    shape = Shape(parts)
+    shape.faults = _draw_faults(rng, shape)
+    undoable = [f"undo_{step.name}" for step in shape.planned if step.has_compensation]
+    if undoable and rng.random() < 0.5:
+        shape.undo_faults = [Fault(rng.choice(FAULTS), rng.choice(undoable))]
+    if rng.random() < 0.2:
+        shape.cancel_at = rng.randint(0, 3)
+    return shape
+
+
+def _draw_preparation(rng, names, depth):
+    if depth < 2 and rng.random() < 0.2:
+        name = next(names).replace("step", "part")
+        parts = [_draw_preparation(rng, names, depth + 1) for _ in range(rng.randint(1, 2))]
+        return _with_condition(rng, NestedShape(name, parts, rng.choice(("fail", "continue", "ask"))))
+    is_harmless = depth == 0 and rng.random() < 0.1
+    step = _draw_step(rng, next(names), has_compensation=not is_harmless, is_harmless=is_harmless)
+    return _with_condition(rng, step)
+
+
+def _with_condition(rng, part):
+    part.when = rng.choice((None, None, None, "yes", "no"))
+    part.is_when_async = rng.random() < 0.3
+    return part
+
+
+def _draw_step(rng, name, **role):
+    step = StepShape(
+        name,
+        **role,
+        lookup=rng.choice((None, None, "true", "true", "object", "list")),
+        returns=rng.choice(("id", "object", "nothing", "other_field", "response")),
+        refuses_by=rng.choice(("raising", "raising", "raising", "returning", "response")),
+        is_idempotent=rng.random() < 0.2,
+        is_bounded=rng.random() < 0.7,
+        on_rejected=rng.choice(("compensate", "compensate", "review")),
+        has_undo_lookup=rng.random() < 0.7,
+    )
+    step.is_job = step.lookup is not None and rng.random() < 0.15
+    step.finds_cancelled = step.has_undo_lookup and rng.random() < 0.3
+    # Without both lookups, nothing can tell a wrong ID from an object that is gone.
+    if step.lookup and step.has_undo_lookup and rng.random() < 0.6:
+        step.undoes_by = "id"
+    return step
+
+
+def _draw_faults(rng, shape):
+    """A compensation runs only after a refusal, so many runs have one at the pivot besides their two faults."""
+    writes = [step.name for step in shape.planned] + [shape.pivot.name]
+    faults = []
+    if rng.random() < 0.3:
+        faults.append(Fault("refuse", shape.pivot.name, times=100))
+        writes += [f"undo_{step.name}" for step in shape.planned if step.has_compensation]
+    for _ in range(rng.choice((0, 1, 2, 2, 2))):
+        kind = rng.choice(FAULTS)
+        faults.append(Fault(kind, rng.choice(writes), times=rng.choice((1, 100)) if kind == "refuse" else 1))
+    return faults
