@@ -62,6 +62,7 @@ if TYPE_CHECKING:
 
 _CHANGED: Final = "The object was changed after this command, and undoing it would overwrite that change."
 _UNGUARDED: Final = "Remit cannot tell whether the object was changed since."
+_START: Final = "start_of_undo"
 _UNFINISHED: Final = "The command is unfinished, or a request of it may still take effect. Try again when it is done."
 
 
@@ -96,6 +97,8 @@ def with_undo(entry: CatalogEntry, intent: Intent, hooks: Hooks | None = None) -
         name = f"{entry.name}.undo" if each is intent else f"{entry.name}.undo.{definition.version}"
         versions[definition.version] = name, binding
         entries.append(undo_entry(entry, name, binding, is_erasable=each.erasable))
+        if _may_lack_first_step(binding):
+            entries.append(undo_entry(entry, f"{name}.{_START}", _with_start(binding), is_erasable=each.erasable))
     entry = replace(entry, written_values=partial(_read_written_values, originals))
     if not entries:
         return entry
@@ -152,6 +155,32 @@ def _undo_binding(original: BoundIntent) -> UndoBinding | None:
         watch=watched.watch if watched else None,
         inverse=inverse,
     )
+
+
+def _may_lack_first_step(binding: UndoBinding) -> bool:
+    """Whether a command can succeed without the last step that has a compensation. Only its pivot always runs."""
+    if binding.inverse is not None:
+        return False
+    intent = binding.original.intent
+    return binding.intent.all_steps[0].name != f"undo_{intent.steps_up_to_pivot[-1]}"
+
+
+def _with_start(binding: UndoBinding) -> UndoBinding:
+    """Return the undo for a command that has nothing for the usual first step to reverse.
+
+    That step is the undo's pivot, at whose fence the approval and the checks are verified, so it cannot be left out.
+    Here a step that sends nothing takes its place.
+    """
+
+    async def start(ctx: AnyContext) -> None:
+        return None
+
+    async def has_started(ctx: AnyContext) -> bool:
+        return ctx.step in ctx.results
+
+    summary = "check that the change can still be undone"
+    first = Step(_START, start, lookup=has_started, lag_s=0, harmless=True, effect=Effect.PIVOT, summary=summary)
+    return replace(binding, intent=replace(binding.intent, steps=[first, *binding.intent.all_steps[1:]]))
 
 
 def _options(operation: Compensation) -> dict[str, Any]:
@@ -307,7 +336,10 @@ class _UndoSupport:
         if root.definition_version not in self.versions:
             raise undo_refusal("The version of the tool that this command ran declares no way to undo it.")
         name, binding = self.versions[root.definition_version]
-        return undo_proposal(conn, original, name, partial(_frozen_undo, conn, binding, original))
+        proposal = undo_proposal(conn, original, name, partial(_frozen_undo, conn, binding, original))
+        if _START in json.loads(proposal.content or b"{}").get("steps", ()):
+            return replace(proposal, intent=f"{name}.{_START}")
+        return proposal
 
 
 def undo_proposal(conn: Connection, original: SagaState, intent: str, freeze: Callable[[], FrozenUndo]) -> Proposal:
@@ -348,6 +380,10 @@ def _frozen_undo(conn: Connection, binding: UndoBinding, original: SagaState) ->
     _require_own_write(binding, original)
     plan = _plan_calls(conn, binding, original)
     steps = list(map(slot_name, range(len(plan.calls)))) if binding.inverse else _steps_to_reverse(binding, original)
+    if not steps:
+        raise undo_refusal("None of the steps that have a compensation has changed anything.", NOTHING_TO_UNDO)
+    if binding.intent.all_steps[0].name not in steps:
+        steps = [_START, *steps]
     note = " ".join(filter(None, (plan.note, "" if _is_guarded(binding, unsealed_plan(original)) else _UNGUARDED)))
     return FrozenUndo(steps=steps, calls=plan.calls, note=note)
 
