@@ -320,7 +320,7 @@ class Step(Operation):
     _: KW_ONLY
     effect: Effect | None = None
     compensation: Compensation | None = None
-    when: Callable[[Any], bool] | None = None
+    when: Callable[[Any], bool | Awaitable[bool]] | None = None
     on_rejected: Literal["compensate", "review"] = "compensate"
     on_exhausted: Literal["compensate", "review"] = "compensate"
     system: str = ""
@@ -386,7 +386,7 @@ class Saga:
     steps: Sequence[Step | Saga]
     _: KW_ONLY
     on_failure: Literal["fail", "continue", "ask"] | Callable[[Any], str] = "fail"
-    when: Callable[[Any], bool] | None = None
+    when: Callable[[Any], bool | Awaitable[bool]] | None = None
 
     def __post_init__(self) -> None:
         where = f'Saga "{self.name}"'

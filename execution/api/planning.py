@@ -17,7 +17,7 @@ from capabilities.identifiers import is_segment
 from execution.api._titles import default_title
 from execution.api._watch import media_of
 from execution.api.model import REVISION, Intent, Saga, Step, secret_fields
-from execution.api.user_code import UserCodeError, catch_user_errors
+from execution.api.user_code import UserCodeError, catch_user_errors, resolved
 from execution.catalog import Place, Plan, PreviousVersion
 from execution.core import nested
 from execution.core._calls.member_order import MEMBER_ORDER, describe_order, ordered_json
@@ -122,7 +122,7 @@ def _key_parts(intent: Intent, args: BaseModel) -> list[object]:
 
 def _argument_values(names: str | tuple[str, ...] | Callable[[Any], str], args: BaseModel) -> list[object]:
     if callable(names):
-        return [names(args)]
+        return [resolved(names(args))]
     values = args.model_dump(mode="json", by_alias=False)
     return [values[name] for name in ((names,) if isinstance(names, str) else names)]
 
@@ -165,7 +165,7 @@ def plan_intent(
             "object_id": proposed.object_id,
             "key_label": _key_label(intent, args),
             "version": proposed.version,
-            "title": str(intent.title(args)) if intent.title else default_title(intent.summary, proposed.arguments),
+            "title": _title(intent, args, proposed),
             "arguments": _dump_arguments(args, set(intent.arguments.model_fields)),
             "steps": steps,
             **({nested.PLAN_KEY: sagas} if sagas else {}),
@@ -178,17 +178,24 @@ def plan_intent(
     return media.add_to_plan(plan, proposed) if media else plan
 
 
+def _title(intent: Intent, args: BaseModel, proposed: Proposal) -> str:
+    if intent.title is None:
+        return default_title(intent.summary, proposed.arguments)
+    return str(resolved(intent.title(args)))
+
+
 def _planned_steps(
     parts: Sequence[Step | Saga], args: BaseModel, settings: BaseModel | None
 ) -> tuple[list[str], list[dict[str, Any]]]:
     """Return the names of the steps that will run, and their nested sagas as `nested.nested_sagas` reads them."""
     steps, sagas = [], []
-    for part in (part for part in parts if part.when is None or part.when(args)):
+    for part in (part for part in parts if part.when is None or resolved(part.when(args))):
         if isinstance(part, Step):
             steps.append(part.name)
             continue
         own, inner = _planned_steps(part.steps, args, settings)
-        policy = nested.OnFailure(part.on_failure(settings) if callable(part.on_failure) else part.on_failure)
+        on_failure = resolved(part.on_failure(settings)) if callable(part.on_failure) else part.on_failure
+        policy = nested.OnFailure(on_failure)
         steps += own
         sagas += [{"name": part.name, "on_failure": policy.value, "steps": own}, *inner] if own else []
     return steps, sagas

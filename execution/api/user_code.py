@@ -7,7 +7,7 @@ import inspect
 import logging
 import threading
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
 from contextvars import copy_context
@@ -18,6 +18,7 @@ from execution.core.outcomes import Unprepared
 _LOG: Final = logging.getLogger("remit.intents")
 _BUGS: Final = (TypeError, LookupError, AttributeError, NameError, ImportError, AssertionError, StopIteration)
 FRAMES_MAX: Final = 3
+PLANNING_TIMEOUT_S: Final = 10.0
 
 
 class UserCodeError(Exception):
@@ -48,6 +49,22 @@ async def call_user_code(label: str, function: Callable[[], object], *, threads:
         inline = not threads or inspect.iscoroutinefunction(function)
         value = function() if inline else await _result_of(_run_in_new_thread(label, function))
         return await value if inspect.isawaitable(value) else value
+
+
+def resolved(value: object) -> Any:
+    """Return what a sync or async function has computed for a plan. Use it inside `catch_user_errors`.
+
+    Planning is synchronous and may run on an event loop, so a coroutine gets a thread and a loop of its own.
+    """
+    if not inspect.isawaitable(value):
+        return value
+    future = _run_in_new_thread("planning", lambda: asyncio.run(_within_planning_time(value)))
+    return future.result()
+
+
+async def _within_planning_time(value: Awaitable[object]) -> object:
+    async with asyncio.timeout(PLANNING_TIMEOUT_S):
+        return await value
 
 
 def is_running(label: str) -> bool:
