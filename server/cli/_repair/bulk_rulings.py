@@ -88,8 +88,8 @@ async def rule_many(
     finally:  # report the rulings already submitted, even after Ctrl-C
         told = [text_line(f"{item['review_id']}: {item['code']}", "yellow") for item in refused]
         said = (
-            f"{len(requested)} of {len(chosen)} rulings requested. A worker checks each against the target system "
-            "before applying it."
+            f"{len(requested)} of {len(chosen)} rulings requested. Where Remit can look a write up, a worker "
+            "checks the ruling before applying it."
         )
         if left := matching.count - len(chosen):
             said += f" Run the command again for the other {left}, or raise --limit."

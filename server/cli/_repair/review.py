@@ -200,8 +200,8 @@ def rule(
 ) -> None:
     """Rule on one review, or on many similar reviews.
 
-    For one, pass REVIEW VERDICT. For many, pass --as VERDICT with --kind or --cause. A worker checks each ruling
-    against the target system and refuses it if they disagree.
+    For one, pass REVIEW VERDICT. For many, pass --as VERDICT with --kind or --cause. If Remit can look the
+    write up, a worker refuses a ruling that the lookup contradicts. Otherwise nothing checks your ruling.
     """
     from server.cli._repair.bulk_rulings import RulingSelection, rule_many
 
