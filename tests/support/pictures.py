@@ -1,6 +1,7 @@
 """Small real images for tests, made byte by byte."""
 
 import base64
+import io
 import struct
 import zlib
 from typing import Final
@@ -37,3 +38,16 @@ def png_of_size(seed: int, size: int) -> bytes:
     end = _chunk((b"IEND", b""))
     start = png(seed).removesuffix(end)
     return start + _chunk((b"paDd", bytes(size - len(start) - 2 * len(end)))) + end
+
+
+def photo(kind: str = "JPEG", *, latitude: tuple[int, int, int] | None = None) -> bytes:
+    """A picture with a camera's Exif data."""
+    from PIL import ExifTags, Image
+
+    exif = Image.Exif()
+    exif[ExifTags.Base.Make] = "Camera"
+    if latitude is not None:
+        exif[ExifTags.IFD.GPSInfo] = {ExifTags.GPS.GPSLatitudeRef: "N", ExifTags.GPS.GPSLatitude: latitude}
+    file = io.BytesIO()
+    Image.new("RGB", (8, 8)).save(file, kind, exif=exif)
+    return file.getvalue()

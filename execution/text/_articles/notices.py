@@ -52,9 +52,9 @@ def quote_excerpt(value: str) -> str:
 
 
 def notice_listing(
-    values: Iterable[str], code: str, message: str, *, blocking: bool = False
+    values: Iterable[str], code: str, message: str, *, blocking: bool = False, is_note: bool = False
 ) -> Iterator[ContentNotice]:
     """Yield one notice that lists the distinct values in place of `{}`, or nothing if there are no values."""
     if distinct := list(dict.fromkeys(values)):
         listed = ", ".join(map(quote_excerpt, distinct[:VALUES_MAX])) + and_more(len(distinct) - VALUES_MAX)
-        yield ContentNotice(code=code, message=message.format(listed), blocking=blocking)
+        yield ContentNotice(code=code, message=message.format(listed), blocking=blocking, is_note=is_note)

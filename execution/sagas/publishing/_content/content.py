@@ -15,6 +15,7 @@ from typing import Any, Final
 from execution.core.events import canonical
 from execution.sagas.publishing._content.data_urls import hide_data_urls, restore_data_urls
 from execution.text._articles.as_written.quotes import curl_blocks
+from execution.text._articles.as_written.whole_text import fenced_article_notes, stray_markup_notes
 from execution.text._articles.blocks import text_to_blocks, to_blocks, wrap_block
 from execution.text._articles.elements import replace_elements
 from execution.text._articles.front_matter import split_front_matter
@@ -73,8 +74,11 @@ class RenderedContent:
         return tuple(each.message for each in self.warnings if each.is_note == notes)
 
 
-def render(content: bytes, content_format: str, *, title: str = "") -> RenderedContent:
-    """Return the article as HTML or block markup. Blocking warnings come first, notes last. Raises ContentRefused."""
+def render(content: bytes, content_format: str, *, title: str = "", is_part: bool = False) -> RenderedContent:
+    """Return the article as HTML or block markup. Blocking warnings come first, notes last. Raises ContentRefused.
+
+    `is_part` means that the content is added to an article.
+    """
     assert content_format in FORMATS, content_format
     try:
         text = content.decode()
@@ -86,6 +90,10 @@ def render(content: bytes, content_format: str, *, title: str = "") -> RenderedC
         return RenderedContent(html=html, warnings=(*lint(html, content_format), *title_warnings("", title)))
     rendered = _render_markdown(source, title) if content_format == "markdown" else RenderedContent(html=text)
     warnings = (*rendered.warnings, *lint(rendered.html, content_format), *title_warnings(rendered.html, title))
+    if content_format != "markdown":
+        warnings += tuple(stray_markup_notes(text))
+    elif not is_part and not any(each.code == "code_fence" for each in warnings):
+        warnings += tuple(fenced_article_notes(split_front_matter(source)[1]))
     return replace(rendered, warnings=tuple(sorted(warnings, key=lambda notice: (not notice.blocking, notice.is_note))))
 
 

@@ -59,13 +59,14 @@ def plan_edit(plan_whole: PlanWhole, proposal: Proposal, previous: PreviousVersi
         for each in render(base.content.encode(), params.content_format, title=unescape(base.title)).warnings
     }
     warnings = (*text.warnings, *text.content.messages(notes=False), *params.warnings)
+    notes = (*text.content.messages(notes=True), *params.text_notes)
     limits = _limits_of_account(proposal, named)
     params = replace(
         params,
         named=named,
         edit=_changes_besides_content(base, params, named, text) | limits,
         removed=text.content.removed,
-        text_notes=text.content.messages(notes=True),
+        text_notes=tuple(dict.fromkeys(each for each in notes if each not in known)),
         hidden=_new_invisible_chars(params.hidden, base, html),
         warnings=(*limits.get(FINAL, ()), *dict.fromkeys(each for each in warnings if each not in known)),
     )

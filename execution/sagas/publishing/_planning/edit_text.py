@@ -156,14 +156,16 @@ def with_kept_markup(proposed: str, stored: str, field: str) -> str:
     return html
 
 
-def _render(source: bytes, base: LivePost, arguments: Mapping[str, Any], title: str = "") -> RenderedContent:
+def _render(
+    source: bytes, base: LivePost, arguments: Mapping[str, Any], title: str = "", *, is_part: bool = False
+) -> RenderedContent:
     """An agent that has read block markup often answers in it and leaves `content_format` at its default."""
     chosen = str(arguments.get("content_format") or "markdown")
     if base.post_type in PLAIN_KINDS:
         chosen = "html"
     elif chosen == "markdown" and source.lstrip().startswith(b"<!-- wp:") and source.rstrip().endswith(b"-->"):
         chosen = "blocks"
-    return render(source, chosen, title=title)
+    return render(source, chosen, title=title, is_part=is_part)
 
 
 def _with_additions(
@@ -172,7 +174,7 @@ def _with_additions(
     result = RenderedContent(html=edited.html)
     for name, add in (("prepend", prepend_html), ("append", append_to_body)):
         if name in changes:
-            addition = _render(changes[name].encode(), base, arguments)
+            addition = _render(changes[name].encode(), base, arguments, is_part=True)
             result = RenderedContent(
                 html=add(result.html, addition.html),
                 removed=(*result.removed, *addition.removed),

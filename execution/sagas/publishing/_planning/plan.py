@@ -41,6 +41,7 @@ from execution.sagas.publishing._planning.appendices import with_appendices
 from execution.sagas.publishing._planning.edit_plan import CHANGES, plan_edit
 from execution.sagas.publishing._planning.edit_undo import plan_undo
 from execution.sagas.publishing._planning.field_plan import proposed_fields
+from execution.sagas.publishing._planning.proposal_notes import proposal_notes
 from execution.sagas.publishing._site.links import site_links
 from execution.sagas.publishing.params import PublishMode, PublishParams, artifact_ref
 from execution.text._articles.advice import NOT_A_DRAFT
@@ -192,6 +193,7 @@ def _plan_whole_article(
         keep_draft_edits=rules.keep_draft_edits,
         path=unquote(_text_argument(arguments, "slug")).strip("/") if "/" in _text_argument(arguments, "slug") else "",
     )
+    frozen = replace(frozen, text_notes=(*frozen.text_notes, *proposal_notes(proposal, frozen, content.decode())))
     return _build_publish_plan(
         _with_status(frozen, _text_argument(arguments, "status")), content, files, publish_at, rules
     )
