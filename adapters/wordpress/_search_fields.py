@@ -55,6 +55,7 @@ _META_KEYS: Final[Mapping[str, tuple[str, ...]]] = {
     KEYPHRASE: ("_yoast_wpseo_focuskw", "rank_math_focus_keyword"),
     CANONICAL: ("_yoast_wpseo_canonical", "rank_math_canonical_url"),
 }
+SEO_META_KEYS: Final = frozenset(key for keys in _META_KEYS.values() for key in keys)
 LISTED_FIELDS: Final = ",".join(
     (
         FIELD,

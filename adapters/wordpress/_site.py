@@ -18,7 +18,7 @@ import base64
 import copy
 import html
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final
@@ -33,6 +33,7 @@ from adapters.transport.writes import HttpWrite
 from adapters.wordpress import responses as answers
 from adapters.wordpress._browser import WordPressBrowser
 from adapters.wordpress._draft_deletion import DraftDeletion
+from adapters.wordpress._draft_uploads import TrashingAfterMoves
 from adapters.wordpress._host_checks import check_home_page
 from adapters.wordpress._named_fields import has_status, observe_edit, request_body, unmet_fields, with_written_stamps
 from adapters.wordpress._new_categories import with_created_categories, write_with_categories
@@ -77,7 +78,7 @@ from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import Article, Listing, Symptom
 from execution.ports._categories import PRIMARY_CATEGORY
-from execution.ports._post_fields import REDIRECTS_MOVES, TEXTS
+from execution.ports._post_fields import FURTHER_FIELDS, REDIRECTS_MOVES, TEXTS
 from execution.ports.wordpress import PublicPage, Rendering
 
 _MARKER: Final = re.compile(r"[a-z2-7]{16,52}")
@@ -223,6 +224,18 @@ class WordPressSite:
             b"",
             judge=lambda reply: answers.classify_trash_response(reply, post_id),
         )
+
+    async def trash_and_move_uploads(
+        self, *, post_id: str, expected_version: str, media_ids: Collection[str], to_post_id: str
+    ) -> Prepared:
+        trash = self.trash(post_id=post_id, expected_version=expected_version)
+        rows = await self._read.list_objects("media", {"parent": post_id, "_fields": "id,post"}) if media_ids else []
+        if isinstance(rows, CannotTell):
+            raise Unprepared(FailureClass.TRANSIENT, rows.code, rows.retry_after_s)
+        attached = [str(row.get("id")) for row in rows if isinstance(row, dict) and str(row.get("post")) == post_id]
+        moved = [each for each in attached if each in media_ids]
+        assert isinstance(trash, HttpWrite)
+        return TrashingAfterMoves(self._system, moved, to_post_id, trash) if moved else trash
 
     def delete_draft(self, *, post_id: str, expected_version: str) -> Prepared:
         _check_post_id(post_id)
@@ -395,7 +408,7 @@ class WordPressSite:
         if not isinstance(post, Post):
             return CannotTell(code=ErrorCode.GONE) if isinstance(post, PostNotFound) else post
         about = {"url": post.link, "version": post.version, "raw_hash": post.raw_hash}
-        return {**post.values, **about, REDIRECTS_MOVES: post.redirects_moves}
+        return {**post.values, **about, REDIRECTS_MOVES: post.redirects_moves, FURTHER_FIELDS: post.further_fields}
 
     async def with_slug(self, *, slug: str) -> tuple[Receipt, ...] | CannotTell:
         rows = await self._read.by_slugs((slug,), self._kind)

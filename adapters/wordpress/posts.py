@@ -18,6 +18,7 @@ from urllib.parse import unquote
 
 from adapters.transport.responses import JsonObject, UnreadableResponse, integer_field, parse_json, text_field
 from adapters.wordpress._custom_fields import added_values
+from adapters.wordpress._further_fields import further_fields
 from adapters.wordpress._search_fields import parse_search_settings
 from adapters.wordpress.seo import stored_descriptions
 from capabilities.strict_json import JsonValue
@@ -72,6 +73,7 @@ class Post:
     protected: bool = False
     redirects_moves: bool = False
     other: Mapping[str, Any] = field(default_factory=dict, hash=False)
+    further_fields: Mapping[str, Any] = field(default_factory=dict, hash=False, compare=False)
     search: SearchSettings = field(default_factory=SearchSettings)
 
     @property
@@ -247,6 +249,7 @@ def parse_post(value: JsonValue) -> Post:
         parent=integer_field(value, "parent") if "parent" in value else 0,
         protected=bool(value.get("password")),
         redirects_moves=value.get("remit_redirects_moves") is True,
+        further_fields=further_fields(value),
         other={
             **added_values(value),
             **({PRIMARY_CATEGORY: value[PRIMARY_FIELD]} if PRIMARY_FIELD in value else {}),

@@ -14,9 +14,13 @@ REVISED: Final = "draft_edited"
 """The reason recorded when such a change voids an approval."""
 SCHEDULE: Final = "schedule"
 """Among a revision's changed fields: the draft was given a future date, which the publication discards."""
+REWRITTEN: Final = "rewritten"
+"""A key of a revision: the texts that are signed without the block editor's rewriting, which the draft has."""
+UNAPPLIED: Final = "unapplied"
+"""A key of a revision: the fields that were changed in the draft, but are not written to the post."""
 _NOT_CORRECTIONS: Final = ("status", "slug", "protected", SCHEDULE)
 """A draft's own visibility. Publishing it in WordPress changes these, and corrects nothing."""
-_PROPOSAL_NAMES: Final = {"featured_media": "featured_image"}
+_PROPOSAL_NAMES: Final = {"featured_media": "featured_image", "meta.footnotes": "footnotes"}
 
 
 def latest_revision(saga: SagaState) -> Mapping[str, Any]:
@@ -42,3 +46,8 @@ def corrected_title(saga: SagaState) -> str:
     """Return the title that an editor gave the article, or an empty string."""
     title = latest_revision(saga).get("values", {}).get("title", "")
     return " ".join(unescape(title).split())
+
+
+def is_idle_save(revision: Mapping[str, Any]) -> bool:
+    """Whether the draft was saved, and differs from the proposal only in the block editor's rewriting."""
+    return bool(revision) and not revision.get("changed") and UNAPPLIED not in revision

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Final, Protocol, runtime_checkable
 
 from execution.core.outcomes import CannotTell, Receipt
@@ -19,6 +19,17 @@ class DeletesDrafts(Protocol):
 
     def delete_draft(self, *, post_id: str, expected_version: str) -> Prepared:
         """Like `trash`, and then delete the draft permanently if it still has that version."""
+        ...
+
+
+@runtime_checkable
+class MovesUploads(Protocol):
+    """A site that attaches an uploaded file to the post in which it was uploaded."""
+
+    async def trash_and_move_uploads(
+        self, *, post_id: str, expected_version: str, media_ids: Collection[str], to_post_id: str
+    ) -> Prepared:
+        """Like `trash`. Those of these files that the post has are first given to the other. Raises Unprepared."""
         ...
 
 

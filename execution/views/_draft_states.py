@@ -140,7 +140,7 @@ def _url_in_wordpress(saga: SagaState, found: DraftLookup) -> str:
     draft = saga.find_part("CREATE_WORDPRESS_DRAFT")
     if not found.admin_url or draft is None or found.state is DraftState.DELETED:
         return ""
-    if found.state is not DraftState.TRASHED and _is_harmless(saga):
+    if found.state is not DraftState.TRASHED and _is_editable(saga):
         return f"{found.admin_url}post.php?{urlencode({'post': draft.external_resource_id, 'action': 'edit'})}"
     query = {"post_type": parse_params(saga.root.params)["plan"].get("post_type", "post")}
     if found.state is not DraftState.OTHER:
@@ -148,9 +148,10 @@ def _url_in_wordpress(saga: SagaState, found: DraftLookup) -> str:
     return f"{found.admin_url}edit.php?{urlencode(query)}"
 
 
-def _is_harmless(saga: SagaState) -> bool:
+def _is_editable(saga: SagaState) -> bool:
     try:
-        return json.loads(saga.approvals[-1].subject)["baseline"]["harmless"] is True
+        baseline = json.loads(saga.approvals[-1].subject)["baseline"]
+        return (baseline["editable"] if "editable" in baseline else baseline["harmless"]) is True
     except (LookupError, TypeError, ValueError):  # a status must stay readable if the stored request was altered
         return False
 

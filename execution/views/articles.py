@@ -409,6 +409,7 @@ def article_warnings(saga: SagaState) -> tuple[str, ...]:
                     _page_receipt(saga).get("search_note"),
                     *_shown_to_approver(saga, "site_warnings"),
                     *_shown_to_approver(saga, "stays"),
+                    *_shown_to_approver(saga, "picture_notes"),
                     *_frozen_plan(saga).get("warnings", ()),
                     *_appendix_notes(saga),
                     *_frozen_plan(saga).get("text_notes", ()),

@@ -218,11 +218,12 @@ def _correction_cautions(at: Installation, conn: Connection, screen: RequestScre
     has_earlier = saga.root.object_version > 1 and not undoes(saga.root)
     if not has_earlier and "revision" not in screen.subject:
         return {}
-    from server._approvals.editor_changes import outdated_structured_data, read_editor_changes  # rarely needed
+    from server._approvals.editor_changes import outdated_structured_data, read_editor_changes, unapplied_changes
     from server._approvals.reverted_changes import reverted_changes
 
     changes = read_editor_changes(at, conn, saga)
     cautions = {
+        "Saved in the draft, but not applied to the article": unapplied_changes(saga),
         REVERTED_HEADING: reverted_changes(at, conn, screen) if has_earlier else [],
         "The structured data lacks the editor's changes": outdated_structured_data(changes, screen.proposed),
     }

@@ -6,9 +6,12 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from execution.core._editor_changes import corrected_fields, latest_revision
-from execution.core.command import SagaState
+from execution.core._editor_changes import UNAPPLIED, corrected_fields, latest_revision
+from execution.core.command import SagaState, parse_params
 from execution.engine.gates import approval_subject
+from execution.ports._custom_fields import added_field_label
+from execution.ports._post_fields import FOOTNOTES, META, parse_footnotes
+from execution.store._commands.groups import load_document
 from execution.store.connection import Connection
 from execution.text._articles.json_ld.documents import (
     all_nodes,
@@ -19,6 +22,7 @@ from execution.text._articles.json_ld.documents import (
 )
 from execution.text._articles.json_ld.page_text import readable
 from execution.text._articles.notices import quote_excerpt
+from execution.text._articles.reading.saved_blocks import normalized_html
 from server._approvals.diff import GONE
 from server._approvals.html_text import readable_lines
 from server._approvals.live_article import content_as_saved, read_referenced_text, with_revision
@@ -28,6 +32,7 @@ TEXT_FIELDS: Final = ("title", "content", "excerpt", "meta_description")
 TERM_FIELDS: Final = ("tags", "categories")
 COVER: Final = "featured_image"
 _STALE_DATA_MAX: Final = 5
+_UNAPPLIED_LABELS: Final = {"format": "post format", "menu_order": "order", "ping_status": "pingbacks"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +62,31 @@ def read_editor_changes(at: Installation, conn: Connection, saga: SagaState) -> 
     return changes
 
 
+def read_footnote_change(conn: Connection, saga: SagaState) -> ValueChange | None:
+    """Return the footnotes before and after an editor's change, each as an HTML list."""
+    values = latest_revision(saga).get("values", {})
+    if FOOTNOTES not in values:
+        return None
+    edit = parse_params(saga.root.params)["plan"].get("edit") or {}
+    before = edit.get("writes", {}).get(FOOTNOTES)
+    if before is None and "read_sha256" in edit:
+        before = (load_document(conn, edit["read_sha256"]) or {}).get("footnotes")
+    return ValueChange(_footnote_list(before), _footnote_list(values[FOOTNOTES]))
+
+
+def _footnote_list(stored: object) -> str:
+    items = "".join(f"<li>{note['content']}</li>" for note in parse_footnotes(stored))
+    return f"<ol>{items}</ol>" if items else ""
+
+
+def unapplied_changes(saga: SagaState) -> list[str]:
+    """Return a sentence that names the fields of the draft which the post will not get, if an editor changed any."""
+    labels = []
+    for name in latest_revision(saga).get(UNAPPLIED, ()):
+        labels.append(_UNAPPLIED_LABELS.get(name) or added_field_label(name) or name.replace(META, "custom field ", 1))
+    return [f"{', '.join(labels)}. Change that in the article itself after the approval."] if labels else []
+
+
 def _values_kept_by_edit(subject: Mapping[str, Any]) -> dict[str, Any]:
     """The draft of an edit began with the live values of the fields that the edit does not write."""
     if "edits" not in subject:
@@ -67,7 +97,9 @@ def _values_kept_by_edit(subject: Mapping[str, Any]) -> dict[str, Any]:
 
 def plain_text_of(name: str, value: str) -> str:
     """Return one of the `TEXT_FIELDS` as readers get it."""
-    return "\n".join(readable_lines(without_plain_scripts(value))) if name == "content" else value
+    if name != "content":
+        return value
+    return "\n".join(readable_lines(normalized_html(without_plain_scripts(value))))
 
 
 def outdated_structured_data(changes: Mapping[str, ValueChange], html: str) -> list[str]:

@@ -60,6 +60,10 @@ _ENTITY: Final = re.compile(r"&(?:#0?(?:3[49]|4[5-7]|58|9[136])|quot|amp(?!;#?\w
 
 def readable_lines(html: str) -> list[str]:
     """Return the lines to show."""
+    if '"anchor"' in html:
+        from execution.text._articles.reading.saved_blocks import without_repeated_anchors
+
+        html = without_repeated_anchors(html)
     page, position = _TextBuilder(), 0
     for token in _TOKEN.finditer(html):
         page.add_text(html[position : token.start()])

@@ -14,7 +14,7 @@ from execution.core._calls.risks import NEW_RISK
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._decisions.restored_steps import NOTHING_CHANGED, asks_whether_it_ran
 from execution.core._decisions.stale_approvals import OUTDATED, STALE, WAIVED, is_untouched
-from execution.core._editor_changes import REVISED
+from execution.core._editor_changes import REVISED, is_idle_save, latest_revision
 from execution.core._person import responsible_person
 from execution.core._plans.groups import NOT_REPRODUCIBLE, NOT_REPRODUCIBLE_MESSAGE
 from execution.core._plans.selection import is_work_undo
@@ -69,6 +69,8 @@ def approval_notes(
     """Say why the request has returned, and what may have changed the state of a wrapped server."""
     notes = _why_held(conn, saga) or _why_previewed_again(saga) or _why_asked_again(saga)
     root = saga.root
+    if is_idle_save(latest_revision(saga)):
+        notes.append("Nothing changed when the draft was saved. The article is as the agent proposed it.")
     notes += _finished_batches(saga)
     notes += run_time_notes(saga) or earlier_time_notes(saga, now_ms)
     if config is not None:
@@ -200,6 +202,8 @@ def _why_asked_again(saga: SagaState) -> list[str]:
         return []
     why = "That approval has expired." if earlier.state is ApprovalState.EXPIRED else None
     why = why or _ASKED_AGAIN.get(earlier.reason or "")
+    if earlier.reason == REVISED and is_idle_save(latest_revision(saga)):
+        why = "The draft was saved in WordPress since then, so Remit asks again."
     if earlier.reason == STALE and is_untouched(saga):
         why = f"{why} This preview is new, and may differ from the earlier one."
     names = " and ".join(name.removeprefix(PERSON) for name in earlier.decided_by.split())

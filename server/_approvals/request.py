@@ -58,6 +58,7 @@ _CAUTIONS: Final = {
     "stays": "The undo cannot recall this",
     "hidden": "Invisible characters",
     "text_notes": "May not read as written",
+    "picture_notes": "A picture gives away a location",
 }
 SHOWN_SEPARATELY: Final = frozenset(
     {*_CAUTIONS, "replaces", "revision", "search", "unchanged", *REQUEST_FIELDS, AGENT_REASON, ADDED_STEPS, STEP_NOTICE}
@@ -103,6 +104,7 @@ FOR_MACHINES: Final = frozenset(
     {
         RENEWS_UNTIL,
         "approvals",
+        "baseline.editable",
         "baseline.harmless",
         "baseline.post_id",
         "baseline.raw_hash",
@@ -309,6 +311,12 @@ class RequestScreen:
         baseline = self.subject.get("baseline") or {}
         url = str(baseline.get("preview"))
         return url if baseline.get("harmless") is True and url.startswith(("https://", "http://")) else ""
+
+    @property
+    def is_draft_editable(self) -> bool:
+        """Whether a page may link to the draft in the site's editor."""
+        is_editable = (self.subject.get("baseline") or {}).get("editable")
+        return bool(self.draft_url) if is_editable is None else is_editable is True
 
     def document(self) -> dict[str, Any]:
         """Return the whole request, for `--json`."""

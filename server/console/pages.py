@@ -61,6 +61,7 @@ from server.console import signing
 from server.console._agents import report
 from server.console._approvals.article import article_layout
 from server.console._approvals.correcting import CHECK_DRAFT, draft_editing
+from server.console._approvals.corrections import read_corrections
 from server.console._approvals.emergency import list_emergencies
 from server.console._approvals.overlap import overtaken
 from server.console._approvals.own_proposals import is_own, obstacle_to_withdrawal
@@ -70,6 +71,7 @@ from server.console._approvals.risks import notes_of, risks_of
 from server.console._erasure import stored_values
 from server.console._history import history_page, parse_cursor
 from server.console._inbox import inbox_page, load_views
+from server.console._layout.content_diff import content_diffs
 from server.console._layout.word_diff import DiffPassage, word_diff
 from server.console._layout.wording import STATES
 from server.console._observations import observed_changes
@@ -275,7 +277,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
         message=signing.approval_message(statement),
         message_without_time=signing.approval_message(approvals.statement_to_sign(shown, visit.operator)),
         editing=draft_editing(visit, shown),
-        corrections=await _diffs_of_corrections(visit, shown),
+        corrections=await read_corrections(visit, shown),
         may=_allowed_actions(visit),
         approvers=_offered_approvers(visit, shown.saga),
         is_own=is_own(visit, shown.saga.root),
@@ -358,30 +360,8 @@ def _diffs_against_live(shown: approvals.RequestScreen) -> dict[str, list[DiffPa
             texts = shown.live_and_proposed_text(name)
         fields[approvals.field_label(name)] = word_diff(*texts)
     others = {label: diff for label, diff in fields.items() if not label.startswith("structured data")}
-    return others | _content_diffs(shown.live.content, _with_picture_names(shown))
-
-
-async def _diffs_of_corrections(visit: OperatorRequest, shown: approvals.RequestScreen) -> dict[str, list[DiffPassage]]:
-    """Compare each field that an editor changed in the draft with the proposal."""
-    if "revision" not in shown.subject:
-        return {}
-    from server._approvals.editor_changes import read_editor_changes  # few requests need it
-
-    changes = await visit.at.store.read(lambda conn: read_editor_changes(visit.at, conn, shown.saga))
-    diffs: dict[str, list[DiffPassage]] = {}
-    for name, change in changes.items():
-        sides = [_sorted_names(each) if isinstance(each, list) else each for each in (change.before, change.after)]
-        if name == "content":
-            diffs |= await asyncio.to_thread(_content_diffs, *sides)
-        elif name == "featured_image":
-            diffs["cover"] = word_diff("the earlier picture" if change.before else "", change.after)
-        else:
-            diffs[approvals.field_label(name)] = word_diff(*sides)
-    return {label: diff for label, diff in diffs.items() if diff}
-
-
-def _sorted_names(terms: list[str]) -> str:
-    return ", ".join(sorted(terms, key=str.casefold))
+    is_corrected = "content_ref" in shown.subject.get("revision", ())
+    return others | content_diffs(shown.live.content, _with_picture_names(shown), is_corrected=is_corrected)
 
 
 def _with_picture_names(shown: approvals.RequestScreen) -> str:
@@ -391,19 +371,6 @@ def _with_picture_names(shown: approvals.RequestScreen) -> str:
         if picture.source.startswith("artifact://"):
             html = html.replace(f'"{picture.source}"', f'"new picture {number}"')
     return html
-
-
-def _content_diffs(before: str, after: str) -> dict[str, list[DiffPassage]]:
-    """Compare the structured data in words, apart from the text in which it is stored."""
-    from execution.text._articles.json_ld.documents import documents_in, without_plain_scripts
-    from execution.text._articles.json_ld.words import in_words
-
-    old, new = ("\n".join(str(line).lstrip() for line in in_words(documents_in(html))) for html in (before, after))
-    if not old and not new:
-        return {"content": word_diff(before, after, html=True)}
-    old_text, new_text = (without_plain_scripts(html).strip() for html in (before, after))
-    diffs = {"content": word_diff(old_text, new_text, html=True)}
-    return diffs if old == new else diffs | {"structured data": word_diff(old, new)}
 
 
 async def _diffs_of_edit(visit: OperatorRequest, shown: approvals.RequestScreen) -> dict[str, list[DiffPassage]]:

@@ -69,11 +69,11 @@ def _announced(conn: Connection, channel: str) -> dict[str, int]:
 def _alert(conn: Connection, settings: Settings, due: list[ApprovalDeadline]) -> Alert:
     zone = home_zone(settings)
     shown = due[:_SHOWN_MAX]
-    lines = [f"The proposal {each.command_id} expires on {_local_time(each.deadline_ms, zone)}." for each in shown]
+    lines = [f"The proposal {each.command_id} expires on {local_time(each.deadline_ms, zone)}." for each in shown]
     if len(due) > len(shown):
-        lines.append(f"The other {len(due) - len(shown)} expire by {_local_time(due[-1].deadline_ms, zone)}.")
+        lines.append(f"The other {len(due) - len(shown)} expire by {local_time(due[-1].deadline_ms, zone)}.")
     lines.append("Without an approval by then, the change is not made.")
-    first_deadline = _local_time(due[0].deadline_ms, zone)
+    first_deadline = local_time(due[0].deadline_ms, zone)
     if len(due) == 1:
         summary = f"a proposal expires on {first_deadline}"
         labels = ["Approve or reject"]
@@ -90,6 +90,6 @@ def _alert(conn: Connection, settings: Settings, due: list[ApprovalDeadline]) ->
     )
 
 
-def _local_time(at_ms: int, zone: tzinfo | None) -> str:
+def local_time(at_ms: int, zone: tzinfo | None) -> str:
     """Return, for example, `Monday 2030-02-04 at 02:00 CET`."""
     return datetime.fromtimestamp(at_ms // 1000, UTC).astimezone(zone).strftime("%A %Y-%m-%d at %H:%M %Z")

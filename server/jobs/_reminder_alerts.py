@@ -21,6 +21,7 @@ from server.jobs._reminders import (
     Reminder,
     load_reminders,
 )
+from server.jobs._revised_schedules import TIME_AT_STAKE, times_at_stake
 from server.jobs.waiting import describe_change
 
 # Bots have a daily alert of their own.
@@ -29,6 +30,7 @@ _SUMMARIES: Final = {
     PERSON_ENDING: ("a person's access ends within a week", "the access of {} people ends within a week"),
     UNAUTHORIZED: ("a change waits for a new authorization", "{} changes wait for a new authorization"),
     RECONFIGURED: ("a scheduled change will not run", "{} scheduled changes will not run"),
+    TIME_AT_STAKE: ("a scheduled article needs a new approval", "{} scheduled articles need a new approval"),
     EXPIRED: ("a proposal has expired", "{} proposals have expired"),
 }
 _TITLES_MAX: Final = 5
@@ -44,7 +46,7 @@ async def reminder_alerts(installation: Installation, now_ms: int, channel: str 
     state_name = f"reminders for {channel}"
 
     def has_news(conn: Connection) -> bool:
-        if set(map(_key, load_reminders(settings, catalog, now_ms, conn))) != _announced(conn, state_name):
+        if set(map(_key, _due_reminders(settings, catalog, now_ms, conn))) != _announced(conn, state_name):
             return True
         return _expiry_alerts.has_due_reminder(settings, channel, now_ms, conn)
 
@@ -59,6 +61,11 @@ async def reminder_alerts(installation: Installation, now_ms: int, channel: str 
     return await store.transact(claim_news, locks=schedule.LOCKS)
 
 
+def _due_reminders(settings: Settings, catalog: Catalog, now_ms: int, conn: Connection) -> list[Reminder]:
+    """The inbox and `remit ls` already list an article whose time is at stake as waiting."""
+    return [*load_reminders(settings, catalog, now_ms, conn), *times_at_stake(settings, now_ms, conn)]
+
+
 def _key(reminder: Reminder) -> str:
     return f"{reminder.kind} {reminder.subject} {reminder.stage}"
 
@@ -68,7 +75,7 @@ def _announced(conn: Connection, state_name: str) -> set[str]:
 
 
 def _claim_alerts(settings: Settings, catalog: Catalog, state_name: str, now_ms: int, conn: Connection) -> list[Alert]:
-    reminders = load_reminders(settings, catalog, now_ms, conn)
+    reminders = _due_reminders(settings, catalog, now_ms, conn)
     announced = _announced(conn, state_name)
     schedule.save_state(conn, state_name, {"announced": sorted(map(_key, reminders))}, now_ms)
     alerts = []
@@ -82,7 +89,7 @@ def _alert(conn: Connection, reminders: list[Reminder], *, with_titles: bool) ->
     first = reminders[0]
     one, several = _SUMMARIES[first.kind]
     is_single = len(reminders) == 1
-    is_about_commands = first.kind in (EXPIRED, UNAUTHORIZED, RECONFIGURED)
+    is_about_commands = first.kind in (EXPIRED, UNAUTHORIZED, RECONFIGURED, TIME_AT_STAKE)
     titled = reminders[:_TITLES_MAX] if with_titles and is_about_commands else []
     label = "See the change" if is_about_commands else "Renew it"
     return Alert(

@@ -8,6 +8,7 @@ from execution.text._articles import markdown
 from server.console.app import console_app
 from tests.server.console.visitor import Visitor
 from tests.support.console.signing import selection
+from tests.support.pictures import data_url, photo
 from tests.support.wordpress.editing import CONTENT, Site
 
 DOUBTFUL = "获奖者：张*、李*。"
@@ -66,3 +67,41 @@ async def test_a_plan_shows_the_notes_and_one_that_was_signed_without_them_still
     assert [QUOTED in screen for screen in await site.screens(plan)] == [has_notes] * 2
     await site.approve(plan)
     assert ["获奖者" in (await site.stored(each))["content"] for each in posts] == [True, True]
+
+
+SIGNED = (
+    "https://images.example/a.png?st=2030-01-01&se=2030-01-02&sp=r&sig=c2VjcmV0",
+    "https://images.example/b.png?X-Amz-Expires=3600&X-Amz-Signature=c2VjcmV0",
+)
+
+
+async def test_an_expiring_picture_and_markdown_in_the_excerpt_get_notes_unless_the_post_has_them(room):
+    site = Site(room)
+    content = "\n\n".join(f"![Plums]({url})" for url in (*SIGNED, "https://images.example/c.png?w=800&e=webp"))
+    proposed = await site.article("signed", content=content, excerpt="**Ripe** plums")
+    excerpt, pictures = (await site.shown(proposed))["subject"]["text_notes"]
+    assert ("**Ripe**" in excerpt, {excerpt, pictures} <= set(proposed["warnings"])) == (True, True)
+    assert [each in pictures for each in ("a.png", "b.png", "/uploads", "c.png", "c2Vj")] == [True] * 3 + [False] * 2
+    post = await site.draft(proposed)
+    await site.approve(proposed)
+    assert (await site.stored(post))["excerpt"] == "**Ripe** plums"
+
+    kept = await site.edit(post, excerpt="**Ripe** pears", append="```html\n<p>Pears.</p>\n```")
+    assert "text_notes" not in (await site.shown(kept))["subject"]
+    await site.approve(kept)
+    added = await site.edit(post, excerpt="`Figs`", append=f"![Figs]({SIGNED[0].replace('a.png', 'd.png')})")
+    assert len((await site.shown(added))["subject"]["text_notes"]) == 2
+    await site.approve(added)
+    assert "text_notes" not in (await site.shown(await room.propose(undo=added["command_id"])))["subject"]
+
+
+async def test_a_photo_with_a_position_is_named_and_uploaded_as_it_was_sent(room):
+    site = Site(room)
+    located = photo(latitude=(51, 30, 2))
+    content = f"![Jars]({data_url(photo())})\n\n![Our garden]({data_url(located)})".replace("image/png", "image/jpeg")
+    proposed = await site.article("garden", content=content)
+    subject = (await site.shown(proposed))["subject"]
+    (note,) = subject["picture_notes"]
+    assert ('picture 2 ("Our garden")' in note, "Jars" in note, note in proposed["warnings"]) == (True, False, True)
+    assert all("GPS position" in screen for screen in await site.screens(proposed))
+    assert (await room.person.get(subject["pictures"][1]["url"])).content == located

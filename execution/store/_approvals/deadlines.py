@@ -1,4 +1,4 @@
-"""Reads until when each waiting proposal can be approved, in one query."""
+"""Reads until when each waiting proposal can be approved, and which ones were approved before."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from sqlalchemy import Connection, and_, bindparam, case, exists, select
 
 from execution.core._decisions.schedules import RENEWS_UNTIL
+from execution.core._editor_changes import REVISED
 from execution.core.states import ApprovalState
 from execution.store import schema
 
@@ -28,6 +29,15 @@ _WAITING: Final = (
     # An expression has no index, so the join starts from the few pending requests.
     .where(_C.tenant + "" == bindparam("tenant"), _A.state == ApprovalState.PENDING.value, _C.ending.is_(None))
 )
+_EARLIER: Final = schema.APPROVALS.alias("earlier")
+_ASKED_AGAIN: Final = (
+    select(_A.root_id, _EARLIER.c.approval_id)
+    .join_from(schema.APPROVALS, schema.COMMANDS, _A.root_id == _C.command_id)
+    .join(_EARLIER, _EARLIER.c.root_id == _A.root_id)
+    .where(_C.tenant + "" == bindparam("tenant"), _A.state == ApprovalState.PENDING.value, _C.ending.is_(None))
+    .where(_EARLIER.c.reason == REVISED, _EARLIER.c.decided_by.is_not(None))
+    .order_by(_EARLIER.c.requested_at_ms)
+)
 
 
 class ApprovalDeadline(NamedTuple):
@@ -43,3 +53,8 @@ def approval_deadlines(conn: Connection, tenant: str, now_ms: int) -> list[Appro
     waiting = (ApprovalDeadline(*row) for row in conn.execute(_WAITING, {"tenant": tenant}))
     ahead = (each for each in waiting if each.deadline_ms > now_ms)
     return sorted(ahead, key=lambda each: (each.deadline_ms, each.command_id))
+
+
+def roots_asked_again(conn: Connection, tenant: str) -> dict[str, str]:
+    """Map each waiting article to its latest approval that a save of its draft has voided."""
+    return {row.root_id: row.approval_id for row in conn.execute(_ASKED_AGAIN, {"tenant": tenant})}

@@ -79,10 +79,15 @@ def text_to_blocks(text: str) -> str:
 
 
 def wrap_block(name: str, html: str, settings: Mapping[str, object] | None = None) -> str:
-    """Wrap HTML in block delimiters. The settings are escaped so that they cannot end the comment."""
+    """Wrap HTML in block delimiters."""
+    return f"{block_start(name, settings)}\n{html}\n<!-- /wp:{name} -->"
+
+
+def block_start(name: str, settings: Mapping[str, object] | None) -> str:
+    """Return a block's opening delimiter. The settings are escaped so that they cannot end the comment."""
     encoded = json.dumps(settings, separators=(",", ":")) + " " if settings else ""
     encoded = re.sub(r"--|[<>&\[]", lambda found: "".join(f"\\u{ord(char):04x}" for char in found[0]), encoded)
-    return f"<!-- wp:{name} {encoded}-->\n{html}\n<!-- /wp:{name} -->"
+    return f"<!-- wp:{name} {encoded}-->"
 
 
 def _parse_html(html: str) -> _Element:

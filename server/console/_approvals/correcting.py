@@ -20,7 +20,7 @@ _TERMS_SHOWN_MAX: Final = 10
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DraftEditing:
-    """Both URLs are empty if the draft is not known to be harmless. `limits` are what cannot be corrected there."""
+    """A URL is empty if what it opens is not known to be harmless. `limits` are what cannot be corrected there."""
 
     post_id: str
     edit_url: str
@@ -33,14 +33,14 @@ def draft_editing(visit: OperatorRequest, shown: RequestScreen | None) -> DraftE
     if shown is None or not (post_id := editable_draft_id(shown.saga)):
         return None
     site = visit.at.config.settings.site.get(shown.saga.root.site)
-    if site is None or not shown.draft_url:
+    if site is None or not shown.is_draft_editable:
         return DraftEditing(post_id=post_id, edit_url="", login_url="", limits=_limits(shown))
     home = site.url.rstrip("/")
     return DraftEditing(
         post_id=post_id,
         # WordPress sends a visitor of this page through its login.
         edit_url=f"{home}/wp-admin/post.php?{urlencode({'post': post_id, 'action': 'edit'})}",
-        login_url=f"{home}/wp-login.php?{urlencode({'redirect_to': shown.draft_url})}",
+        login_url=f"{home}/wp-login.php?{urlencode({'redirect_to': shown.draft_url})}" if shown.draft_url else "",
         limits=_limits(shown),
     )
 

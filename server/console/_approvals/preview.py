@@ -23,6 +23,7 @@ from execution.text.invisible_chars import escape_invisible
 from server._approvals import approvals
 from server._approvals.diff import collapse_whitespace
 from server.console._approvals.article import FramedArticle, framed_article, requested_origins
+from server.console._approvals.corrections import pictures_of_all_requests
 from server.console.rendering import OperatorRequest
 from server.exits import CommandFailed
 
@@ -158,6 +159,8 @@ async def _picture_digest(visit: OperatorRequest, wanted: str | None) -> str | N
     if wanted is None:
         featured = shown.featured_picture()
         return featured.sha256 if featured else None
+    if any(each["sha256"] == wanted for each in pictures_of_all_requests(shown)):
+        return wanted
     pictures = filter(None, (*shown.pictures(), shown.replaced_picture()))
     return wanted if any(each.sha256 == wanted for each in pictures) or is_picture_of_copy(shown, wanted) else None
 

@@ -31,6 +31,11 @@ from tests.support.wordpress.correcting import (
 
 pytestmark = BROWSER_MARKS
 APPROVE = ".decide form[data-sign] button.main"
+ARTICLE = (
+    "You recieve the plums in May.\n\n## Boiling\n\n- Halve them.\n- Stir.\n\nWrite [gallery] for more.\n\n"
+    "![Jars](media:{picture})\n\n| Plums |\n|--:|\n| 3 |"
+)
+CHANGED_WORDS = "return [...document.querySelectorAll('#corrections :is(del, ins)')].map((each) => each.textContent)"
 
 
 @pytest.fixture
@@ -93,7 +98,7 @@ async def approve(window):
 async def test_a_scheduled_article_is_corrected_approved_once_and_goes_everywhere(chain, window, monkeypatch):
     name, tag = fresh_name(), fresh_name()
     cover = await add_to_library(chain, png(1, 90, 40))
-    content = "You recieve the plums in May.\n\n## Boiling\n\n- Halve them.\n- Stir."
+    content = ARTICLE.format(picture=cover["id"])
     proposed = await chain.article(
         name, title="Plum jma", content=content, tags=[f"{name}-new"], featured_image=str(cover["id"]), notify=["hook"]
     )
@@ -108,6 +113,14 @@ async def test_a_scheduled_article_is_corrected_approved_once_and_goes_everywher
         await correct_in_wordpress(window, "Plum jam", tag)
         await window.find("#corrections")
         assert "Plum jam" in await window.text("h1")
+        assert [each.strip(", ") for each in await window.run(CHANGED_WORDS)] == [
+            "jma",
+            "jam",
+            "recieve",
+            "receive",
+            tag,
+        ]
+        await window.find(".decide .edit-draft")
         for width, height in SIZES:
             await window.resize(width, height)
             await check_page(window, "corrected", "#chosen-time")
@@ -130,6 +143,7 @@ async def test_a_scheduled_article_is_corrected_approved_once_and_goes_everywher
     assert await requests_of(chain, proposed) == [("VOID", 1), ("CONSUMED", 1)]
     live = await chain.stored(post)
     assert (live["status"], live["slug"], live["title"], len(live["tags"])) == ("publish", name, "Plum jam", 2)
+    assert "&#091;gallery]" in live["content"]
     files = archived(chain, f"{name}/v1-corrected")
     assert (files["content.html"], "You receive the plums" in live["content"]) == (live["content"], True)
     assert json.loads(files["metadata.json"])["tags"] == [tag, f"{name}-new"]

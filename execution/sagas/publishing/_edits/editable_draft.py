@@ -1,4 +1,4 @@
-"""The draft of an edit, with the live post's terms and featured image, so that an editor can change them there.
+"""The draft of an edit, with the live post's terms, featured image and footnotes, for an editor to change there.
 
 Lookups do not expect these values. The draft's stamps record what the site stored, so a field that the editor leaves
 alone is no change, and the pivot does not write it.
@@ -13,6 +13,7 @@ from execution.core.command import StepContext
 from execution.core.request import Prepared
 from execution.ports import Ports, WordPress
 from execution.ports._live_post import LivePost
+from execution.ports._post_fields import FOOTNOTES
 from execution.sagas.publishing._planning.edit_summary import read_of
 from execution.sagas.publishing._site.languages import choose_language
 from execution.sagas.publishing._site.target import site_of
@@ -32,6 +33,7 @@ async def prepare_editable_draft(ports: Ports, context: StepContext) -> Prepared
         "categories": list(base.category_ids),
         "tags": list(base.tag_ids),
         "featured_media": base.featured_media,
+        FOOTNOTES: base.footnotes,
     }
     kept = {name: value for name, value in live.items() if value and not article.writes(name)}
     checked = context.receipts.get(CHECK_FIELDS)

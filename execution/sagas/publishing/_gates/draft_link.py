@@ -11,11 +11,24 @@ from typing import Any, Final
 from execution.ports import Article
 from execution.ports._categories import PRIMARY_CATEGORY
 from execution.ports._custom_fields import TERMS
-from execution.ports._post_fields import SETTINGS
+from execution.ports._post_fields import FOOTNOTES, SETTINGS, parse_footnotes
 from execution.ports._search import SEO
 from execution.ports.wordpress import Rendering
 
 _SET_BY_WORDPRESS: Final = frozenset({*SETTINGS, "categories", "tags", PRIMARY_CATEGORY})
+
+
+def allowed_links(article: Article, saved: Article, rendering: Rendering, draft_url: str) -> dict[str, bool]:
+    """Return `harmless` for the link to the theme's preview, and `editable` if the link to the editor differs.
+
+    The preview runs the text that the draft has (`saved`). The editor runs no shortcode, so the brackets that it has
+    decoded in untouched blocks do not count there.
+    """
+    is_editable = is_harmless_draft(article, rendering, draft_url)
+    is_harmless = is_editable if saved is article else is_harmless_draft(saved, rendering, draft_url)
+    if is_editable == is_harmless:
+        return {"harmless": is_harmless}
+    return {"harmless": is_harmless, "editable": is_editable}
 
 
 def is_harmless_draft(article: Article, rendering: Rendering, draft_url: str) -> bool:
@@ -30,11 +43,12 @@ def is_harmless_draft(article: Article, rendering: Rendering, draft_url: str) ->
     origins = origins_of(draft_url)
     if not origins:
         return False
-    if not all(_is_harmless_field(name, value) for name, value in article.fields.items()):
+    if not all(_is_harmless_field(name, value) for name, value in article.fields.items() if name != FOOTNOTES):
         return False
+    notes = [note["content"] for note in parse_footnotes(article.fields.get(FOOTNOTES))]
     if not all(map(_is_plain, (article.meta_description, *article.tags))):
         return False
-    if not all(is_harmless_source(html, origins) for html in (article.title, article.excerpt, article.content)):
+    if not all(is_harmless_source(html, origins) for html in (article.title, article.excerpt, article.content, *notes)):
         return False
     return all(is_harmless_rendering(html, origins) for html in (rendering.title, rendering.excerpt, rendering.content))
 

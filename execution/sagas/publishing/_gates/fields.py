@@ -18,7 +18,7 @@ from execution.core.outcomes import CannotTell, Receipt
 from execution.ports import Ports, WordPress
 from execution.ports._categories import PRIMARY_CATEGORY
 from execution.ports._custom_fields import added_field_label
-from execution.ports._post_fields import META
+from execution.ports._post_fields import FOOTNOTES, META
 from execution.ports._site_structure import SiteEntry, SiteStructure
 from execution.sagas.publishing._site.custom_fields import CustomFields
 from execution.sagas.publishing._site.field_lookup import (
@@ -231,7 +231,10 @@ async def shown_settings(ports: Ports, context: StepContext) -> dict[str, Any]:
         _LABELS.get(name, added_field_label(name) or name.replace(META, "custom field ", 1)): text
         for name, text in shown.items()
         if name not in edited
-    } | (context.params.get("edit") or {}).get("shown", {})
+    }
+    for label, text in (context.params.get("edit") or {}).get("shown", {}).items():
+        if FOOTNOTES not in edited or not label.startswith("footnote "):
+            labelled[label] = text
     return {"settings": labelled} if labelled else {}
 
 

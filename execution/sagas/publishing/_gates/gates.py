@@ -20,9 +20,11 @@ from execution.ports.wordpress import Rendering
 from execution.sagas._purge_urls import live_url
 from execution.sagas.publishing._content.pictures import featured_item, library_label
 from execution.sagas.publishing._gates.checks import LISTED_MAX, article_findings, external_urls
-from execution.sagas.publishing._gates.draft_link import is_harmless_draft
+from execution.sagas.publishing._gates.corrected_pictures import with_corrected_pictures
+from execution.sagas.publishing._gates.draft_link import allowed_links
 from execution.sagas.publishing._gates.edit_checks import check_base, findings_caused_by_edit
 from execution.sagas.publishing._gates.fields import check_draft_language, shown_settings
+from execution.sagas.publishing._gates.picture_notes import picture_notes
 from execution.sagas.publishing._gates.pictures import pictures_to_approve
 from execution.sagas.publishing._gates.search_preview import with_search_preview
 from execution.sagas.publishing._gates.unchanged import unchanged_parts, with_corrected_cover
@@ -32,9 +34,10 @@ from execution.sagas.publishing._site.deleted_posts import found_no_trace
 from execution.sagas.publishing._site.links import gate_warnings
 from execution.sagas.publishing._site.new_categories import SLUG_NOTE, with_new_category_in_url
 from execution.sagas.publishing._site.target import rebased_version, resolved_params
-from execution.sagas.publishing._site.verification import rendering_changes, unstored_markup
+from execution.sagas.publishing._site.verification import changes_of_signed_text, unstored_markup
 from execution.sagas.publishing._site.visibility import visibility_notes
 from execution.sagas.publishing._steps.featured_image import look_at_image
+from execution.sagas.publishing._steps.saved_text import article_as_saved
 from execution.sagas.publishing._steps.wordpress import (
     DRAFT_CHANGED,
     PUBLISH,
@@ -271,6 +274,8 @@ async def approval_subject(ports: Ports, context: StepContext) -> Mapping[str, A
         shown |= {"site_warnings": [*more, *shown.get("site_warnings", ())]} if more else {}
         shown |= await with_corrected_cover(ports, context, shown)
         shown |= await unchanged_parts(ports, context, post, shown.get("pictures", ()))
+        shown |= await with_corrected_pictures(ports, context, shown)
+        shown |= await picture_notes(ports, context, shown)
         shown["difference"] = [name for name in seen.difference if name != "status" or not context.revision]
         changed = post["version"] != target.expected_version
         subject = await _with_site_rendering(ports, context, shown, changed=changed or params.edit is not None)
@@ -304,17 +309,20 @@ async def _with_site_rendering(
         edited = {"losses": [_LOST_BEFORE_EDIT]} if draft.data.get("losses") else {}
         return {**shown, **replaced, **edited, "target": {**shown["target"], **permalink}}
     article = await article_of(ports, context)
-    losses, additions = rendering_changes(article, rendering, await base_content(ports, params))
+    saved = await article_as_saved(ports, context, article, draft.resource_id)
+    if isinstance(saved, CannotTell):
+        return saved
+    losses, additions = changes_of_signed_text(article, saved, rendering, await base_content(ports, params))
     if params.edit is not None and not losses:
-        unstored = await unstored_markup(site, article, draft.resource_id)
+        unstored = await unstored_markup(site, saved, draft.resource_id)
         if isinstance(unstored, CannotTell):
             return unstored
         losses = unstored
-    is_harmless = await asyncio.to_thread(is_harmless_draft, article, rendering, draft.reference)
+    links = await asyncio.to_thread(allowed_links, article, saved, rendering, draft.reference)
     return {
         **shown,
         **replaced,
-        "baseline": {**shown["baseline"], "harmless": is_harmless},
+        "baseline": {**shown["baseline"], **links},
         **{name: found for name, found in (("losses", losses), ("additions", additions)) if found},
         "target": {**shown["target"], **permalink},
         "difference": [name for name in shown["difference"] if name not in SHOWN_DIFFERENTLY],

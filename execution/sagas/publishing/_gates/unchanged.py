@@ -69,13 +69,19 @@ async def _featured_image(ports: Ports, context: StepContext, media_id: str) -> 
 
 
 async def _content_pictures(ports: Ports, context: StepContext, url: str, listed: set[str]) -> list[dict[str, Any]]:
-    """Copy the content's pictures that are files on the site. The page gives the addresses of the others."""
+    alt_texts = image_sources(await content_of(ports.artifacts, PublishParams.of(context.params)))
+    unlisted = {source: alt for source, alt in alt_texts.items() if source not in listed}
+    return await copy_site_pictures(ports, context, unlisted, url)
+
+
+async def copy_site_pictures(
+    ports: Ports, context: StepContext, alt_texts: Mapping[str, str], post_url: str
+) -> list[dict[str, Any]]:
+    """Copy those of the content's pictures that are files on the site. The page gives the addresses of the others."""
     from execution.text._articles.reading.markup import origins_of, site_picture_url
 
-    params = PublishParams.of(context.params)
-    origins = origins_of(url, params.url)
-    alt_texts = image_sources(await content_of(ports.artifacts, params))
-    files = {source: site_picture_url(source, origins) for source in alt_texts if source not in listed}
+    origins = origins_of(post_url, context.params["url"])
+    files = {source: site_picture_url(source, origins) for source in alt_texts}
     on_site = [(source, file) for source, file in files.items() if file is not None]
     copied = []
     for source, file in on_site[:INLINE_IMAGES_MAX]:

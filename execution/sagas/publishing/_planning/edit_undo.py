@@ -20,7 +20,7 @@ from execution.core._calls.undo import HIDES_POST, NOT_UNDOABLE, UNDOES
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.outcomes import Receipt
 from execution.ports._live_post import LivePost
-from execution.ports._post_fields import TEXTS, field_hash, field_hashes, field_values
+from execution.ports._post_fields import FOOTNOTES, TEXTS, field_hash, field_hashes, field_values
 from execution.ports._reads import PARTS_SCOPE
 from execution.ports._search import SOCIAL
 from execution.ports._site_parts import STAMPS, part_kind
@@ -106,7 +106,7 @@ def plan_undo(plan_whole: PlanWhole, proposal: Proposal, previous: PreviousVersi
     # With the old post as its own base, none of its pictures or links counts as new.
     plan = plan_as_whole(plan_whole, replace(proposal, arguments={}, base=restore["post"]), after, before.content)
     named = tuple(name for name in (*_BY_NAME, "status") if name in stamps)
-    earlier = {SOCIAL: {}} | field_values(before) | restore.get("values", {})
+    earlier = {SOCIAL: {}, FOOTNOTES: ""} | field_values(before) | restore.get("values", {})
     writes = {name: value for name, value in earlier.items() if name in stamps and name not in named}
     edit: dict[str, Any] = {
         "raw": {name: getattr(before, name) for name in ("title", "excerpt") if name in named},
@@ -131,6 +131,7 @@ def plan_undo(plan_whole: PlanWhole, proposal: Proposal, previous: PreviousVersi
         edit=edit,
         undoes=proposal.arguments[UNDOES],
         warnings=(),
+        text_notes=(),
         hidden=(),
     )
     resources = (params.resource, f"slug/{params.site}/{params.slug if 'slug' in named else unquote(after.slug)}")

@@ -26,7 +26,7 @@ from execution.core.command import StepContext
 from execution.core.kinds import DESCRIPTION_DROPPED
 from execution.core.outcomes import CannotTell, LookupResult, Present, Receipt, Unprepared
 from execution.ports import Article, Ports, WordPress
-from execution.ports._post_fields import SETTINGS, TEXTS, VISIBILITY, field_hash
+from execution.ports._post_fields import FOOTNOTES, SETTINGS, TEXTS, VISIBILITY, field_hash
 from execution.ports._search import DESCRIPTION
 from execution.ports.wordpress import PublicPage, Rendering
 from execution.sagas._purge_urls import live_url
@@ -41,7 +41,8 @@ from execution.sagas.publishing._site.search.guard import (
 )
 from execution.sagas.publishing._site.search.head_check import ExpectedHead
 from execution.sagas.publishing._site.search.support import settings_of
-from execution.sagas.publishing._site.target import PUBLISH, site_of
+from execution.sagas.publishing._site.target import NEW_POST, PUBLISH, resolved_params, site_of
+from execution.sagas.publishing._site.unapplied_fields import FURTHER_STAMPS, further_stamps
 from execution.sagas.publishing.params import (
     CHECK_FIELDS,
     DRAFT,
@@ -85,6 +86,20 @@ def rendering_changes(article: Article, rendering: Rendering, base: str = "") ->
     return losses, [difference.message for difference in found if not difference.lost]
 
 
+def changes_of_signed_text(
+    article: Article, saved: Article, rendering: Rendering, base: str
+) -> tuple[list[str], list[str]]:
+    """Like `rendering_changes`, for the rendering of a draft that may have the block editor's rewriting of the article.
+
+    A difference that only one of the two texts has is caused by that rewriting, which readers do not get.
+    """
+    losses, additions = rendering_changes(article, rendering, base)
+    if saved is article:
+        return losses, additions
+    saved_losses, saved_additions = rendering_changes(saved, rendering, base)
+    return [each for each in losses if each in saved_losses], [each for each in additions if each in saved_additions]
+
+
 async def unstored_markup(site: WordPress, article: Article, draft_id: str) -> list[str] | CannotTell:
     """Say which markup the draft lacks. Comparing renderings misses some of that, such as styles and attributes."""
     stored = await site.texts(post_id=draft_id)
@@ -110,7 +125,7 @@ async def with_rendering(ports: Ports, context: StepContext, seen: LookupResult)
         return seen
     known = context.receipts.get(DRAFT)
     if known is not None and "losses" in known.data:
-        recorded = ("losses", "categories", "stamps", SEARCH_STAMPS)
+        recorded = ("losses", "categories", "stamps", SEARCH_STAMPS, FURTHER_STAMPS)
         return _with_receipt_data(seen, **{name: str(known.data[name]) for name in recorded if name in known.data})
     rendering = await site_of(ports, context).rendering(post_id=seen.receipt.resource_id)
     if isinstance(rendering, CannotTell):
@@ -121,13 +136,15 @@ async def with_rendering(ports: Ports, context: StepContext, seen: LookupResult)
         if isinstance(values, CannotTell):
             return values
         # A draft's date moves with every save, unless it was set.
-        names = {*TEXTS, *VISIBILITY, *SETTINGS, "categories", "tags"} - {"date_gmt"} | set(
+        names = {*TEXTS, *VISIBILITY, *SETTINGS, "categories", "tags", FOOTNOTES} - {"date_gmt"} | set(
             resolved_site_fields(context)
         )
         if seen.complete and values["raw_hash"] == seen.receipt.data.get("raw_hash"):
             seen = _with_receipt_data(
                 seen, stamps=json.dumps({name: field_hash(name, values.get(name)) for name in sorted(names)})
             )
+            if resolved_params(context).mode not in NEW_POST:
+                seen = _with_receipt_data(seen, **{FURTHER_STAMPS: json.dumps(further_stamps(values, names))})
     if context.params.get("shared"):
         seen = _with_receipt_data(
             seen, **await record_draft(site_of(ports, context), context, seen.receipt.resource_id)

@@ -18,17 +18,19 @@ from html import unescape
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.core._editor_changes import SCHEDULE
+from execution.core._editor_changes import REWRITTEN, SCHEDULE, UNAPPLIED
 from execution.core.command import StepContext
 from execution.core.outcomes import CannotTell, Present
-from execution.ports import Ports, WordPress
+from execution.ports import Article, Ports, WordPress
 from execution.ports._categories import PRIMARY_CATEGORY
-from execution.ports._post_fields import VISIBILITY, changed_fields
+from execution.ports._post_fields import FOOTNOTES, VISIBILITY, changed_fields, parse_footnotes
 from execution.ports._search import DEFAULTS
 from execution.sagas.publishing._content.pictures import library_label
 from execution.sagas.publishing._site.draft_state import accepts_draft_status
 from execution.sagas.publishing._site.search.guard import REPORTED, current_values, recorded_stamps
 from execution.sagas.publishing._site.target import NEW_POST, rebased_version, resolved_params, site_of
+from execution.sagas.publishing._site.unapplied_fields import unapplied_fields
+from execution.sagas.publishing._steps.saved_text import text_to_sign
 from execution.sagas.publishing.params import DRAFT, PublishParams, artifact_ref, new_tags, status_of
 
 _NOT_COPIED: Final = frozenset({"status", "protected", "slug", "content", "tags", SCHEDULE, *REPORTED})
@@ -61,8 +63,11 @@ async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any
     if isinstance(is_dated, CannotTell):
         return is_dated
     changed += (SCHEDULE,) if is_dated else ()
-    if not changed:
+    unapplied = [] if params.mode in NEW_POST else unapplied_fields(draft, values, stamps)
+    if not changed and not unapplied:
         return {}
+    text = await text_to_sign(ports, context, values, changed)
+    changed = tuple(name for name in changed if name not in text.untouched)
     post = await site.article(post_id=draft.resource_id)
     if isinstance(post, CannotTell):
         return post
@@ -73,6 +78,21 @@ async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any
         "values": {name: values.get(name) for name in changed if name not in _NOT_COPIED},
     }
     revision |= {name: values[name] for name in REPORTED if name in changed}
+    if text.rewritten:
+        revision[REWRITTEN] = list(text.rewritten)
+    if unapplied:
+        revision[UNAPPLIED] = unapplied
+    _add_term_names(revision, post, values, context)
+    if "content" in changed:
+        revision["content_ref"] = artifact_ref(hashlib.sha256(text.content.encode()).hexdigest())
+        revision["attached"] = [text.content]
+    if values["status"] == "publish":
+        revision["public_at"] = values["url"]
+    return _without_idle_save(revision, context.revision)
+
+
+def _add_term_names(revision: dict[str, Any], post: Article, values: Mapping[str, Any], context: StepContext) -> None:
+    changed = revision["changed"]
     if "tags" in changed:
         revision["values"]["tags"] = list(post.tags)
         revision["tags"] = list(dict.fromkeys((*post.tags, *new_tags(context))))
@@ -81,12 +101,6 @@ async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any
     if PRIMARY_CATEGORY in changed:
         names = dict(zip(values["categories"], post.categories, strict=False))
         revision[PRIMARY_CATEGORY] = names.get(values[PRIMARY_CATEGORY], "none")
-    if "content" in changed:
-        revision["content_ref"] = artifact_ref(hashlib.sha256(values["content"].encode()).hexdigest())
-        revision["attached"] = [values["content"]]
-    if values["status"] == "publish":
-        revision["public_at"] = values["url"]
-    return _without_idle_save(revision, context.revision)
 
 
 async def _has_future_date(site: WordPress, context: StepContext, values: Mapping[str, Any]) -> bool | CannotTell:
@@ -133,10 +147,14 @@ def revised_subject(subject: Mapping[str, Any]) -> dict[str, Any]:
     if "featured_media" in values:
         media_id = values.pop("featured_media")
         shown |= {"featured_image": library_label(media_id), "image": None}
+    if FOOTNOTES in values:
+        notes = enumerate(parse_footnotes(values.pop(FOOTNOTES)), start=1)
+        values["footnotes"] = " ".join(f"{number}. {note['content']}" for number, note in notes) or "none"
     others = {name: value for name, value in values.items() if name not in shown and name not in DEFAULTS}
     if others or "settings" in subject:  # `settings` describes the proposed fields as the site resolved them
         shown["fields"] = others
     if "edits" in subject:
         written = (name for name in revision.get("changed", ()) if name not in (*VISIBILITY, *REPORTED))
-        shown["edits"] = list(dict.fromkeys((*subject["edits"], *written)))
+        labels = ("footnotes" if name == FOOTNOTES else name for name in written)
+        shown["edits"] = list(dict.fromkeys((*subject["edits"], *labels)))
     return {**subject, **shown}

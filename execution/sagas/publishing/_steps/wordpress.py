@@ -13,6 +13,7 @@ from html import unescape
 from typing import Final
 
 from _remit.error_codes import ErrorCode
+from execution.core._editor_changes import REWRITTEN
 from execution.core.command import StepContext
 from execution.core.definition import Action, LookupContract, OnRefused, StepDefinition, ThreeWayComparison
 from execution.core.outcomes import (
@@ -43,8 +44,10 @@ from execution.sagas.publishing._site.target import NEW_POST, is_deleted, rebase
 from execution.sagas.publishing._site.target import PUBLISH as PUBLISH
 from execution.sagas.publishing._site.target import site_of as site_of
 from execution.sagas.publishing._site.verification import with_public_page, with_rendering
+from execution.sagas.publishing._steps.draft_uploads import prepare_trashing
 from execution.sagas.publishing._steps.finishing import finishing_step
 from execution.sagas.publishing._steps.kept_drafts import keep_if_worked_on, was_kept
+from execution.sagas.publishing._steps.saved_text import hash_of_written_text
 from execution.sagas.publishing.params import DRAFT as DRAFT
 from execution.sagas.publishing.params import (
     PublishMode,
@@ -258,7 +261,7 @@ async def _prepare_trash(ports: Ports, context: StepContext) -> Prepared:
     # An expected version of the step's own comes from a ruling on a draft that someone changed.
     if isinstance(site, DeletesDrafts) and _is_working_copy(ports, context) and expected == draft.version:
         return site.delete_draft(post_id=draft.resource_id, expected_version=expected)
-    return site.trash(post_id=draft.resource_id, expected_version=expected)
+    return await prepare_trashing(ports, context, draft_id=draft.resource_id, expected_version=expected)
 
 
 async def _find_trashed(ports: Ports, context: StepContext) -> LookupResult:
@@ -378,10 +381,15 @@ async def _find_stored(ports: Ports, context: StepContext) -> LookupResult:
     expected = target.expected_version
     if draft is not None and params.mode in NEW_POST and not rebased_version(context):
         expected = _unpublished_version(draft)
+    article = await article_of(ports, context)
+    if REWRITTEN in context.revision:
+        baseline = await hash_of_written_text(
+            ports, context, article, post_id=target.post_id, expected_version=target.expected_version
+        )
     return await site_of(ports, context).observe_publication(
         post_id=target.post_id,
         expected_version=expected,
-        article=await article_of(ports, context),
+        article=article,
         baseline_hash=baseline if isinstance(baseline, str) else "",
     )
 

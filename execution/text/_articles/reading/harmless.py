@@ -19,8 +19,11 @@ from execution.text._articles.reading.markup import (
     site_picture_url,
     unknown_attributes,
 )
+from execution.text._articles.reading.saved_blocks import without_repeated_anchors
 
 _COMMENTS: Final = frozenset({"<!--more-->", "<!--nextpage-->"})
+_FOOTNOTES: Final = "<!-- wp:footnotes /-->"
+"""This block lists the post's own notes, which the rendering has."""
 _PLAIN_COMMENT: Final = re.compile(r"<!--[\w .:/-]*-->")
 _PLAIN_TAG: Final = re.compile(r"""</?[a-zA-Z0-9]++(?> ++[\w-]++(?>="[^"<>\[\n]*+"|='[^'"<>\[\n]*+')?+)*+ *+/?>""")
 """WordPress finds tags, shortcodes and URLs with regular expressions, and would read any other tag unlike a browser."""
@@ -33,10 +36,10 @@ _URL_ON_NEW_LINE: Final = re.compile(r"\n[^\S\n]*+https?://", re.IGNORECASE)
 _LINK: Final = re.compile(r"(?:https?://|mailto:|tel:|[/#?]|[\w.-]*(?:[/#?]|\Z))[^\x00-\x1f]*", re.IGNORECASE)
 _CLASS: Final = re.compile(
     r"(?:wp-block|wp-element|wp-image|has|is|are|size|columns|footnote|task-list|contains-task|language)-[\w+#-]+"
-    r"|align(?:left|right|center|wide|full|none)|footnotes|math|wp-caption(?:-text)?"
+    r"|align(?:left|right|center|wide|full|none)|footnotes|fn|math|wp-caption(?:-text)?"
 )
 """A theme's or plugin's script may act on any other class, for example by loading a widget."""
-_DESCRIPTIONS: Final = frozenset({"aria-hidden", "aria-label", "aria-describedby", "role", "title"})
+_DESCRIPTIONS: Final = frozenset({"aria-hidden", "aria-label", "aria-describedby", "data-fn", "role", "title"})
 
 
 def is_harmless_source(html: str, origins: Sequence[str]) -> bool:
@@ -51,7 +54,7 @@ def is_harmless_rendering(html: str, origins: Sequence[str]) -> bool:
 
 def _is_harmless(html: str, origins: Sequence[str], *, is_source: bool) -> bool:
     previous_tag: HtmlTag | None = None
-    for piece, source in tokenize_with_source(_DATA_SCRIPT.sub(_without_plain_data, html)):
+    for piece, source in tokenize_with_source(_DATA_SCRIPT.sub(_without_plain_data, without_repeated_anchors(html))):
         if isinstance(piece, HtmlTag):
             previous_tag = piece
             is_known = _is_harmless_tag(piece, source, origins, is_source=is_source)
@@ -88,6 +91,8 @@ def _is_harmless_comment(source: str, *, is_source: bool) -> bool:
     block = block_delimiter(source)
     if block is None:
         return source in _COMMENTS or (not is_source and _PLAIN_COMMENT.fullmatch(source) is not None)
+    if source == _FOOTNOTES:
+        return True
     return block.is_static and _has_known_classes(str(block.settings.get("className", "")))
 
 

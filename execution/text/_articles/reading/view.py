@@ -25,6 +25,7 @@ from execution.text._articles.html_tokens import (
     tokenize_with_source,
 )
 from execution.text._articles.reading.markup import KNOWN_ELEMENTS, block_delimiter, unknown_attributes
+from execution.text._articles.reading.saved_blocks import without_repeated_anchors
 from execution.text._line_diff import collapse_whitespace
 from execution.text.invisible_chars import escape_invisible
 
@@ -60,7 +61,7 @@ _DIRECTION_SAMPLE_CHARS: Final = 4_000
 def reading_html(html: str, pictures: Mapping[str, str]) -> str:
     """Return the HTML to show. `pictures` maps an image's source to the URL from which the approver may load it."""
     writer = _Writer(pictures, has_blocks="<!-- wp:" in html)
-    for piece, source in tokenize_with_source(collapse_whitespace(html)):
+    for piece, source in tokenize_with_source(collapse_whitespace(without_repeated_anchors(html))):
         if isinstance(piece, str):
             writer.add_text(piece)
         elif isinstance(piece, HtmlTag):
