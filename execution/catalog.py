@@ -370,6 +370,10 @@ class ServerTool:
     """`parts(place, arguments)` returns a title, and the arguments of the calls to make. Raises IntakeRefused."""
     has_location: bool = False
     """It acts on the page that is open in a browser, whose URL is not among its arguments."""
+    deletes: bool = False
+    """Its name, its HTTP method or a pair says that it deletes something."""
+    updates_through_pair: bool = False
+    """Its updates are shown and undone only as far as a paired read shows the object."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

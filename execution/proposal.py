@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from execution.core._calls import shown_values
 from execution.core._calls.changes import ChangeList
@@ -17,6 +17,9 @@ from execution.core._plans.references import Reference
 from execution.core._plans.selection import Selected
 from execution.core.kinds import kind_of
 from execution.text._phrases import join_phrases, phrase
+
+if TYPE_CHECKING:
+    from execution.core._calls.risk_kinds import Risk
 
 NOBODY: Final = "nobody"
 """The value of `WaitingFor.who` when no person has to act."""
@@ -387,6 +390,8 @@ class CallView:
     """What is signed about the steps that follow it once the plan has ended."""
     losses: tuple[str, ...] = ()
     """Those of `warnings` that say that something may be lost for good."""
+    risks: tuple[Risk, ...] = ()
+    """What its preview warns of, with its labels and notes."""
 
     @property
     def is_undone_on_request(self) -> bool:

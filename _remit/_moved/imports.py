@@ -24,10 +24,12 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "execution.api.compiler": ("execution.core._calls.check_fields:BATCHES_FIELD",),
     "execution.engine.rule_approval": (
         "execution.core._calls.check_fields:WARNING_FIELD",
+        "execution.core._calls.refusals:unchecked_placeholder",
         "execution.core._calls.tools:intent_name",
         "execution.policy._resends:is_computed_resend",
     ),
     "execution.engine.throttle": ("execution.bus.fair_queue:FairQueue",),
+    "execution.views.titles": ("collections.abc:Sequence", "execution.text._plurals:and_more", "unicodedata:"),
     "execution.worker": ("collections:Counter",),
     "execution.sagas.publishing._site.verification": (
         "execution.text._articles.html_tokens:HtmlTag",
@@ -77,6 +79,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.policy.approvers:eligible_approvers",
         "execution.policy.approvers:is_forbidden_self_approval",
         "execution.policy.approvers:proposers",
+        "remit._compat.rules:preview_needs_person",
     ),
     "execution.policy.approvers": (
         "capabilities._passkeys:PREFIX",
@@ -305,6 +308,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.core._principals:PERSON as OPERATOR",
     ),
     "server.console.pages": (
+        "server._approvals.undo_outlook:with_undo_outlook",
         "execution.admission.history:load_object_state",
         "execution.core.command:Command",
         "execution.core.kinds:kind_of",

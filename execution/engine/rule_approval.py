@@ -24,10 +24,11 @@ from typing import Any, Final
 
 from capabilities.details import RULE_OR_HUMAN, SHORT_RULE_OR_HUMAN
 from capabilities.issuer import RiskClass
+from execution.admission._undeclared import undeclared_arguments
 from execution.core._calls.attachments import SEALED, document_digest, full_subject
+from execution.core._calls.call_risks import why_no_rule_approves
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.order import SHIFTED_BY, WriteOrder, is_recomputed, outdated_by
-from execution.core._calls.refusals import unchecked_placeholder
 from execution.core._calls.requests import CORRECTS, FOLLOWS, NORMAL_KEYS, SAME_VALUES_AS, VALUES_KEYS
 from execution.core._calls.tools import has_tool_error, required_token_action
 from execution.core._calls.undo import undoes
@@ -201,7 +202,7 @@ def _matching_rules(
 
     reason_for_person = (
         _reason_to_need_person(leased, details, risk)
-        or _warning_needs_person(leased.saga, request)
+        or _risk_needs_person(leased, request)
         or _history_needs_person(conn, leased.saga)
         or _order_needs_person(conn, leased)
         or _retry_needs_person(conn, leased.saga.root, began_ms())
@@ -310,22 +311,12 @@ def _reason_to_need_person(leased: LeasedSaga, details: str, risk: str | None) -
     return None
 
 
-def _warning_needs_person(saga: SagaState, request: Approval) -> str | None:
-    """Return a reason if the preview carries a warning, which the rule's signer cannot have seen."""
-    subject = full_subject(saga, request) or {}
-    facts = subject.get("facts", {})
-    previews = [PreviewData.of(result["data"]) for result in facts.values()]
-    if any(each.is_held_as_stale for each in previews):
-        return "Approval rules do not apply, because a value may have changed since the agent read it."
-    if any(each.warning is not None for each in previews):
-        return "Approval rules do not apply to a write that may destroy something that Remit cannot show or save."
-    if any(each.is_cut_off for each in previews):
-        return "Approval rules do not apply to a write that ends a text where a read cuts it."
-    if unchecked_placeholder(
-        saga.root.command_type, subject.get("arguments"), (each["data"] for each in facts.values())
-    ):
-        return "Approval rules do not apply to arguments with a mask or a cut text that Remit cannot compare."
-    return None
+def _risk_needs_person(leased: LeasedSaga, request: Approval) -> str | None:
+    """Return a reason if the call has a risk that the rule's signer cannot have seen."""
+    saga = leased.saga
+    undeclared = undeclared_arguments(saga, leased.env.catalog)
+    reason = why_no_rule_approves(saga.root.command_type, full_subject(saga, request) or {}, undeclared)
+    return f"Approval rules do not apply, because {reason}." if reason else None
 
 
 def _order_needs_person(conn: Connection, leased: LeasedSaga) -> str | None:

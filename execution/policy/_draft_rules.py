@@ -10,6 +10,7 @@ import json
 from collections.abc import Mapping
 from typing import Any, Final
 
+from execution.core._calls.risk_kinds import SIGNED_IN_ARTICLES, RiskKind, refusal_by_rules
 from execution.core._calls.tools import intent_name
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 
@@ -19,12 +20,7 @@ DRAFTS_ONLY: Final = "it saves a new draft, uploads no picture, creates no term 
 _DEFINITION: Final = "SEO_ARTICLE_PUBLISH"
 _SAVES_DRAFTS_LIKE: Final = {5: 4}
 """Versions of the saga that save a new, unedited draft exactly as an earlier version does."""
-_FOR_A_PERSON: Final = {
-    "revision": "an editor has changed the draft",
-    "visibility_change": "someone has published the draft",
-    "losses": "the site drops or changes part of the draft",
-    "search_risks": "the draft has a risk for search engines",
-}
+_SIGNED_RISKS: Final = {"revision": RiskKind.CORRECTED, **SIGNED_IN_ARTICLES}
 
 
 def rule_subject(root: Command) -> str:
@@ -73,7 +69,7 @@ def draft_mismatch(saga: SagaState) -> str | None:
 def draft_needs_person(saga: SagaState, subject: Mapping[str, Any]) -> str | None:
     """Return what an approval request shows that the rule's signer cannot have seen."""
     subjects = [subject, *(parse_params(approval.subject) for approval in saga.approvals)]
-    return next((reason for name, reason in _FOR_A_PERSON.items() if any(each.get(name) for each in subjects)), None)
+    return refusal_by_rules(kind for name, kind in _SIGNED_RISKS.items() if any(each.get(name) for each in subjects))
 
 
 def _is_uploaded(picture: Mapping[str, Any], receipts: Mapping[str, Mapping[str, Any]]) -> bool:

@@ -11,7 +11,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from execution.core._calls.changes import ChangeList
 from execution.core._calls.check_fields import PreviewData
 
 
@@ -69,22 +68,6 @@ def preview_facts(subject: Mapping[str, Any]) -> Mapping[str, Any] | None:
     except ValueError:  # masking a secret can break the JSON
         return None
     return facts
-
-
-def preview_needs_person(subject: Mapping[str, Any]) -> str | None:
-    """Return why no rule may approve this preview of a connector, whatever its facts."""
-    preview = _preview(subject)
-    if preview is None:
-        return None
-    if preview.warning is not None:
-        return "the preview has a warning"
-    if preview.is_cut_off:
-        return "it ends a text where a read cuts it"
-    if preview.is_unseen:
-        return "the preview is provisional"
-    if any(change.irreversible for change in ChangeList.from_json(preview.changes_json or "").changes):
-        return "the change cannot be undone"
-    return None
 
 
 def fact_mismatch(limits: Sequence[FactLimit], subject: Mapping[str, Any]) -> str | None:

@@ -16,6 +16,7 @@ from decimal import Decimal
 from enum import StrEnum
 from typing import Any, Final
 
+from execution.core._calls.call_risks import why_no_rule_approves
 from execution.core._calls.requests import SAME_VALUES_AS
 from execution.core.command import SagaState
 from execution.core.events import canonical
@@ -23,7 +24,7 @@ from execution.core.identity import ARTICLE
 from execution.policy import signed_acts
 from execution.policy._draft_rules import PUBLISH, draft_mismatch, draft_needs_person, rule_subject, signed_version
 from execution.policy._permissions import SIGNED_ACCESS, approver_refusal
-from execution.policy._rule_facts import FactLimit, fact_mismatch, parse_limits, preview_needs_person
+from execution.policy._rule_facts import FactLimit, fact_mismatch, parse_limits
 from execution.policy._rule_folders import is_under
 from execution.policy.approvers import Approvers
 from execution.store._approvals import rule_totals, rule_usage
@@ -216,7 +217,7 @@ class ApprovalRule:
             return REASONS[RuleState.OUTDATED]
         if (
             why := _site_mismatch(terms, saga, subject)
-            or preview_needs_person(subject)
+            or why_no_rule_approves(root.command_type, subject)
             or terms.argument_mismatch(subject)
         ):
             return why

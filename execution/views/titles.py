@@ -1,9 +1,8 @@
-"""The short title by which people and agents know a command, and the warning about arguments that it leaves out."""
+"""The short title by which people and agents know a command."""
 
 from __future__ import annotations
 
-import unicodedata
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any, Final
 
 from execution.core._calls.attachments import full_params, full_receipt
@@ -14,14 +13,13 @@ from execution.core._editor_changes import corrected_title
 from execution.core.command import SagaState, parse_receipt
 from execution.core.identity import ARTICLE
 from execution.core.states import CommandKind
-from execution.text._plurals import and_more
+from execution.text._titles import TITLE_CHARS_MAX as TITLE_CHARS_MAX
+from execution.text._titles import shorten_title as shorten_title
+from execution.text._titles import undeclared_warning as undeclared_warning
 
-TITLE_CHARS_MAX: Final = 100
 SPOKEN_CHARS_MAX: Final = 80
 """For a title inside a sentence."""
 UNDO_PREFIX: Final = "Undo: "
-_NAMES_SHOWN_MAX: Final = 5
-_NAME_CHARS_MAX: Final = 40
 
 
 def article_verb(saga: SagaState) -> str:
@@ -59,26 +57,6 @@ def _title_from_check(saga: SagaState) -> object:
     receipts = (row.receipt for row in saga.members if row.receipt and row.kind is CommandKind.GATE)
     titles = (PreviewData.of(full_receipt(saga, parse_receipt(receipt)).data).title for receipt in receipts)
     return next(filter(None, titles), None)
-
-
-def shorten_title(title: str, chars_max: int = TITLE_CHARS_MAX) -> str:
-    """Fit text on one line, without invisible characters. Both ends are kept, because paths differ at either."""
-    if len(title) > 20 * chars_max:
-        title = title[: 10 * chars_max] + title[-10 * chars_max :]
-    visible = "".join(" " if unicodedata.category(each) in ("Cc", "Cf") else each for each in title)
-    line, tail = " ".join(visible.split()).rstrip("."), chars_max // 3
-    return line if len(line) <= chars_max else f"{line[: chars_max - tail - 1]}…{line[-tail:]}"
-
-
-def undeclared_warning(paths: Sequence[str]) -> str:
-    """Warn that a call has arguments which its tool does not declare. Returns an empty string if it has none."""
-    if not paths:
-        return ""
-    names = ", ".join(f"`{shorten_title(path, _NAME_CHARS_MAX)}`" for path in paths[:_NAMES_SHOWN_MAX])
-    more = and_more(len(paths) - _NAMES_SHOWN_MAX)
-    noun, pronoun = ("argument", "it") if len(paths) == 1 else ("arguments", "them")
-    effect = f"it will probably ignore {pronoun} and really make the change"
-    return f"The tool does not declare the {noun} {names}{more}, so {effect}."
 
 
 def quoted_title(title: str) -> str:

@@ -16,9 +16,11 @@ from capabilities import base64url
 from capabilities.issuer import RiskClass
 from capabilities.keys import OperatorKey, sign_approval
 from execution.admin.operations import OperationRefused, _pending_approval
+from execution.admission._undeclared import undeclared_arguments
 from execution.core._calls.attachments import full_subject
 from execution.core._calls.order import held_after
 from execution.core._calls.requests import SAME_VALUES_AS, VALUES_KEYS
+from execution.core._calls.risk_kinds import Risk, RiskKind, risks_of_kind
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import is_group
 from execution.core._plans.selection import SELECTION, SORTING
@@ -46,7 +48,6 @@ from execution.store.connection import Connection
 from execution.text._phrases import Timestamp, phrase
 from execution.views._kept_drafts import earlier_kept_drafts
 from execution.views._plans.groups import load_group
-from execution.views._results.tool_calls import undeclared_arguments
 from execution.views.deadline import approve_by_ms
 from execution.views.status import approval_view
 from server._access.operation_errors import explain_refusals
@@ -59,7 +60,6 @@ from server._approvals.recent_calls import RECENT_CALLS_MAX, RECENT_MS, each_wit
 from server._approvals.related_requests import same_values_caution
 from server._approvals.request import (
     FOR_MACHINES,
-    REVERTED_HEADING,
     SHOWN_SEPARATELY,
     ApprovalScreen,
     CustomApprovalScreen,
@@ -69,6 +69,7 @@ from server._approvals.request import (
 )
 from server._approvals.run_time import check_run_time, kept_run_time_ms
 from server._approvals.search_cautions import search_cautions
+from server._approvals.undo_outlook import with_undo_outlook
 from server._permissions.operators import _check_key_approves, approvers_of, check_role
 from server.agent_api.results import format_time
 from server.configuration.loader import load_config
@@ -201,33 +202,37 @@ def _with_advice(
     if "tags" in screen.subject:
         draft = read_draft_notice(conn, saga, at.clock.now_ms())
         screen = replace(screen, draft=draft, kept_drafts=earlier_kept_drafts(conn, saga.root))
+    risks = _unsigned_risks(at, conn, screen)
+    return with_undo_outlook(at, replace(screen, unsigned_risks=tuple(risks)))
+
+
+def _unsigned_risks(at: Installation, conn: Connection, screen: RequestScreen) -> list[Risk]:
+    """Return the risks that only the journal can tell."""
+    risks = []
     if _concerns_copies(at, screen):
         from server._approvals.step_cautions import step_cautions  # most sites have no added steps
 
-        screen = replace(screen, unsigned_cautions=step_cautions(conn, at.catalog, screen))
-    if "tags" in screen.subject and (cautions := _correction_cautions(at, conn, screen)):
-        screen = replace(screen, unsigned_cautions={**screen.unsigned_cautions, **cautions})
-    if cautions := search_cautions(conn, at.catalog, screen):
-        screen = replace(screen, unsigned_cautions={**screen.unsigned_cautions, **cautions})
-    return screen
+        risks += step_cautions(conn, at.catalog, screen)
+    if "tags" in screen.subject:
+        risks += _correction_risks(at, conn, screen)
+    return risks + search_cautions(conn, at.catalog, screen)
 
 
-def _correction_cautions(at: Installation, conn: Connection, screen: RequestScreen) -> dict[str, list[str]]:
+def _correction_risks(at: Installation, conn: Connection, screen: RequestScreen) -> list[Risk]:
     """Return the risks that follow from people's changes to an article's draft or to its earlier versions."""
     saga = screen.saga
     has_earlier = saga.root.object_version > 1 and not undoes(saga.root)
     if not has_earlier and "revision" not in screen.subject:
-        return {}
+        return []
     from server._approvals.editor_changes import outdated_structured_data, read_editor_changes, unapplied_changes
     from server._approvals.reverted_changes import reverted_changes
 
     changes = read_editor_changes(at, conn, saga)
-    cautions = {
-        "Saved in the draft, but not applied to the article": unapplied_changes(saga),
-        REVERTED_HEADING: reverted_changes(at, conn, screen) if has_earlier else [],
-        "The structured data lacks the editor's changes": outdated_structured_data(changes, screen.proposed),
-    }
-    return {heading: texts for heading, texts in cautions.items() if texts}
+    return [
+        *risks_of_kind(RiskKind.NOT_APPLIED, unapplied_changes(saga)),
+        *risks_of_kind(RiskKind.REVERTED, reverted_changes(at, conn, screen) if has_earlier else []),
+        *risks_of_kind(RiskKind.OUTDATED_DATA, outdated_structured_data(changes, screen.proposed)),
+    ]
 
 
 def _concerns_copies(at: Installation, screen: RequestScreen) -> bool:

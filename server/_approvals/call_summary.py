@@ -7,10 +7,9 @@ from dataclasses import dataclass
 
 from execution.core._calls.changes import Change, ChangeAction
 from execution.core._calls.check_fields import PreviewData
-from execution.core._calls.undo import undoes
+from execution.core._calls.signed_changes import is_exception
 from execution.views._results.change_lists import UNKNOWN, count_changes, signed_changes
 from server._approvals.request import CustomApprovalScreen
-from server._approvals.stored_wording import is_exception
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -18,19 +17,16 @@ class CallSummary:
     """`counts` is empty if the title says as much. `lines` are labelled names of the objects.
 
     patterns: the connector's own summary. has_unshown: the diff only counts some objects.
-    all_count: how many objects are stored for searching. doubts: those of the notes that warn about an undo.
+    all_count: how many objects are stored for searching.
     """
 
     is_known: bool
     counts: str
-    losses: Sequence[str]
-    notes: Sequence[str]
     lines: Sequence[tuple[str, str]]
     target: str
     patterns: Sequence[str] = ()
     has_unshown: bool = False
     all_count: int = 0
-    doubts: Sequence[str] = ()
     has_deleted_copy: bool = False
     diff: str = ""
 
@@ -52,23 +48,16 @@ def summarize_call(shown: CustomApprovalScreen) -> CallSummary:
     results = [result["data"] for result in shown.subject.get("facts", {}).values()]
     listed = signed_changes(results)
     changes = listed.changes
-    is_undo = bool(undoes(shown.saga.root))
     is_single = listed.is_complete and sum(change.count for change in changes) == 1
     is_plain = listed == UNKNOWN or (is_single and not listed.target)  # an agent may have written a connector's title
-    losses = [f"Cannot be undone. {change.irreversible}" for change in changes if change.irreversible]
-    losses += [f"{each.caution[:1].upper()}{each.caution[1:]}." for each in changes if each.caution]
-    doubts = [str(data["warning"]) for data in results if is_undo and "warning" in data]
     return CallSummary(
         is_known=listed != UNKNOWN,
         counts="" if is_plain else count_changes([listed]),
-        losses=list(dict.fromkeys(losses)),
-        notes=[note for note in (*listed.notes, *doubts) if note not in losses],
         lines=[row for change in changes if change.name for row in _rows(change)],
         target=listed.target,
         patterns=listed.summary,
         has_unshown=bool(listed.all_count) or any(change.count > 1 for change in changes),
         all_count=listed.all_count,
-        doubts=doubts,
         diff="\n".join(shown.signed_diffs()),
         has_deleted_copy=any(PreviewData.of(data).packed_deleted_copy for data in results),
     )

@@ -9,7 +9,6 @@ from typing import Any, Final
 
 from server._approvals.argument_layout import argument_blocks
 
-LOOKALIKE_HEADING: Final = "Letters that only look Latin"
 _WARNINGS_MAX: Final = 10
 _LOOKALIKES: Final = frozenset(
     "\u0430\u0435\u043e\u0440\u0441\u0443\u0445\u0455\u0456\u0458\u04bb\u04cf\u0501\u051b\u051d"  # Cyrillic

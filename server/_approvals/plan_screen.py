@@ -7,17 +7,17 @@ from dataclasses import asdict, dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from capabilities.details import GrantAction
+from execution.core._calls.call_risks import STATUS_WARNINGS
+from execution.core._calls.risk_kinds import Lists, Risk, RiskKind, risks_of_kind
 from execution.core._plans.selection import SELECTION, SORTING
 from execution.ports._site_parts import SEARCH_FIELD
 from execution.proposal import CallView, GroupView
 from execution.text._plurals import list_first
-from execution.text.invisible_chars import escape_invisible
 from execution.views._results.change_lists import is_undo, plan_sum
 from server._approvals.argument_layout import ArgumentBlock, argument_blocks, check_heading
-from server._approvals.lookalikes import LOOKALIKE_HEADING, lookalike_warnings
 from server._approvals.pictures import ShownPicture, picture_of_call
-from server._approvals.plan_summary import PlanSummary, summarize_plan
-from server._approvals.request import SAME_VALUES_HEADING, CustomApprovalScreen, _exact_rows
+from server._approvals.plan_summary import PlanSummary, risks_in_plan, summarize_plan
+from server._approvals.request import CustomApprovalScreen, _exact_rows, by_heading
 
 if TYPE_CHECKING:
     from server._approvals.added_steps import StepsView
@@ -47,6 +47,8 @@ class PlanApprovalScreen(CustomApprovalScreen):
 
     def document(self) -> dict[str, Any]:
         calls = [asdict(call) for call in self.group.calls]
+        for call in calls:
+            del call["risks"]  # the document lists them once, for the whole plan
         own = {"calls": calls, "point_of_no_return": self.group.pivot, "sum": plan_sum(self.group.calls)}
         return CustomApprovalScreen.document(self) | own
 
@@ -134,38 +136,33 @@ class PlanApprovalScreen(CustomApprovalScreen):
     def can_be_outdated(self) -> bool:
         return any(call.diff for call in self.group.calls)
 
-    def needs_individual_approval(self) -> bool:
+    def hides_content(self, listing: Lists) -> bool:
         return True
 
-    def cautions(self) -> dict[str, list[str]]:
+    def risks(self) -> list[Risk]:
         calls = self.group.calls
-        found = {
-            **self.unsigned_cautions,
-            **self.step_risks(),
-            "Point of no return": [
-                f"Call {call.position} {_undo_limit(call)}. Once it has run, a failure undoes nothing."
-                for call in calls
-                if call.is_pivot and call.position < len(calls) and not is_undo(calls)
-            ],
-            SAME_VALUES_HEADING: [self.same_values] if self.same_values else [],
-            "Deliberate repeat": [
-                f"Call {call.position} runs again, although {call.repeat_of} made it before."
-                for call in calls
-                if call.repeat_of
-            ],
-            "Values that you cannot see": [f"Call {c.position}: {text}" for c in calls for text in c.references],
-            "Warnings": [f"Call {call.position}: {text}" for call in calls for text in call.warnings],
-            LOOKALIKE_HEADING: [
-                f"Call {c.position}: {text}" for c in calls for text in lookalike_warnings(c.arguments)
-            ],
-            "Invisible characters": [
-                f"in {name} of call {call.position}"
-                for call in calls
-                for name, text in _exact_rows(call.arguments)
-                if escape_invisible(text) != text
-            ],
-        }
-        return {heading: items for heading, items in found.items() if items}
+        risks = [*self._advised_risks(), *self._risks_of_steps()]
+        for call in calls:
+            if call.is_pivot and call.position < len(calls) and not is_undo(calls):
+                text = f"Call {call.position} {_undo_limit(call)}. Once it has run, a failure undoes nothing."
+                risks.append(Risk(RiskKind.PIVOT, text))
+        risks += risks_of_kind(RiskKind.SAME_VALUES, [self.same_values])
+        for call in calls:
+            risks += risks_in_plan(call)
+        return risks
+
+    def cautions(self) -> dict[str, list[str]]:
+        """The warnings of the calls' checks share one heading."""
+        risks = []
+        for risk in self.risks():
+            is_call_warning = risk.call is not None and risk.kind in STATUS_WARNINGS
+            risks.append(replace(risk, own_heading="Warnings") if is_call_warning else risk)
+        return by_heading(risks)
+
+    def risks_beside_calls(self) -> list[Risk]:
+        """Return the risks that the highlights of `summary` do not have in full."""
+        previewed = {replace(risk, call=call.position) for call in self.group.calls for risk in call.risks}
+        return [risk for risk in self.risks() if risk not in previewed]
 
 
 def _undo_limit(call: CallView) -> str:

@@ -8,30 +8,32 @@ from __future__ import annotations
 import posixpath
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from typing import Final
 
 from capabilities.details import GrantAction
+from execution.core._calls.call_risks import counted
 from execution.core._calls.changes import Change, ChangeAction
-from execution.core._plans.groups import Reversibility
+from execution.core._calls.risk_kinds import Gravity, Risk, RiskKind, risks_of_kind
 from execution.proposal import CallView
-from execution.text._plurals import plural
-from execution.text.invisible_chars import escape_invisible
 from execution.views._results.change_lists import PAST, changes_of, count_changes, describe_reversibility, is_undo
 from execution.views.titles import shorten_title
 from server._approvals.html_text import readable_lines
-from server._approvals.lookalikes import lookalike_warnings
-from server._approvals.request import _exact_rows
-from server._approvals.stored_wording import is_exception
+from server._approvals.request import argument_risks
 from server._approvals.unusual_calls import changed_lines, is_path, unusual_calls
 
 NAMED_MAX: Final = 3
 """How many calls or objects one line names."""
 _EXCERPT_CHARS_MAX: Final = 70
 _QUOTED_EDITS_MAX: Final = 4
-_FINAL: Final = "Cannot be undone."
-_LOSS, _IRREVERSIBLE, _DESTRUCTIVE, _UNUSUAL, _UNKNOWN, _REMARK = range(6)
+_BRIEFLY: Final = {
+    RiskKind.REPEAT: "Repeats an earlier call.",
+    RiskKind.UNSEEN_RESULT: "Uses a result that you cannot see in advance.",
+    RiskKind.LOOKALIKE: "Has letters that only look Latin.",
+    RiskKind.INVISIBLE: "Has invisible characters.",
+}
+"""For risks whose full texts stand under their own heading, and would keep similar calls apart."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -85,62 +87,41 @@ def summarize_plan(calls: Sequence[CallView]) -> PlanSummary:
     )
 
 
+def risks_in_plan(call: CallView) -> list[Risk]:
+    """Return the risks that one call has by itself, with its position."""
+    risks = list(call.risks)
+    if call.repeat_of:
+        risks.append(Risk(RiskKind.REPEAT, f"It runs again, although {call.repeat_of} made it before."))
+    risks += risks_of_kind(RiskKind.UNSEEN_RESULT, call.references)
+    risks += argument_risks(call.arguments, call.arguments)
+    return [replace(risk, call=call.position) for risk in risks]
+
+
 def _highlights(calls: Sequence[CallView], folder: str) -> list[Highlight]:
     """Calls with the same reasons share an entry, so that many of them cannot push a single one out of view."""
-    undoing = is_undo(calls)
-    unusual = {} if undoing else unusual_calls(calls, folder)
-    grouped: dict[tuple[int, str, str], list[tuple[CallView, str]]] = defaultdict(list)
+    unusual = {} if is_undo(calls) else unusual_calls(calls, folder)
+    grouped: dict[tuple[Gravity, str, str], list[tuple[CallView, str]]] = defaultdict(list)
     for call in calls:
-        found = [*_warnings(call), *_losses(call), *(() if undoing else _risks(call))]
-        found += [(_UNUSUAL, text) for text in unusual.get(call.position, ())]
+        found = []
+        for risk in risks_in_plan(call):
+            is_repeated_undo = risk.kind is RiskKind.REPEAT and call.undoes
+            if risk.gravity is not Gravity.LABEL and not is_repeated_undo:
+                found.append((risk.gravity, _BRIEFLY.get(risk.kind, risk.text)))
+        found += [(Gravity.UNUSUAL, text) for text in unusual.get(call.position, ())]
         if found:
-            reasons = " ".join(dict.fromkeys(text for _, text in sorted(found, key=lambda each: each[0])))
-            rank = min(rank for rank, _ in found)
-            grouped[rank, call.tool, re.sub(r"[\d,]+", "", reasons)].append((call, reasons))
+            found.sort(key=lambda each: each[0])
+            reasons = " ".join(dict.fromkeys(text for _, text in found))
+            grouped[found[0][0], call.tool, re.sub(r"[\d,]+", "", reasons)].append((call, reasons))
     ordered = sorted(grouped.items(), key=lambda item: (item[0][0], len(item[1])))
     return [
         Highlight(
             calls=[call for call, _ in members],
             reasons=members[0][1],
-            is_grave=key[0] <= _DESTRUCTIVE,
-            is_risk=key[0] != _REMARK,
+            is_grave=gravity.is_grave,
+            is_risk=gravity.is_warning,
         )
-        for key, members in ordered
+        for (gravity, _, _), members in ordered
     ]
-
-
-def _warnings(call: CallView) -> Iterator[tuple[int, str]]:
-    yield from ((_LOSS if text in call.losses else _UNUSUAL, text) for text in call.warnings)
-    for text in (*changes_of(call).summary, *changes_of(call).notes):
-        yield _UNUSUAL if is_exception(text) else _REMARK, text
-    if call.repeat_of and not call.undoes:
-        yield _UNUSUAL, "Repeats an earlier call."
-    if call.references:
-        yield _UNKNOWN, "Uses a result that you cannot see in advance."
-    if lookalike_warnings(call.arguments):
-        yield _UNUSUAL, "Has letters that only look Latin."
-    if any(escape_invisible(text) != text for _, text in _exact_rows(call.arguments)):
-        yield _UNUSUAL, "Has invisible characters."
-
-
-def _losses(call: CallView) -> Iterator[tuple[int, str]]:
-    """Yield what a call destroys. No undo can be undone, so an undo has only the reasons of its own changes."""
-    changes = changes_of(call).changes
-    if call.undoes:
-        yield from ((_IRREVERSIBLE, f"{_FINAL} {change.irreversible}") for change in changes if change.irreversible)
-    if deleted := [change for change in changes if change.action is ChangeAction.DELETE]:
-        yield _DESTRUCTIVE, f"Deletes {_counted(deleted)}."
-    for caution in (change.caution for change in changes if change.caution):
-        yield _DESTRUCTIVE, f"{caution[:1].upper()}{caution[1:]}."
-
-
-def _risks(call: CallView) -> Iterator[tuple[int, str]]:
-    if call.is_undone_on_request:
-        yield _IRREVERSIBLE, call.undo_note
-    elif call.undo == Reversibility.FINAL:
-        yield _IRREVERSIBLE, f"{_FINAL} {call.undo_note}".rstrip()
-    if any(change.action is ChangeAction.UNKNOWN for change in changes_of(call).changes):
-        yield _UNKNOWN, "Remit cannot show its effect."
 
 
 def _summary_lines(calls: Sequence[CallView], folder: str) -> list[SummaryLine]:
@@ -196,17 +177,11 @@ def _several_changes(call: CallView, changes: Sequence[Change], folder: str) -> 
     source, target = (_place(name, folder) for name in (first.name, first.destination))
     if first.action is not ChangeAction.MOVE:
         verb = "reverted" if call.undoes and first.action is ChangeAction.CHANGE else PAST[first.action]
-        return f"{_counted(changes)} {verb}" + (f" in {source}" if source else "")
+        return f"{counted(changes)} {verb}" + (f" in {source}" if source else "")
     back = " back" if call.undoes else ""
     if source == target:
-        return f"{_counted(changes)} renamed{back}" + (f" in {source}" if source else "")
-    return f"{_counted(changes)} moved{back} from {source} to {target}"
-
-
-def _counted(changes: Sequence[Change]) -> str:
-    count = sum(change.count for change in changes)
-    kinds = {change.kind for change in changes}
-    return f"{count:,} {plural(kinds.pop() if len(kinds) == 1 else 'object', count)}"
+        return f"{counted(changes)} renamed{back}" + (f" in {source}" if source else "")
+    return f"{counted(changes)} moved{back} from {source} to {target}"
 
 
 def _short_name(change: Change) -> str:

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from execution.core._calls.attachments import AGENT_REASON, MEDIA
+from execution.core._calls.call_risks import CHECK_WARNINGS, SignedCall, call_risks
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.member_order import MEMBER_ORDER
-from execution.core._calls.refusals import unchecked_placeholder
 from execution.core._calls.requests import REQUEST_FIELDS
+from execution.core._calls.risk_kinds import SIGNED_IN_ARTICLES, Lists, Risk, RiskKind, risks_of_kind, withheld_from
 from execution.core._calls.shown_values import is_on_request
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import undoes
@@ -28,16 +29,17 @@ from execution.engine.gates import approval_subject
 from execution.proposal import CommandView
 from execution.text._lost_text import describe_large_loss
 from execution.text.invisible_chars import escape_invisible
-from execution.views.titles import article_verb, command_title, undeclared_warning
+from execution.views.titles import article_verb, command_title
 from server._approvals.argument_layout import ArgumentBlock, argument_blocks, check_heading, shows_replaced_text
 from server._approvals.diff import LINES_MAX, collapse_whitespace, unified_diff
 from server._approvals.html_text import readable_lines
-from server._approvals.lookalikes import LOOKALIKE_HEADING, lookalike_warnings
+from server._approvals.lookalikes import lookalike_warnings
 from server._approvals.pictures import ShownPicture, featured_among, shown_pictures
 from server._approvals.stored_wording import is_claim_warning, reworded_for_people
 from server.agent_api.results import format_time
 
 if TYPE_CHECKING:
+    from execution.catalog import UndoOutlook
     from execution.sagas.publishing._content.inline_images import InlineImage
     from execution.views._draft_states import DraftNotice
     from server._approvals.added_steps import StepsView
@@ -46,22 +48,18 @@ if TYPE_CHECKING:
 _SIDES: Final = ("live", "proposed")
 _NO_CATEGORY: Final = ["Uncategorized"]
 """What WordPress reports by default for a post that was given no category."""
-_CAUTIONS: Final = {
-    "earlier_copies": "May have been sent already",
-    "visibility_change": "Changes who can read this post",
-    "visibility": "Visibility",
-    "losses": "The site drops or changes this content",
-    "additions": "The site adds this content",
-    "search_risks": "Affects search results",
-    "warnings": "Content warnings",
-    "site_warnings": "Found on the site",
-    "stays": "The undo cannot recall this",
-    "hidden": "Invisible characters",
-    "text_notes": "May not read as written",
-    "picture_notes": "A picture gives away a location",
-}
 SHOWN_SEPARATELY: Final = frozenset(
-    {*_CAUTIONS, "replaces", "revision", "search", "unchanged", *REQUEST_FIELDS, AGENT_REASON, ADDED_STEPS, STEP_NOTICE}
+    {
+        *SIGNED_IN_ARTICLES,
+        "replaces",
+        "revision",
+        "search",
+        "unchanged",
+        *REQUEST_FIELDS,
+        AGENT_REASON,
+        ADDED_STEPS,
+        STEP_NOTICE,
+    }
 )
 """Fields that have a section of their own on the approval screens."""
 _NOT_COMPARED: Final = frozenset(
@@ -181,27 +179,6 @@ _NOT_KEPT: Final = {
     SCHEDULE: "The draft was given a future date, which is not used. Choose the time of publication in Remit.",
     "protected": "The draft's password was changed. It applies to that draft's post only.",
 }
-LOSS_HEADING: Final = "May be lost for good"
-WARNING_HEADING: Final = "Check before approving"
-SAME_VALUES_HEADING: Final = "Same values as another request"
-ADDITIONS_HEADING: Final = _CAUTIONS["additions"]
-_CLAIMS_HEADING: Final = "Claims that readers do not see"
-_TAKE_OVER_HEADING: Final = "Overwrites content that Remit did not create"
-LOST_TEXT_HEADING: Final = "Removes much of a text"
-MAYBE_SENT_HEADING: Final = _CAUTIONS["earlier_copies"]
-OUTDATED_STEP_HEADING: Final = "Sends an outdated version of the article"
-CORRECTED_HEADING: Final = "Includes an editor's changes to the draft"
-REVERTED_HEADING: Final = "Reverts or drops a person's correction"
-GRAVE_HEADINGS: Final = (
-    REVERTED_HEADING,
-    MAYBE_SENT_HEADING,
-    OUTDATED_STEP_HEADING,
-    LOSS_HEADING,
-    LOST_TEXT_HEADING,
-    _TAKE_OVER_HEADING,
-    _CAUTIONS["visibility_change"],
-    _CAUTIONS["losses"],
-)
 _LISTED_DIFF_CHARS_MAX: Final = 2_000
 _EFFECTS: Final = {
     "COMPENSABLE": "can be compensated",
@@ -254,11 +231,14 @@ class RequestScreen:
     same_values: str = ""
     """Names another request that has the same values."""
     unsigned_cautions: Mapping[str, list[str]] = field(default_factory=dict)
-    """Warnings by heading that follow from other commands, such as an edit that has outdated an added step."""
+    """Further warnings by heading, for released programs. Remit's own are in `unsigned_risks`."""
+    unsigned_risks: tuple[Risk, ...] = ()
+    """The risks that follow from other commands, such as an edit that has outdated an added step."""
     kept_run_time_ms: int | None = None
     """The time that was chosen for an earlier request. An approval keeps it, unless the approver says otherwise."""
     can_be_undone: bool = False
-    """Set by `with_undo_outlook`."""
+    """Set by `with_undo_outlook`, like `undo_outlook`."""
+    undo_outlook: UndoOutlook | None = None
     draft: DraftNotice | None = None
     """The state of an article's draft in WordPress, if someone has changed it."""
 
@@ -329,6 +309,7 @@ class RequestScreen:
             else self.subject,
             "content": self.proposed,
             "cautions": self.cautions(),
+            "risks": [risk.document() for risk in self.risks()],
             "notes": list(self.notes),
             "diff": self.diff(whole=True),
             "changes": {name: self.difference(name, whole=True) for name in self.changes()},
@@ -350,17 +331,31 @@ class RequestScreen:
         """Return the diff in its most readable form."""
         return self.diff(whole=whole)
 
+    def risks(self) -> list[Risk]:
+        """Return all its risks, labels and notes. Every way to approve starts from this list."""
+        return self._advised_risks()
+
+    def _advised_risks(self) -> list[Risk]:
+        risks = list(self.unsigned_risks)
+        for heading, texts in self.unsigned_cautions.items():
+            risks += [Risk(RiskKind.OTHER, text, own_heading=heading) for text in texts]
+        return risks
+
     def cautions(self) -> dict[str, list[str]]:
         """Return what the approver must not overlook, by heading."""
-        return {}
+        return by_heading(self.risks())
+
+    def hides_content(self, listing: Lists) -> bool:
+        """Whether it has content, such as a picture, that this list cannot show."""
+        return True
 
     def needs_individual_approval(self) -> bool:
-        """Whether a bulk list would hide something."""
-        return True
+        """Whether a terminal's list would hide something."""
+        return bool(withheld_from(Lists.TERMINAL, self.risks())) or self.hides_content(Lists.TERMINAL)
 
     def needs_own_page(self) -> bool:
         """Whether the console's inbox would hide something. Unlike a terminal's list, it shows pictures."""
-        return self.needs_individual_approval()
+        return bool(withheld_from(Lists.INBOX, self.risks())) or self.hides_content(Lists.INBOX)
 
     def search(self) -> SearchView | None:
         """Return what a search engine gets, if the request writes a post."""
@@ -391,8 +386,16 @@ class RequestScreen:
 
     def step_risks(self) -> dict[str, list[str]]:
         """Return the steps that are left out, lose something or may fail, by heading."""
+        return by_heading(self._risks_of_steps())
+
+    def _risks_of_steps(self) -> list[Risk]:
         added = self.added_steps()
-        return {"Steps that may not deliver everything": added.risks} if added and added.risks else {}
+        if added is None:
+            return []
+        risks = risks_of_kind(RiskKind.STEP_PROBLEM, added.risks)
+        if added.has_final_step:
+            risks.append(Risk(RiskKind.FINAL_STEP, "One of its steps cannot be recalled."))
+        return risks
 
     def added_step_names(self) -> list[str]:
         """Name those steps, for a list that has no room for their values."""
@@ -492,43 +495,45 @@ class ApprovalScreen(RequestScreen):
         )
         return unified_diff(before, after, _SIDES, whole=whole) or self.diff(whole=whole)
 
-    def cautions(self) -> dict[str, list[str]]:
-        """Return what the approver must not overlook, by heading."""
-        found = {heading: list(self.subject.get(name) or ()) for name, heading in _CAUTIONS.items()}
-        found[_CAUTIONS["search_risks"]] = list(map(reworded_for_people, found[_CAUTIONS["search_risks"]]))
+    def risks(self) -> list[Risk]:
+        subject = self.subject
+        risks = [*self._signed_risks(), *self._advised_risks(), *self._risks_of_steps()]
         if self.draft and self.draft.is_risk:
-            found[self.draft.heading] = [self.draft.text_with_url]
-        found |= self.unsigned_cautions
-        found |= self.step_risks()
-        found |= self._content_cautions()
-        found["New or higher rating"] = self._rating_warnings()
-        if self.subject.get("target", {}).get("mode") == "take_over":
-            found[_TAKE_OVER_HEADING] = [self.subject.get("replaces", {}).get("title", self.slug)]
-        if changed := self.subject.get("revision", {}).get("changed"):
-            found[CORRECTED_HEADING] = [_NOT_KEPT.get(name) or field_label(name) for name in changed]
-        found["May lack an editor's changes to an earlier draft"] = list(self.kept_drafts)
-        found[LOST_TEXT_HEADING] = list(self._describe_lost_text())
-        found["Removed from the live article"] = [*self._describe_removals(), *self._removed_structured_data()]
-        texts = {"content": self.proposed, **_flatten_fields(self.subject)}
-        found["Long runs of whitespace (collapsed here, published as they are)"] = [
-            f"in {field_label(name)}" for name, text in texts.items() if collapse_whitespace(text) != text
-        ]
-        return {heading: [collapse_whitespace(item) for item in items] for heading, items in found.items() if items}
+            risks.append(Risk(RiskKind.DRAFT_STATE, self.draft.text_with_url, own_heading=self.draft.heading))
+        risks += risks_of_kind(RiskKind.CLAIM, self._claim_warnings())
+        risks += risks_of_kind(RiskKind.RATING, self._rating_warnings())
+        if subject.get("target", {}).get("mode") == "take_over":
+            risks.append(Risk(RiskKind.TAKE_OVER, subject.get("replaces", {}).get("title", self.slug)))
+        for name in subject.get("revision", {}).get("changed") or ():
+            risks.append(Risk(RiskKind.CORRECTED, _NOT_KEPT.get(name) or field_label(name)))
+        risks += risks_of_kind(RiskKind.KEPT_DRAFT, self.kept_drafts)
+        risks += risks_of_kind(RiskKind.LOST_TEXT, self._describe_lost_text())
+        risks += risks_of_kind(RiskKind.REMOVAL, [*self._describe_removals(), *self._removed_structured_data()])
+        for name, text in {"content": self.proposed, **_flatten_fields(subject)}.items():
+            if collapse_whitespace(text) != text:
+                risks.append(Risk(RiskKind.WHITESPACE, f"in {field_label(name)}"))
+        if subject.get("removed"):
+            risks.append(Risk(RiskKind.REMOVED_HTML, "Remit has removed some of its HTML."))
+        if recipients := subject.get("recipients"):
+            risks.append(Risk(RiskKind.NOTIFICATION, f"Notifies {', '.join(recipients)}. That cannot be recalled."))
+        for webhook in subject.get("webhooks") or ():
+            risks.append(Risk(RiskKind.NOTIFICATION, f"Calls the webhook {webhook}. That cannot be recalled."))
+        return [replace(risk, text=collapse_whitespace(risk.text)) for risk in risks]
 
-    def needs_individual_approval(self) -> bool:
-        """Whether a bulk list would hide something."""
-        images = self.images() or any(one["use"] != "featured" for one in self.subject.get("pictures", ()))
-        return bool(images) or self.needs_own_page()
+    def _signed_risks(self) -> Iterator[Risk]:
+        for name, kind in SIGNED_IN_ARTICLES.items():
+            for text in self.subject.get(name) or ():
+                if kind is RiskKind.SEARCH:
+                    yield Risk(kind, reworded_for_people(text))
+                elif not (kind is RiskKind.CONTENT and is_claim_warning(text)):  # see `_claim_warnings`
+                    yield Risk(kind, text)
 
-    def needs_own_page(self) -> bool:
-        """Whether it has a risk or a picture without a copy.
-
-        Additions do not count, because many plugins add to every post. Nor do notes on the text, which lists show.
-        """
-        cautions = self.cautions().keys() - {_CAUTIONS["additions"], _CAUTIONS["text_notes"]}
-        unseen = any(one["use"] != "featured" and not one["sha256"] for one in self.subject.get("pictures", ()))
-        added = self.added_steps()
-        return bool(cautions or self.subject.get("removed") or unseen or (added and added.has_final_step))
+    def hides_content(self, listing: Lists) -> bool:
+        """The inbox shows the pictures of which Remit has a copy. A terminal shows none, and names the featured one."""
+        inline = [each for each in self.subject.get("pictures", ()) if each["use"] != "featured"]
+        if listing is Lists.TERMINAL:
+            return bool(inline or self.images())
+        return any(not each["sha256"] for each in inline)
 
     def search(self) -> SearchView | None:
         from execution.ports._site_parts import PART_NAMES
@@ -554,7 +559,7 @@ class ApprovalScreen(RequestScreen):
             categories=tuple(values.get("categories") or ()),
         )
 
-    def _content_cautions(self) -> dict[str, list[str]]:
+    def _claim_warnings(self) -> list[str]:
         """The plan's warning of claims is made again, because an editor may have changed the draft since."""
         from execution.text._articles.json_ld.claims import claim_warnings
 
@@ -565,8 +570,7 @@ class ApprovalScreen(RequestScreen):
             claims = claim_warnings(self.proposed, title, before=self.live.content, title_before=title_before)
         else:
             claims = claim_warnings(self.proposed, title)
-        others = [each for each in subject.get("warnings") or () if not is_claim_warning(each)]
-        return {_CAUTIONS["warnings"]: others, _CLAIMS_HEADING: list(claims)}
+        return list(claims)
 
     def _rating_warnings(self) -> list[str]:
         """A rating that only a draft or a withdrawn post had is new to readers."""
@@ -683,16 +687,19 @@ class CustomApprovalScreen(RequestScreen):
 
     def possible_losses(self) -> list[str]:
         """Return the checks' warnings about what the write may destroy unseen."""
-        warnings = (text for each in self._previews() for text in (each.stale_warning, each.warning, each.doubt))
-        return [str(warning) for warning in (*warnings, self._placeholder_warning()) if warning]
+        return [risk.text for risk in self._signed_risks() if risk.kind in CHECK_WARNINGS]
 
-    def _placeholder_warning(self) -> str:
-        results = (result["data"] for result in self.subject["facts"].values())
-        return unchecked_placeholder(self.saga.root.command_type, self.subject.get("arguments"), results)
-
-    def _warns_of_loss(self) -> bool:
-        is_lossy = any(each.warns_of_loss or each.stale_warning for each in self._previews())
-        return is_lossy or bool(self._placeholder_warning())
+    def _signed_risks(self) -> list[Risk]:
+        call = SignedCall(
+            intent=self.saga.root.command_type,
+            arguments=self.subject.get("arguments"),
+            results=[result["data"] for result in self.subject["facts"].values()],
+            is_undo=bool(undoes(self.saga.root)),
+            undeclared=self.undeclared,
+            undo=self.undo_outlook.kind if self.undo_outlook else "",
+            undo_note=self.undo_outlook.note if self.undo_outlook else "",
+        )
+        return call_risks(call)
 
     def can_be_outdated(self) -> bool:
         """Whether it shows a diff that a worker can compare with the present value."""
@@ -737,10 +744,10 @@ class CustomApprovalScreen(RequestScreen):
             return ""
         return missing_diff_note(self.arguments)
 
-    def needs_individual_approval(self) -> bool:
-        if self.cautions() or self.held_after or self.removes_much_text():
-            return True
-        if self.proposed or self.pictures():  # only its own page shows them
+    def hides_content(self, listing: Lists) -> bool:
+        if listing is Lists.INBOX:  # it judges the size of a call's layout
+            return False
+        if self.held_after or self.proposed or self.pictures():
             return True
         return sum(map(len, self.signed_diffs())) > _LISTED_DIFF_CHARS_MAX
 
@@ -775,30 +782,42 @@ class CustomApprovalScreen(RequestScreen):
             found[f"Nested saga {saga['name']}"] = _fact_rows(saga, ("name",))
         return found
 
-    def cautions(self) -> dict[str, list[str]]:
-        found = dict(self.unsigned_cautions)
-        arguments = _exact_rows(self.subject["arguments"])
-        if warnings := self.possible_losses():
-            found[LOSS_HEADING if self._warns_of_loss() else WARNING_HEADING] = warnings
+    def risks(self) -> list[Risk]:
+        risks = self._advised_risks()
+        for risk in self._signed_risks():
+            if risk.kind is RiskKind.UNKNOWN_EFFECT:  # the arguments or the steps of a single call may tell enough
+                risks += risks_of_kind(risk.kind, [self.missing_diff_note()])
+            else:
+                risks.append(risk)
+        return [*risks, *self._risks_of_history(), *argument_risks(self.subject["arguments"], self.arguments)]
+
+    def _risks_of_history(self) -> Iterator[Risk]:
         earlier = self.saga.root.repeat_of
         never_ran = {each.command_id for each in self.recent if each.answers.executed == "no" and not each.repeat_of}
         if earlier and earlier not in never_ran:
-            found["Deliberate repeat"] = [f"Every step runs again, even if it succeeded in {earlier}."]
+            yield Risk(RiskKind.REPEAT, f"Every step runs again, even if it succeeded in {earlier}.")
         if self.same_values:
-            found[SAME_VALUES_HEADING] = [self.same_values]
-        stalled = (each for each in self.recent if not each.done and each.state != State.RUNNING)
-        unknown = [each for each in stalled if each.answers.executed == "unknown"]
-        if unknown:
-            found["Earlier calls with an unknown outcome"] = [
-                f"{each.command_id} may have taken effect. Check that this is not a retry of it." for each in unknown
-            ]
-        if hidden := [f"in {name}" for name, text in arguments if escape_invisible(text) != text]:
-            found[_CAUTIONS["hidden"]] = hidden
-        if self.undeclared:
-            found["Arguments that this tool does not have"] = [undeclared_warning(self.undeclared)]
-        if letters := lookalike_warnings(self.arguments):
-            found[LOOKALIKE_HEADING] = letters
-        return found
+            yield Risk(RiskKind.SAME_VALUES, self.same_values)
+        for each in self.recent:
+            if not each.done and each.state != State.RUNNING and each.answers.executed == "unknown":
+                text = f"{each.command_id} may have taken effect. Check that this is not a retry of it."
+                yield Risk(RiskKind.EARLIER_UNKNOWN, text)
+
+
+def argument_risks(signed: Mapping[str, Any], shown: Mapping[str, Any]) -> list[Risk]:
+    """Return the risks of characters in a call's arguments. `shown` lacks the envelope of a wrapped tool."""
+    hidden = [f"in {name}" for name, text in _exact_rows(signed) if escape_invisible(text) != text]
+    return [*risks_of_kind(RiskKind.INVISIBLE, hidden), *risks_of_kind(RiskKind.LOOKALIKE, lookalike_warnings(shown))]
+
+
+def by_heading(risks: Iterable[Risk]) -> dict[str, list[str]]:
+    """Return the texts of the risks that have a heading. That of a plan's call starts with its position."""
+    grouped: dict[str, list[str]] = {}
+    for risk in risks:
+        if risk.heading:
+            text = risk.text if risk.call is None else f"Call {risk.call}: {risk.text}"
+            grouped.setdefault(risk.heading, []).append(text)
+    return grouped
 
 
 def missing_diff_note(arguments: Mapping[str, Any]) -> str:

@@ -3,30 +3,29 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Final
+from typing import Any
 
 from capabilities.details import GrantAction
 from execution.admission._groups import StoredCall
 from execution.catalog import Catalog
+from execution.core._calls.risk_kinds import Risk, RiskKind, risks_of_kind
 from execution.core._plans.groups import calls_of_steps, is_group
 from execution.core.command import parse_params
 from execution.store._commands.groups import load_documents
 from execution.store.connection import Connection
 from server._approvals.request import RequestScreen
 
-_HEADING: Final = "Search fields that this site ignores"
 
-
-def search_cautions(conn: Connection, catalog: Catalog, screen: RequestScreen) -> dict[str, list[str]]:
-    """Return the warnings that the signed request does not have already, by heading."""
+def search_cautions(conn: Connection, catalog: Catalog, screen: RequestScreen) -> list[Risk]:
+    """Return the warnings that the signed request does not have already."""
     writes = _article_writes(conn, screen)
     intent = catalog.intents.get(GrantAction.PUBLISH.action) if writes else None
     if intent is None or intent.learned_warnings is None:
-        return {}
+        return []
     warnings = intent.learned_warnings(conn, screen.saga.root.tenant, writes)
     signed = screen.subject.get("search_risks", ())
     added = [warning for warning in dict.fromkeys(warnings) if warning not in signed]
-    return {_HEADING: added} if added else {}
+    return risks_of_kind(RiskKind.SEARCH_IGNORED, added)
 
 
 def _article_writes(conn: Connection, screen: RequestScreen) -> list[Mapping[str, Any]]:

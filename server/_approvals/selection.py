@@ -3,15 +3,23 @@
 from __future__ import annotations
 
 from execution.core._calls.order import WriteOrder
+from execution.core._calls.tools import wrapped_tool_name
 from execution.core.command import Command
 from execution.core.states import ApprovalState
-from execution.proposal import ApprovalView
+from execution.proposal import ApprovalView, CommandView
 from server._approvals import approvals
 from server.installation import Installation
 
 
+def sequence_key(call: Command | CommandView) -> tuple[str, str, str]:
+    """Identify one agent's calls to one system."""
+    return call.principal, call.object_kind, call.site
+
+
 class Selection:
     """Links the calls of wrapped servers that a person approves together, so that a failure holds the rest.
+
+    A call that cannot be approved holds the rest too: report it with `skip`, and ask `follows_skipped` before each one.
 
     Approve the proposals in the order in which they were proposed (`execution.core._calls.order.proposal_order`).
     """
@@ -19,6 +27,17 @@ class Selection:
     def __init__(self, installation: Installation) -> None:
         self._installation = installation
         self._previous: str | None = None
+        self._interrupted: set[tuple[str, str, str]] = set()
+
+    def skip(self, call: Command | CommandView) -> None:
+        """Record that a selected proposal was not approved. Only the calls of wrapped servers depend on each other."""
+        intent = call.command_type if isinstance(call, Command) else call.intent
+        if wrapped_tool_name(intent):
+            self._interrupted.add(sequence_key(call))
+
+    def follows_skipped(self, call: Command | CommandView) -> bool:
+        """Whether it must be skipped too, as the deletion of a row must be once its copy was."""
+        return sequence_key(call) in self._interrupted
 
     async def approve(
         self, shown: approvals.RequestScreen, content_hash: str, name: str, signature: str

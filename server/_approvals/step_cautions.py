@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from typing import Any
 
 from execution._added_steps.outdated.article_state import compare_with_edit, version_of
 from execution.admission._groups import StoredCall
 from execution.admission.history import load_object_state
 from execution.catalog import Catalog
+from execution.core._calls.risk_kinds import Risk, RiskKind, risks_of_kind
 from execution.core._plans.added_steps import MAY_HAVE_RUN, Occasion, ShownStep, StepProgress
 from execution.core._plans.groups import calls_of_steps, is_group
 from execution.core._plans.step_notices import StepNotice, may_have_run_before_restore, name_values
@@ -21,28 +22,23 @@ from execution.store._commands import registry
 from execution.store._commands.added_steps import load_listed_steps, load_runs, versions_with_open_steps
 from execution.store._commands.groups import load_documents
 from execution.store.connection import Connection
-from server._approvals.request import MAYBE_SENT_HEADING, OUTDATED_STEP_HEADING, RequestScreen
-
-_WAITING_HEADING: Final = "Unfinished steps have the old version"
-_CHANGED_HEADING: Final = "The article has changed since this was requested"
-_COPIES_HEADING: Final = "Copies elsewhere stay"
+from server._approvals.request import RequestScreen
 
 
-def step_cautions(conn: Connection, catalog: Catalog, screen: RequestScreen) -> dict[str, list[str]]:
-    """Return the cautions for a step, a withdrawal, an edit or a plan of edits, by heading."""
+def step_cautions(conn: Connection, catalog: Catalog, screen: RequestScreen) -> list[Risk]:
+    """Return the risks of a step, a withdrawal, an edit or a plan of edits."""
     saga = screen.saga
     if link := step_link_of(saga.root):
-        found = _describe_notice(StepNotice.of(screen.approval), link)
-    elif is_step_run(saga.root):
-        found = {_CHANGED_HEADING: _changes_since_request(conn, saga)}
-    elif is_group(saga.root):
-        found = {_WAITING_HEADING: list(_steps_outdated_by_plan(conn, catalog, screen))}
-    elif _leaves_post_hidden(parse_params(saga.root.params)["plan"]):
-        # An undo already lists what its original has sent.
-        found = {} if "stays" in screen.subject else {_COPIES_HEADING: _lasting_copies(conn, saga)}
-    else:
-        found = {_WAITING_HEADING: list(_outdated_steps(conn, catalog, version_of(saga)))}
-    return {heading: texts for heading, texts in found.items() if texts}
+        return _describe_notice(StepNotice.of(screen.approval), link)
+    if is_step_run(saga.root):
+        return risks_of_kind(RiskKind.OUTDATED_RUN, _changes_since_request(conn, saga))
+    if is_group(saga.root):
+        return risks_of_kind(RiskKind.WAITING_STEP, _steps_outdated_by_plan(conn, catalog, screen))
+    if not _leaves_post_hidden(parse_params(saga.root.params)["plan"]):
+        return risks_of_kind(RiskKind.WAITING_STEP, _outdated_steps(conn, catalog, version_of(saga)))
+    if "stays" in screen.subject:  # an undo already lists what its original has sent
+        return []
+    return risks_of_kind(RiskKind.COPIES_STAY, _lasting_copies(conn, saga))
 
 
 def _changes_since_request(conn: Connection, run: SagaState) -> list[str]:
@@ -54,7 +50,7 @@ def _changes_since_request(conn: Connection, run: SagaState) -> list[str]:
     return []
 
 
-def _describe_notice(notice: StepNotice, link: StepLink) -> dict[str, list[str]]:
+def _describe_notice(notice: StepNotice, link: StepLink) -> list[Risk]:
     doubts = []
     if notice.is_restored:
         doubts.append(
@@ -74,7 +70,7 @@ def _describe_notice(notice: StepNotice, link: StepLink) -> dict[str, list[str]]
         )
     if notice.lapse:
         outdated.append(f"Approving sends this although {notice.lapse}.")
-    return {MAYBE_SENT_HEADING: doubts, OUTDATED_STEP_HEADING: outdated}
+    return [*risks_of_kind(RiskKind.MAYBE_SENT, doubts), *risks_of_kind(RiskKind.OUTDATED_STEP, outdated)]
 
 
 def _leaves_post_hidden(plan: Mapping[str, Any]) -> bool:

@@ -25,11 +25,6 @@ def reworded_for_people(text: str) -> str:
     return text
 
 
-def is_exception(summary: str) -> bool:
-    """Whether a sentence of a connector's summary singles out a few objects that are treated unlike the rest."""
-    return summary.startswith("Exception: ")
-
-
 def is_claim_warning(warning: str) -> bool:
     """Whether an article's warning is about a claim that only its structured data makes."""
     from execution.text._articles.json_ld.claims import CLAIM_WARNING  # only articles need it

@@ -29,8 +29,9 @@ def outlook_of(at: Installation, saga: SagaState) -> UndoOutlook | None:
 
 
 def with_undo_outlook(at: Installation, shown: RequestScreen) -> RequestScreen:
-    """Mark a call that can be undone. Not every such call says so in what the approver signs."""
+    """Add whether a single call can be undone. Not every such call says so in what the approver signs."""
     if not isinstance(shown, CustomApprovalScreen):
         return shown
     outlook = outlook_of(at, shown.saga)
-    return replace(shown, can_be_undone=outlook is not None and outlook.kind == Reversibility.UNDOABLE)
+    can_be_undone = outlook is not None and outlook.kind == Reversibility.UNDOABLE
+    return replace(shown, undo_outlook=outlook, can_be_undone=can_be_undone)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from functools import partial
 from typing import Any, Final
 
@@ -43,6 +43,7 @@ from server._rules.scope import (
     server_tool,
     star_warnings,
 )
+from server._rules.tool_risks import ToolRisks, describe_tool_risks, tool_risks
 from server.agent_api.results import format_time
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
@@ -59,6 +60,7 @@ class RuleView:
     state: RuleState
     usage: RuleUsage
     warnings: tuple[str, ...] = ()
+    risks: ToolRisks = field(default_factory=dict)
 
     @property
     def example_id(self) -> str | None:
@@ -84,6 +86,7 @@ class RuleView:
                 for name, own in terms.by_intent(act.subject).items()
             },
             "warnings": list(self.warnings),
+            "risks": {name: [kind.value for kind in kinds] for name, kinds in self.risks.items()},
             "signed_by": act.by,
             "expires_at": format_time(terms.until_ms),
             "used": {"count": usage.count, "amount": f"{usage.amount:f}", "reserved": f"{usage.reserved:f}"},
@@ -118,6 +121,7 @@ class RuleView:
             ("commands", f"{usage.count} of {terms.count} {per}" if terms.count else str(usage.count)),
             ("repeats", "also approved" if terms.repeats else ""),
             ("same values", "also approved under a new request ID" if terms.request_ids else ""),
+            *(("risk", line) for line in describe_tool_risks(self.risks)),
             ("signed by", act.by),
             ("expires", format_time(terms.until_ms)),
             ("reason", terms.reason),
@@ -133,9 +137,9 @@ def describe_conditions(tools: Sequence[RuleTerms]) -> list[str]:
         return [DRAFTS_ONLY]
     folders = (each for own in tools for each in own.under.items())
     return [
-        *(f"{field} is {' or '.join(values)}" for field, values in shared.where.items()),
-        *dict.fromkeys(f"{field} is inside {' or '.join(each)}" for field, each in folders),
-        *(f"{field} is the same as in the approved call" for field in shared.same),
+        *(f"{name} is {' or '.join(values)}" for name, values in shared.where.items()),
+        *dict.fromkeys(f"{name} is inside {' or '.join(each)}" for name, each in folders),
+        *(f"{name} is the same as in the approved call" for name in shared.same),
         *filter(None, [describe_limits(shared.fact_limits)]),
     ]
 
@@ -203,7 +207,24 @@ def _rule_view(
     usage, is_behind = rule._usage_from_totals(conn, at.clock.now_ms())
     if is_behind and behind is not None:
         behind.append(rule)
-    return RuleView(rule, state, usage, shown)
+    return RuleView(rule, state, usage, shown, risks_of_rule(at, rule) if state is RuleState.ACTIVE else {})
+
+
+def risks_of_rule(at: Installation, rule: ApprovalRule) -> ToolRisks:
+    """Return what the calls that a rule covers can do for good. A new draft can do nothing of that kind."""
+    if rule.terms.drafts:
+        return {}
+    intents = intents_by_name(at)
+    covered = rule.terms.by_intent(rule.act.subject)
+    return tool_risks(at, [name for name, terms in covered.items() if _is_current(intents.get(name), terms)])
+
+
+async def active_rule_risks(at: Installation) -> dict[str, ToolRisks]:
+    """Return the risks by the name of each rule in force that has any. Unlike `list_rules`, it never writes."""
+    views = await at.store.read(
+        lambda conn: [_rule_view(conn, at, rule) for rule in _load_rules(conn, at, ended=False)]
+    )
+    return {view.rule.terms.name: view.risks for view in views if view.risks}
 
 
 def _is_current(intent: CatalogEntry | None, terms: RuleTerms) -> bool:

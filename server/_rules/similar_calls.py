@@ -11,10 +11,11 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from capabilities.details import RULE_OR_HUMAN
+from execution.core._calls.call_risks import why_no_rule_approves
 from execution.core._calls.tools import SETS_STATE, intent_name, wrapped_tool_name
 from execution.core.command import parse_params
 from execution.engine.rule_approval import is_beyond_rules, rule_permission
-from execution.policy._rule_facts import FactLimit, preview_facts, preview_needs_person
+from execution.policy._rule_facts import FactLimit, preview_facts
 from execution.policy._rule_folders import enclosing_folders
 from execution.policy.approval_rules import SHORT_RULE_S, RuleTerms, value_digest
 from execution.policy.approvers import approvers_needed
@@ -25,6 +26,7 @@ from server._rules.facts import describe_limits, limits_from_example
 from server._rules.fields import _usage_error
 from server._rules.rules import SIMILAR_TO, build_terms
 from server._rules.scope import intents_by_name, location_warnings, path_arguments, server_tool, snake_case
+from server._rules.tool_risks import describe_tool_risks, tool_risks
 from server.installation import Installation
 
 COUNTS: Final = (20, 100)
@@ -138,7 +140,7 @@ async def similar_calls(at: Installation, shown: RequestScreen, operator: str | 
     if tool is None or intent is None or intent.definition.version != root.definition_version:
         return None
     needs_people = shown.high_risk or approvers_needed(shown.saga) > 1 or is_beyond_rules(root)
-    if needs_people or preview_needs_person(shown.subject):
+    if needs_people or why_no_rule_approves(root.command_type, shown.subject, shown.undeclared):
         return None
     if operator is not None and operator not in possible_approvers(at.config.settings, shown.saga):
         return None
@@ -146,9 +148,12 @@ async def similar_calls(at: Installation, shown: RequestScreen, operator: str | 
     if (permission := rule_permission(details, intent.name)) is None:
         return None
     lifetimes = {s: label for s, label in _LIFETIMES.items() if s <= SHORT_RULE_S or permission == RULE_OR_HUMAN}
+    risks = tuple(describe_tool_risks(tool_risks(at, [intent_name(root)])))
     if tool.similar_facts:
         limits = tuple(limits_from_example(tool, preview_facts(shown.subject) or {}))
-        return SimilarCalls(shown=shown, arguments=(), lifetimes=lifetimes, limits=limits) if limits else None
+        if not limits:
+            return None
+        return SimilarCalls(shown=shown, arguments=(), lifetimes=lifetimes, limits=limits, warnings=risks)
     values, arguments = _tool_arguments(shown), []
     declared = tool.schema_at("").get("properties", {})
     paths = path_arguments(tool, tool.schema_at(""))
@@ -161,7 +166,7 @@ async def similar_calls(at: Installation, shown: RequestScreen, operator: str | 
         arguments.append(
             SimilarArgument(name=name, folders=folders, can_be_free=can_be_free, is_free_by_default=name in tool.free)
         )
-    warnings = tuple(location_warnings(tool))
+    warnings = (*location_warnings(tool), *risks)
     return SimilarCalls(shown=shown, arguments=tuple(arguments), lifetimes=lifetimes, warnings=warnings)
 
 

@@ -104,7 +104,9 @@ class RuleForms:
         return render_page(
             "rule_sign.html",
             visit,
-            view=approval_rules.RuleView(draft.rule, RuleState.ACTIVE, unused),
+            view=approval_rules.RuleView(
+                draft.rule, RuleState.ACTIVE, unused, risks=approval_rules.risks_of_rule(visit.at, draft.rule)
+            ),
             statement="\n\n".join(each.decode() for each in (draft.approval, statement) if each),
             rule_message=base64url.encode(ACT_DOMAIN + statement),
             approval_message=draft.approval and signing.approval_message(draft.approval),

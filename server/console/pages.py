@@ -44,7 +44,6 @@ from server._approvals.notes import approval_notes
 from server._approvals.recheck import is_outdated, recheck_diff
 from server._approvals.revisions import RevisionComparison, compare_with_rejected
 from server._approvals.rule_suspension import suspension_warning
-from server._approvals.undo_outlook import with_undo_outlook
 from server._history.event_text import format_value
 from server._history.lookup import find_review, find_status, saga_of
 from server._history.names import workflows_named
@@ -214,8 +213,6 @@ async def approval_page(visit: OperatorRequest) -> Response:
         notes = await visit.at.store.read(lambda conn: approval_notes(conn, shown.saga, visit.now_ms, visit.at.config))
         shown = replace(shown, notes=notes)
     shown = await without_hidden_commands(visit, shown)
-    if visit.active:  # a refresh does not show the steps
-        shown = with_undo_outlook(visit.at, shown)
     obstacle = approval_obstacle(visit, shown.saga, shown.approval)
     draft_heading = shown.draft.heading if shown.draft else ""
     if shown.draft and shown.draft.blocks_approval:
@@ -263,7 +260,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
         calls=calls,
         undoes=undoes(shown.saga.root),
         undone=await undone_call(visit, shown.saga.root),
-        outlook=undo_outlook(visit, shown.saga),
+        outlook=shown.undo_outlook or undo_outlook(visit, shown.saga),
         similar=await similar_calls(visit.at, shown, visit.operator),
         changes=changes,
         layout=await asyncio.to_thread(article_layout, visit, shown, changes),

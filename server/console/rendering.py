@@ -15,6 +15,7 @@ from markupsafe import Markup
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response
 
+from execution.core._calls.signed_changes import is_exception
 from execution.core._person import agent_with_person, person_of, requester_of, undo_requester_of
 from execution.core._plans.step_runs import kind_label
 from execution.core.command import Command
@@ -27,7 +28,7 @@ from execution.views.causes import explain_transport_error
 from execution.views.objects import ArticleState
 from server._approvals.argument_layout import check_heading
 from server._approvals.call_summary import summarize_call
-from server._approvals.stored_wording import is_exception, says_no_rule_exists
+from server._approvals.stored_wording import says_no_rule_exists
 from server._history.event_text import event_summary
 from server._permissions.approving import remaining_approvers, unconfirmed_signers
 from server._permissions.operators import available_operators

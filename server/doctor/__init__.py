@@ -63,6 +63,8 @@ async def run_checks(home: Path, *, offline: bool) -> DoctorReport:
 
 
 async def _check_home(home: Path, *, offline: bool) -> DoctorReport:
+    from server.doctor._rules import check_rules  # `startup_checks` does not need it
+
     checked, config = _checks_without_journal(home)
     if config is None:
         return DoctorReport(checked=checked)
@@ -75,6 +77,7 @@ async def _check_home(home: Path, *, offline: bool) -> DoctorReport:
             content += label_symptoms(
                 "tokens", (*await issuance.check_issuance(at), *await decisions.check_decisions(at))
             )
+            content += label_symptoms("tokens", await check_rules(at))
             content += label_symptoms("keys", await key_sets.check_key_set_changes(at))
             content += label_symptoms("keys", await key_sets.check_signing_key_revocation(at))
             content += label_symptoms("backups", await check_personal_backups(at))

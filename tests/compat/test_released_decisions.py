@@ -8,10 +8,14 @@ from tests.compat.conftest import releases_since
 from tests.compat.connector_history import wrapped_home
 from tests.e2e.http_world import http_agent, reachable
 from tests.e2e.world import Home, answer
+from tests.server.intents.declared.conftest import api as api
 from tests.server.wrapping.conftest import WrapDesk
 from tests.support.connectors import ConnectorAgent
-from tests.support.releases import RELEASED, ReleasedHome, status_once
+from tests.support.intents.http import shop as shop
+from tests.support.releases import RELEASED, ReleasedHome, add_documented_refund, status_once
+from tests.support.wrapping.tracker import ISSUE, PAIR
 from tests.testbeds.tools_mcp import Upstream, tool
+from tests.testbeds.tracker_mcp import Tracker
 
 pytestmark = [
     pytest.mark.xdist_group("compat"),
@@ -79,23 +83,74 @@ async def test_writes_that_name_their_reads_finish_or_are_refused(release, lite,
     assert (await desk.asks("verify")).code == 0
 
 
-async def test_a_rule_for_a_wrapped_deletion_still_approves_it(release, tmp_path):
-    tracker = Upstream(tmp_path / "tracker", tool("delete_issue", {"number": {"type": "integer"}}))
+async def test_rules_for_calls_without_an_undo_and_for_sql_still_approve_them(release, lite, tmp_path, shop):
+    lite.sql(PRODUCTS)
+    names = ("delete_issue", "add_comment", "browser_click")
+    tracker = Upstream(tmp_path / "tracker", *(tool(name, {"number": {"type": "integer"}}) for name in names))
     old = wrapped_home(release, tmp_path, "bugs", "--", *tracker.command)
-    old.issue("--intent", "bugs", "--allow-rules", "--uses", "20", "--open", "20")
-    assert old.remit("rule", "add", "tidy", "--system", "bugs.delete_issue", "--count", "9").code == 0
-    with serving(old, "--no-worker") as server:
-        async with http_agent(server.mcp, old.token.read_text().strip()) as agent:
-            queued = answer(await agent.call("propose_bugs_delete_issue", arguments={"number": 1}, wait_seconds=0))
+    assert old.remit("wrap", "stock", "--yes", "--database", str(lite.path)).code == 0
+    add_documented_refund(old, shop.url)
+    shop.routes |= {f"GET /orders/o-{number}": (200, {"paid": True, "total": 20}) for number in (1, 2)}
+    old.issue("--intent", "bugs,stock,refund", "--allow-rules", "--uses", "30", "--open", "30")
+    for name, *terms in (
+        ("tidy", "bugs"),
+        ("restock", "stock.sql"),
+        ("small", "refund", "--amount", "amount", "--each", "5"),
+    ):
+        assert old.remit("rule", "add", name, "--count", "9", "--system", *terms).code == 0
 
+    def calls(number):
+        """Yield the rule, the tool and its arguments."""
+        yield from (("tidy", f"bugs_{name}", {"arguments": {"number": number}}) for name in names)
+        yield "restock", "stock_sql", {"arguments": arguments(f"UPDATE product SET stock = 11 WHERE id = {number}")}
+        yield "small", "refund", {"order_id": f"o-{number}", "amount": 2}
+
+    async def propose_each(agent, number):
+        sent = [
+            (rule, await agent.call(f"propose_{name}", **given, wait_seconds=0)) for rule, name, given in calls(number)
+        ]
+        return [(rule, answer(result)["command_id"]) for rule, result in sent]
+
+    token = old.token.read_text().strip()
+    with serving(old, "--no-worker") as server:
+        async with http_agent(server.mcp, token) as agent:
+            queued = await propose_each(agent, 1)
+
+    new = Home(old.path)
+    assert new.remit("migrate").code == 0
+    with reachable(new) as server:
+        async with http_agent(server.mcp, token) as agent:
+            for rule, command_id in (*queued, *await propose_each(agent, 2)):
+                done = await agent.settled(command_id)
+                assert (done["state"], done["approval"].get("rule")) == ("SUCCESS", rule), done
+    assert (len(tracker.received()), lite.sql("SELECT stock FROM product")) == (6, [(11,), (11,)])
+
+
+async def test_calls_whose_previews_now_store_a_kind_of_risk_keep_their_hashes(release, tmp_path):
+    tracker = Tracker(tmp_path / "tracker")
+    tracker.folder.mkdir()
+    tracker.store({"issues": dict.fromkeys("12", ISSUE)})
+    old = wrapped_home(release, tmp_path, "bugs", "--", *tracker.command)
     desk = WrapDesk(old.path)
+    desk.edit("bugs", "update_issue", pair=PAIR | {"action": "update"})
+    hashes = {}
+    with serving(old) as server:
+        async with http_agent(server.mcp, old.token.read_text().strip()) as agent:
+            for number, failing_reads in ((1, 9), (2, 0)):
+                tracker.set(failing_reads=failing_reads, read_result="Only a text")
+                change = {"issue_number": number, "body": "New"}
+                command_id = answer(await agent.call("propose_bugs_update_issue", arguments=change))["command_id"]
+                assert (await agent.settled(command_id))["state"] == "AWAITING_APPROVAL"
+                hashes[command_id] = old.remit("approve", command_id, "--show").document["content_hash"]
+
     assert (await desk.asks("migrate")).code == 0
     async with desk.serving(token=False) as served:
         agent = ConnectorAgent(desk, served.send, served.tools)
-        for status in (queued, await agent.propose("bugs_delete_issue", {"number": 2})):
-            done = await agent.ended(status, or_state="AWAITING_APPROVAL")
-            assert (done["state"], done["approval"].get("rule")) == ("SUCCESS", "tidy"), done
-    assert len(tracker.received()) == 2
+        for command_id, content_hash in hashes.items():
+            signed = ("--hash", content_hash, "--operator-key", str(old.path / "operators/olivia.pem"))
+            assert (await desk.asks("approve", command_id, *signed)).code == 0
+            assert (await agent.ended({"command_id": command_id}, or_state="AWAITING_APPROVAL"))["state"] == "SUCCESS"
+    assert [tracker.issue(number)["body"] for number in (1, 2)] == ["New", "New"]
 
 
 async def test_a_python_intent_in_review_goes_on_after_the_ruling(release, tmp_path):

@@ -68,3 +68,15 @@ async def test_rules_that_would_mean_something_else_are_refused(room):
         assert (await room.desk.asks("rule", "add", "drafts", *options.split())).error == "usage", options
     unknown = await room.desk.asks("rule", "add", "refunds", "--intent", "refund", "--count", "5")
     assert all(advice in unknown.stdout for advice in ("remit wrap", "--drafts"))
+
+
+async def test_the_publication_of_a_draft_has_the_warnings_that_the_rule_passed(room):
+    await room.token("--site blog --allow-rules")
+    await room.remit(f"{RULE} --count 2")
+    saved = await room.propose(**new_article(status="draft", content="Boil\u200b the [plums](/no-such-page/)."))
+    assert saved["state"] == "SUCCESS"
+    (post,) = (await room.person.get("posts?status=draft&context=edit")).json()
+    publication = await edit(room, post["id"], status="publish")
+    cautions = (await room.remit(f"approve {publication['command_id']} --show"))["cautions"]
+    assert "U+200B" in str(cautions.get("Invisible characters")), cautions
+    assert "/no-such-page/" in str(cautions.get("Found on the site")), cautions

@@ -20,7 +20,8 @@ from tests.e2e.real import fresh_name
 from tests.e2e.world import environment
 from tests.editorial.steps import swap
 from tests.server.console.visitor import Visitor, text
-from tests.support.added_steps import COPY, chain_at, guide_block
+from tests.support.added_steps import COPY, chain_at, guide_block, states
+from tests.support.console.signing import selection
 from tests.support.step_runs import ask, finish, new_run, operate
 from tests.testbeds.tools_mcp import Upstream, tool
 
@@ -111,6 +112,26 @@ async def test_the_page_of_a_plan_has_the_risks_of_its_steps(chain):
     shown = await risks(chain, await chain.room.propose(**edits[0], more_edits=edits[1:]))
     assert "Call 2: short is not sent" in shown
     assert "Call 1: short" not in shown
+
+
+async def test_the_undo_of_an_agents_work_has_the_risks_of_its_steps_in_a_terminal(chain):
+    await chain.restart(chain.copy("short", TEXT, SHORT_TITLE) + 'on = ["edit"]')
+    await chain.run(await chain.edit(await chain.post(title="A rather long title"), title="Tea"))
+    undo = await chain.room.remit("undo --agent writer --since 1h")
+    await chain.until(undo, lambda view: view.state == "AWAITING_APPROVAL")
+    for screen in await chain.screens(undo):
+        assert "Steps that may not deliver everything" in screen
+
+
+async def test_ordinary_articles_with_steps_have_no_warning_and_take_one_selection(chain):
+    await chain.restart(chain.indexnow())
+    articles = [await chain.article(f"jam-{number}", title=f"Jam, part {number}") for number in range(10)]
+    visitor = Visitor(console_app(chain.room.at))
+    await visitor.logs_in()
+    inbox = await visitor.get("/")
+    assert (">warning<" in inbox.text, "Open it to decide" in inbox.text) == (False, False)
+    await visitor.post("/queue", await selection(visitor, *(each["command_id"] for each in articles)))
+    assert [states(await chain.rested(each)) for each in articles] == [{"indexnow": "SUCCESS"}] * 10
 
 
 async def test_lengths_are_checked_in_advance_for_a_wrapped_tool_that_uses_a_result(chain, tmp_path):

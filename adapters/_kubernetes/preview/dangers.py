@@ -29,23 +29,36 @@ def content_dangers(draft: Draft) -> list[str]:
         return []
     old = draft.old or {}
     new = draft.new
-    label = draft.address.kind.label
     dangers = []
     if dig(new, "spec", "replicas") == 0 and dig(old, "spec", "replicas"):
         dangers.append("scales to zero replicas, which stops all its pods")
+    dangers += _wider_access(old, new, draft.address.kind.label)
+    dangers += _pod_changes(old, new)
+    dangers += _other_accounts(old, new)
+    annotations = dig(new, "metadata", "annotations") or {}
+    for key in (key for key in _HOOKS if key in annotations and not old):
+        dangers.append(f"creates {_HOOKS[key]} ({annotations[key]}) now, as an ordinary object")
+    return list(dict.fromkeys(dangers))
+
+
+def grants_access(draft: Draft) -> bool:
+    """Whether the write adds privileges or rights. An undo does not take back what was done with them."""
+    if draft.new is None:
+        return False
+    old = draft.old or {}
+    return bool(_wider_access(old, draft.new, draft.address.kind.label) or any(_other_accounts(old, draft.new)))
+
+
+def _wider_access(old: Object, new: Object, label: str) -> list[str]:
     held = set(_privileges(old))
-    dangers += [each for each in _privileges(new) if each not in held]
+    dangers = [each for each in _privileges(new) if each not in held]
     if label in ("Role", "ClusterRole"):
         dangers += _wider_role(old, new)
     if label in ("RoleBinding", "ClusterRoleBinding"):
         dangers += _wider_binding(old, new)
     if label == NAMESPACE and _pod_security_rank(new) < _pod_security_rank(old):
         dangers.append("lowers the namespace's Pod Security level")
-    dangers += _pod_changes(old, new)
-    annotations = dig(new, "metadata", "annotations") or {}
-    for key in (key for key in _HOOKS if key in annotations and not old):
-        dangers.append(f"creates {_HOOKS[key]} ({annotations[key]}) now, as an ordinary object")
-    return list(dict.fromkeys(dangers))
+    return dangers
 
 
 def removals(diff: ItemDiff) -> list[str]:
@@ -114,8 +127,13 @@ def _pod_changes(old: Object, new: Object) -> Iterator[str]:
             beside = f" beside {_some(kept)}" if kept else ""
             yield from (f"adds the {noun} {name}{beside}" for name in after if name not in before)
             yield from (f"removes the {noun} {name}" for name in before if name not in after)
+
+
+def _other_accounts(old: Object, new: Object) -> Iterator[str]:
+    earlier = dict(_pod_specs(old))
+    for path, pod in _pod_specs(new):
         account = pod.get("serviceAccountName") or "default"
-        if account != (earlier[path].get("serviceAccountName") or "default"):
+        if path in earlier and account != (earlier[path].get("serviceAccountName") or "default"):
             yield f"runs its pods with the rights of ServiceAccount {account}"
 
 

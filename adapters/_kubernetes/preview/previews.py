@@ -30,7 +30,7 @@ from adapters._kubernetes.preview.consequences import (
     unseen_effect,
     why_irreversible,
 )
-from adapters._kubernetes.preview.dangers import content_dangers, removals
+from adapters._kubernetes.preview.dangers import content_dangers, grants_access, removals
 from adapters._kubernetes.preview.dependents import Dependents
 from adapters._kubernetes.preview.managed_objects import Managed, managed_objects, nested_deletions
 from adapters._kubernetes.preview.owners import ownership_notes
@@ -83,6 +83,7 @@ async def preview_of(call: KubeCall, draft: Draft, dependents: Dependents, users
         facts=_facts(draft),
         warning=_warning(draft),
         is_provisional=draft.is_provisional,
+        has_lasting_harm=grants_access(draft),
     )
     return await _with_disruption(call, draft, preview)
 

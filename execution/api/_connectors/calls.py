@@ -55,6 +55,7 @@ from execution.core._calls.check_fields import PreviewData, WarningKind
 from execution.core._calls.preview_limit import TOO_LARGE
 from execution.core._calls.read_back import DIFFERS, PARTIAL, READ_BACK, UNCHANGED
 from execution.core._calls.readings import STATE_UNCLEAR, Reading, Readings, from_document, to_document
+from execution.core._calls.risk_kinds import RiskKind
 from execution.core._calls.shown_values import LIMITED
 from execution.core._decisions.outage import is_outage
 from execution.core._decisions.restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
@@ -316,6 +317,8 @@ class ConnectorBinding(BoundIntent):
         if preview.difference:
             data = replace(data, difference=mask_secrets(preview.difference, secrets))
         data = self._with_warnings(data, call, preview)
+        if preview.has_lasting_harm:
+            data = replace(data, caution_kind=RiskKind.LASTING_HARM.value)
         if preview.in_batches:
             data = replace(data, is_in_batches=True)
         if preview.is_provisional:

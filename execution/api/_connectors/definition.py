@@ -114,6 +114,8 @@ class Preview:
             previewed again instead of failing. It is not needed at the stage "write".
         replacements: Returns the values that the write changes. With it, a write is refused if one that it replaces
             has changed since the agent read it. Remit calls it only for the previews that it compares with reads.
+        has_lasting_harm: A `caution` of its changes names harm that an undo does not repair, such as access that
+            someone can use in the meantime. No rule approves.
     """
 
     changes: ChangeList
@@ -132,6 +134,7 @@ class Preview:
     undo_limits: str = ""
     footprint: Footprint | None = field(default=None, repr=False)
     replacements: Callable[[], Replacements] | None = field(default=None, repr=False, compare=False)
+    has_lasting_harm: bool = False
 
 
 @dataclass(frozen=True)

@@ -27,6 +27,8 @@ DOUBT_FIELD: Final = "remit_doubt"
 """A warning that holds for every call on such an object. It is shown like the others, but rules still approve."""
 WARNING_KIND_FIELD: Final = "remit_severity"
 """The `WarningKind` of the most serious part of that warning. Releases up to 0.9.0 did not store it."""
+CAUTION_KIND_FIELD: Final = "remit_caution_kind"
+"""The `RiskKind` of the cautions in the list of changes, unless it is the general one. Comparisons ignore it."""
 LOST_TEXT_FIELD: Final = "remit_lost_text"
 """The texts of which the write removes much, as JSON: for each, where it is and how much it loses."""
 CUT_OFF_FIELD: Final = "remit_cut_off"
@@ -127,6 +129,7 @@ class PreviewData:
     warning: str | None = _stored_as(WARNING_FIELD)
     warning_kind: str | None = _stored_as(WARNING_KIND_FIELD)
     doubt: str | None = _stored_as(DOUBT_FIELD)
+    caution_kind: str | None = _stored_as(CAUTION_KIND_FIELD)
     changes_json: str | None = _stored_as(CHANGES_FIELD)
     packed_changes: str | None = _stored_as(ALL_CHANGES_FIELD)
     packed_deleted_copy: str | None = _stored_as(DELETED_FIELD)

@@ -45,6 +45,11 @@ def signed_changes(results: Iterable[Mapping[str, Any]], diff: str = "", *, sets
     )
 
 
+def is_exception(summary: str) -> bool:
+    """Whether a sentence of a connector's summary singles out a few objects that are treated unlike the rest."""
+    return summary.startswith("Exception: ")
+
+
 def _with_lost_text(listed: ChangeList, preview: PreviewData) -> ChangeList:
     """Add the losses that no caution names yet to the first change, because every screen shows cautions first."""
     if preview.lost_text_json is None or not listed.changes:

@@ -5,7 +5,7 @@ A group shares its agent, decision, site, intent, and the kind of approval or re
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from typing import Any, Final, TypeAlias
 
@@ -271,6 +271,13 @@ def awaiting_approval(conn: Connection, tenant: str, chosen: ApprovalFilter, lim
         wanted = wanted.where(A.requested_at_ms > chosen.requested_after_ms)
     routine = case((D.risk_class == RiskClass.LOW.value, 0), else_=1)
     return tuple(conn.execute(wanted.order_by(routine, A.requested_at_ms, C.command_id).limit(limit)).scalars())
+
+
+def roots_by_hash(conn: Connection, tenant: str, content_hashes: Collection[str]) -> dict[str, str]:
+    """Return the command that has or had a request with each of these hashes, if there is one."""
+    wanted = select(A.content_hash, C.command_id).join(schema.APPROVALS, A.root_id == C.command_id)
+    wanted = wanted.where(_TENANT.in_([tenant]), A.content_hash.in_(sorted(content_hashes)))
+    return {row.content_hash: row.command_id for row in conn.execute(wanted)}
 
 
 def awaiting_intents(conn: Connection, server: str) -> dict[str, str]:

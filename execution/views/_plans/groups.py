@@ -14,9 +14,10 @@ from typing import Any
 from execution._plans.preview import Preview
 from execution.admission._groups import StoredCall
 from execution.core._calls.attachments import unsealed_plan
+from execution.core._calls.call_risks import STATUS_WARNINGS, SignedCall, call_risks
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.member_order import ordered_arguments
-from execution.core._calls.refusals import unchecked_placeholder
+from execution.core._calls.risk_kinds import Gravity, RiskKind, risks_of_kind
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import UNDOES
 from execution.core._plans.groups import (
@@ -44,7 +45,7 @@ from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
 from execution.views._results.change_lists import is_undo, signed_changes
 from execution.views._results.readiness import wait_notes
-from execution.views.titles import shorten_title, undeclared_warning
+from execution.views.titles import shorten_title
 
 
 class CallState(StrEnum):
@@ -158,22 +159,28 @@ def _with_preview(call: CallView, preview: Preview) -> CallView:
         for gate, each in receipts.items()
         if checked[gate].diff is None and not has_only_own_fields(each.data)
     }
-    stale = [str(each.stale_warning or "") for each in checked.values()]
-    warnings = stale + [str(text or "") for each in checked.values() for text in (each.warning, each.doubt)]
-    losses = stale + [str(each.warning) for each in checked.values() if each.warns_of_loss]
-    if not call.undoes:
-        placeholder = unchecked_placeholder(call.intent, call.arguments, (each.data for each in receipts.values()))
-        warnings.append(placeholder)
-        losses.append(placeholder)
-    warnings += [str(each.data["warning"]) for each in receipts.values() if call.undoes and "warning" in each.data]
+    signed = SignedCall(
+        intent=call.intent,
+        arguments=None if call.undoes else call.arguments,  # an undo restores values that Remit has saved whole
+        results=[each.data for each in receipts.values()],
+        is_undo=bool(call.undoes),
+        undeclared=preview.undeclared,
+        undo=call.undo,
+        undo_note=preview.undo_note,
+        diff=preview.diff,
+        sets_fields=bool(preview.fields),
+        notices=preview.warnings,
+    )
+    risks = call_risks(signed)
     return replace(
         call,
         title=next((str(each.title) for each in checked.values() if each.title is not None), call.title),
         arguments=preview.fields or call.arguments,
         added_steps=preview.added_steps,
         diff="\n".join(filter(None, diffs)),
-        warnings=tuple(filter(None, (*warnings, undeclared_warning(preview.undeclared), *preview.warnings))),
-        losses=tuple(filter(None, losses)),
+        risks=tuple(risks),
+        warnings=tuple(risk.text for risk in risks if risk.kind in STATUS_WARNINGS),
+        losses=tuple(risk.text for risk in risks if risk.gravity is Gravity.LOSS),
         facts={
             gate: {name: value for name, value in each.items() if value != "" and not name.startswith("remit_")}
             for gate, each in facts.items()
@@ -192,7 +199,8 @@ def _with_wait(call: CallView, plan: SagaState, step: Mapping[str, Any], preview
     if startup is None or call.changes is None:
         return call
     notes = wait_notes(plan, call.position, step, startup, is_undo=bool(call.undoes))
-    return replace(call, changes=replace(call.changes, notes=(*call.changes.notes, *notes)))
+    changes = replace(call.changes, notes=(*call.changes.notes, *notes))
+    return replace(call, changes=changes, risks=(*call.risks, *risks_of_kind(RiskKind.NOTE, notes)))
 
 
 def _standing(conn: Connection, saga: SagaState, progress: Progress, position: int) -> dict[str, Any]:

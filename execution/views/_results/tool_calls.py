@@ -7,8 +7,8 @@ from dataclasses import replace
 from typing import Final
 
 from _remit.error_codes import ErrorCode
+from execution.admission._undeclared import undeclared_arguments
 from execution.catalog import Catalog
-from execution.core._calls.attachments import unsealed_plan
 from execution.core._calls.media import Block, split_media
 from execution.core._calls.read_back import NOT_PREDICTED, was_accepted
 from execution.core._calls.tools import ELICITATION, REFUSED_REQUESTS, TOOL_ERROR, has_tool_error, wrapped_tool_name
@@ -105,15 +105,6 @@ def with_undeclared_arguments(view: CommandView, saga: SagaState, catalog: Catal
     if not paths:
         return view
     return replace(view, undeclared_arguments=paths, warnings=(undeclared_warning(paths), *view.warnings))
-
-
-def undeclared_arguments(saga: SagaState, catalog: Catalog) -> tuple[str, ...]:
-    """Return the paths of a wrapped call's arguments that the tool's schema does not declare."""
-    name = wrapped_tool_name(saga.root.command_type)
-    server = catalog.servers.get(saga.root.object_kind)
-    if server is None or name not in server.tools:
-        return ()
-    return tuple(server.tools[name].undeclared(unsealed_plan(saga)["arguments"].get("arguments", {})))
 
 
 def with_media_apart(view: CommandView) -> CommandView:

@@ -232,8 +232,8 @@ def _approve_one(
         shown = await _load_request(at, command, is_shown=is_shown)
         run_at_ms = run_time_to_sign(at, shown, run_at)
         similar = await similar_rule(at, shown) if allow_similar else None
+        outdated = await is_outdated(at, shown)
         if is_shown:
-            outdated = await is_outdated(at, shown)
             refusal = _refusal_to_approve(shown, command, is_outdated=outdated)
             asks = not (show or as_json or refusal) and on_terminal()
             options = _quoted_options(at.config, home, operator_key)
@@ -263,7 +263,7 @@ def _approve_one(
         decided = await approvals.approve(at, shown, content_hash or shown.approval.content_hash, key.name, signature)
         rule = await store_rule(at, act) if act else None
         blocked = await approvals.remaining_blockers(at, shown)
-        _show_approved(output, command, PERSON + key.name, decided, blocked, home, rule)
+        _show_approved(output, command, PERSON + key.name, decided, blocked, home, rule, is_outdated=outdated)
         if decided.is_complete and not (blocked or run_at_ms or as_json) and on_terminal():
             await show_outcomes(at, [shown.approval.root_id], output, home)
 
@@ -307,14 +307,12 @@ async def _render_proposal(
     from server._approvals import approvals
     from server._approvals.revisions import compare_with_rejected
     from server._approvals.rule_suspension import suspension_warning
-    from server._approvals.undo_outlook import with_undo_outlook
     from server.cli._access.freeze import format_restrictions
     from server.cli._approvals.view import render_approval
     from server.cli._work_undo import find_work_undo, work_document
     from server.wrapping._preview_hints import preview_hints
 
     work = await find_work_undo(at, shown.approval.root_id)
-    shown = with_undo_outlook(at, shown)
     held = approvals.freeze_delay(at, shown)
     revision = await compare_with_rejected(at, shown)
     screen = render_approval(
@@ -349,6 +347,8 @@ def _show_approved(
     blocked: list[str],
     home: Path | None,
     rule: RuleView | None,
+    *,
+    is_outdated: bool,
 ) -> None:
     """Print the result. In JSON, `approved` means that no further approval is needed."""
     known: dict[str, object] = {
@@ -356,10 +356,13 @@ def _show_approved(
         "approvals_needed": decided.needed,
         "approved_by": list(decided.given),
         "blocked_by": blocked,
+        "out_of_date": is_outdated,
     }
     told = [text_line(f"Approved by {by.removeprefix(PERSON)}: {decided.content_hash}", "bold green")]
     told += [] if decided.is_complete else [text_line(f"{decided.progress}: another approver must also approve.")]
     told += [text_line(with_home(reason, home), "yellow") for reason in blocked]
+    if is_outdated:
+        told.append(text_line("Its preview is out of date, so nothing will be written as it was shown.", "yellow"))
     if rule is not None:
         known["rule"] = rule.document()
     signed: list[RenderableType] = [] if rule is None else [text_line(""), render_fields(rule.rows())]

@@ -18,37 +18,42 @@ from rich.console import RenderableType
 
 from capabilities.issuer import RiskClass
 from execution.core._calls.order import proposal_order
-from execution.policy.approvers import approvers_needed
+from execution.core._calls.risk_kinds import Lists, Risk
 from execution.store._access import authority
 from execution.store._approvals import pending
+from execution.store._commands import registry
 from server._approvals import approvals
+from server._approvals.by_itself import OUT_OF_DATE, Candidate, Exclusion, why_by_itself
+from server._approvals.plan_screen import PlanApprovalScreen
 from server._approvals.recheck import is_outdated, recheck_selection
-from server._approvals.selection import Selection
+from server._approvals.revisions import compare_with_rejected
+from server._approvals.selection import Selection, sequence_key
 from server.cli._approvals.outcome import show_outcomes
 from server.cli.output import Output, on_terminal, render_fields, text_line
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
     from capabilities.keys import OperatorKey
+    from execution.core.command import Command
     from execution.store._approvals.pending import ApprovalFilter
+    from execution.store.connection import Connection
     from server._approvals.approvals import RequestScreen
     from server.installation import Installation
 
-_WHY: Final = {
-    "risk_not_low": "its agent's access or [policy] rates it above low risk; select several in the console instead",
-    "needs_own_look": "it has warnings or pictures that this list cannot show",
-    "out_of_date": "it is out of date, so nothing would be written",
-    "follows_outdated_call": "it may depend on an earlier call that is out of date",
-    "needs_others": "it needs more than one approver",
-}
+_FOLLOWS_OUTDATED: Final = Exclusion("follows_outdated_call", "It may depend on an earlier call that is out of date.")
+_FOLLOWS_SKIPPED: Final = "follows_skipped_call"
+_RISK_LABELS: Final = {"label": "effect", "note": "note"}
+"""By gravity. Any other risk is a warning."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BulkApprovalItem:
-    """A pending approval. `apart` is the reason it cannot be approved in bulk, if any."""
+    """A pending approval. `apart` is the code of the reason it cannot be approved in bulk, if any."""
 
     shown: RequestScreen
     apart: str | None
+    why_apart: str = ""
+    risks: Sequence[Risk] = ()
 
     @property
     def content_hash(self) -> str:
@@ -75,6 +80,8 @@ class BulkApprovalItem:
             "new_tags": subject.get("new_tags") or [],
             "content_hash": self.content_hash,
             "by_itself": self.apart,
+            "by_itself_because": self.why_apart or None,
+            "risks": [risk.document() for risk in sorted(self.risks, key=lambda risk: risk.gravity)],
             "details": [row for rows in self.shown.sections().values() for row in rows],
             "diff": self.shown.diff(whole=True) if self.shown.sections() and not self.apart else [],
             "notes": list(self.shown.notes),
@@ -146,9 +153,10 @@ async def approve_many(
         untried=deque(sorted(wanted, key=lambda item: proposal_order(item.shown.saga.root))),
         refused=[{"content_hash": lost, "code": "not_as_shown"} for lost in sorted(missing)],
     )
+    skipped = await _missing_commands(at, missing, [item for item in items if item.content_hash not in hashes])
     signing = key()
     try:
-        await _approve_in_turn(at, progress, signing, output)
+        await _approve_in_turn(at, progress, skipped, signing, output)
     finally:  # report the approvals already given, even after Ctrl-C
         done = text_line(f"{len(progress.approved)} approved by {signing.name}.", "bold green")
         output.show({"items": documents, **progress.document()}, *progress.lines(), done)
@@ -157,16 +165,40 @@ async def approve_many(
     return ExitCode.FAILED if progress.refused else ExitCode.OK
 
 
-async def _approve_in_turn(at: Installation, progress: _Progress, key: OperatorKey, output: Output) -> None:
+async def _missing_commands(
+    at: Installation, missing: Collection[str], unselected: Sequence[BulkApprovalItem]
+) -> list[Command]:
+    """Return the commands that were selected by a hash which no waiting request has."""
+    if not missing:
+        return []
+
+    def read_journal(conn: Connection) -> list[Command]:
+        command_ids = pending.roots_by_hash(conn, at.tenant, missing)
+        found = [root for each in command_ids.values() if (root := registry.find(conn, each))]
+        if len(command_ids) < len(missing):  # a mistyped hash may have meant any of the others
+            found += [item.shown.saga.root for item in unselected]
+        return found
+
+    return await at.store.read(read_journal)
+
+
+async def _approve_in_turn(
+    at: Installation, progress: _Progress, skipped: Sequence[Command], key: OperatorKey, output: Output
+) -> None:
     selection = Selection(at)
     total = len(progress.untried)
     while progress.untried:
         item = progress.untried.popleft()
         command_id = item.shown.approval.root_id
+        root = item.shown.saga.root
+        for earlier in skipped:
+            if proposal_order(earlier) < proposal_order(root):
+                selection.skip(earlier)
         progress.unknown = command_id
         why = item.apart or await _approve_item(selection, item, key)
         progress.unknown = None
         if why is not None:
+            selection.skip(root)
             progress.refused.append({"content_hash": item.content_hash, "code": why})
             continue
         progress.approved.append(command_id)
@@ -179,31 +211,38 @@ async def _load_item(at: Installation, command_id: str) -> BulkApprovalItem:
     root = shown.saga.root
     decision = await at.store.read(lambda conn: authority.find_decision(conn, root.decision_id))
     least = at.catalog.risk_minimum(root).risk
-    if decision is None or {decision.risk_class, least} != {RiskClass.LOW}:
-        return BulkApprovalItem(shown=shown, apart="risk_not_low")
-    if approvers_needed(shown.saga) > 1:
-        return BulkApprovalItem(shown=shown, apart="needs_others")
-    if await is_outdated(at, shown):
-        return BulkApprovalItem(shown=shown, apart="out_of_date")
-    is_apart = shown.needs_individual_approval() or shown.kept_run_time_ms is not None
-    return BulkApprovalItem(shown=shown, apart="needs_own_look" if is_apart else None)
+    candidate = Candidate(
+        shown=shown,
+        risks=[] if isinstance(shown, PlanApprovalScreen) else shown.risks(),  # a plan is always approved by itself
+        is_outdated=await is_outdated(at, shown),
+        revision=await compare_with_rejected(at, shown),
+        is_low_risk=decision is not None and {decision.risk_class, least} == {RiskClass.LOW},
+    )
+    item = BulkApprovalItem(shown=shown, apart=None, risks=candidate.risks)
+    exclusion = why_by_itself(candidate, Lists.TERMINAL)
+    return _excluded(item, exclusion) if exclusion else item
+
+
+def _excluded(item: BulkApprovalItem, exclusion: Exclusion) -> BulkApprovalItem:
+    return replace(item, apart=exclusion.code, why_apart=exclusion.text)
 
 
 def _hold_after_outdated(items: Sequence[BulkApprovalItem]) -> list[BulkApprovalItem]:
     """Exclude an agent's later calls to the same system, which the failure of the outdated call would have held."""
-    outdated = [item.shown.saga.root for item in items if item.apart == "out_of_date"]
+    outdated = [item.shown.saga.root for item in items if item.apart == OUT_OF_DATE]
 
     def follows_one(item: BulkApprovalItem) -> bool:
         root = item.shown.saga.root
         earlier = (each for each in outdated if proposal_order(each) < proposal_order(root))
-        sequences = {(each.principal, each.object_kind, each.site) for each in earlier}
-        return item.apart is None and (root.principal, root.object_kind, root.site) in sequences
+        return item.apart is None and sequence_key(root) in map(sequence_key, earlier)
 
-    return [replace(item, apart="follows_outdated_call") if follows_one(item) else item for item in items]
+    return [_excluded(item, _FOLLOWS_OUTDATED) if follows_one(item) else item for item in items]
 
 
 async def _approve_item(selection: Selection, item: BulkApprovalItem, key: OperatorKey) -> str | None:
     """Approve one proposal. Return the error code if it is refused, else None."""
+    if selection.follows_skipped(item.shown.saga.root):
+        return _FOLLOWS_SKIPPED
     try:
         await selection.approve(item.shown, item.content_hash, key.name, approvals.sign_with_local_key(item.shown, key))
     except CommandFailed as error:
@@ -253,12 +292,12 @@ def _render_item(place: int, count: int, each: dict[str, Any]) -> tuple[Renderab
         *([(f"  {name}", value) for name, value in each["details"]] or [("changes", changes)]),
         *(("" if number else "diff", line) for number, line in enumerate(each["diff"])),
         *(("note", note) for note in each["notes"]),
-        *(("check the text", note) for note in each["text_notes"]),
+        *((_RISK_LABELS.get(risk["gravity"], "warning"), risk["text"]) for risk in each["risks"]),
         ("creates categories", ", ".join(each["new_categories"]) or None),
         ("creates tags", ", ".join(each["new_tags"]) or None),
         ("followed by", ", ".join(each["steps"]) or None),
         ("not stored as proposed", ", ".join(each["stored_differently"]) or None),
         ("hash", each["content_hash"]),
-        ("excluded because", _WHY.get(each["by_itself"] or "")),
+        ("excluded because", each["by_itself_because"]),
     ]
     return text_line(f"\n{place} of {count}: {each['article']}", "bold"), render_fields(facts), text_line("")

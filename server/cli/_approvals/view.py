@@ -17,6 +17,7 @@ from execution.admission.repeat import describe_proposer
 from execution.api._previews.compare import is_unpredicted
 from execution.core._calls.all_changes import unpack
 from execution.core._calls.attachments import AGENT_REASON, REQUEST_ID
+from execution.core._calls.risk_kinds import RiskKind
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._person import requester_of
 from execution.core._run_time import run_time_ms
@@ -33,6 +34,7 @@ from server._approvals.diff import truncate_diff
 from server._approvals.html_text import readable_lines
 from server._approvals.plan_screen import PlanApprovalScreen
 from server._approvals.plan_summary import NAMED_MAX
+from server._approvals.request import by_heading
 from server._approvals.revisions import RevisionComparison
 from server.agent_api.results import format_time
 from server.cli._quoting import DIFF_STYLES
@@ -60,6 +62,8 @@ _ASKS: Final = {
 }
 _IN_WORDS: Final = frozenset({"article_id", "version", "site", "target.mode"})
 """Fields that the heading and the `article` row already show."""
+_SHOWN_ABOVE: Final = (RiskKind.DELETION, RiskKind.UNKNOWN_EFFECT)
+"""The counts or the diff of a call show the first, and a note in place of the diff the second."""
 
 
 def render_approval(
@@ -137,6 +141,7 @@ def _render_work_undo(
     yield from render_request(work)
     yield from _render_plan(shown) if whole else ()
     yield from render_added_steps(shown.added_steps())
+    yield from _render_headings(by_heading(shown.risks_beside_calls()))  # `work` has those of the single undos
     yield from (text_line(f"\n{note}", "yellow") for note in shown.notes)
     yield text_line("")
 
@@ -225,13 +230,18 @@ def render_summary(shown: RequestScreen) -> Iterator[RenderableType]:
     """A terminal shows the end of its output, so the sum comes last, next to the prompt."""
     if isinstance(shown, PlanApprovalScreen):
         yield from _render_plan_summary(shown)
-    elif isinstance(shown, CustomApprovalScreen):
-        summary = summarize_call(shown)
-        target = summary.target and f"On {summary.target}."
-        if lines := [*filter(None, [summary.counts, target]), *summary.losses, *summary.patterns, *summary.notes]:
-            yield from (text_line("\nIn sum:", "bold"), quote_untrusted(lines, {}))
-        if summary.all_count:
-            yield text_line(f"--full and the console list all {summary.all_count:,} changes.", "dim")
+        return
+    risks = sorted((risk for risk in shown.risks() if not risk.heading), key=lambda risk: risk.gravity)
+    if not isinstance(shown, CustomApprovalScreen):  # an article's labels repeat its fields and steps
+        yield from (text_line(f"\n{risk.text}", "yellow") for risk in risks if risk.gravity.is_warning)
+        return
+    summary = summarize_call(shown)
+    lines = [summary.counts, summary.target and f"On {summary.target}."]
+    lines += [risk.text for risk in risks if risk.kind not in _SHOWN_ABOVE]
+    if any(lines):
+        yield from (text_line("\nIn sum:", "bold"), quote_untrusted(filter(None, lines), {}))
+    if summary.all_count:
+        yield text_line(f"--full and the console list all {summary.all_count:,} changes.", "dim")
 
 
 def _render_all_changes(shown: CustomApprovalScreen) -> Iterator[RenderableType]:
@@ -398,7 +408,11 @@ def render_added_steps(added: StepsView | None) -> Iterator[RenderableType]:
 
 def render_cautions(shown: RequestScreen) -> Iterator[RenderableType]:
     """These come last, next to the prompt, so that a long article cannot scroll them out of view."""
-    for heading, items in shown.cautions().items():
+    return _render_headings(shown.cautions())
+
+
+def _render_headings(cautions: Mapping[str, list[str]]) -> Iterator[RenderableType]:
+    for heading, items in cautions.items():
         yield text_line(f"\n{heading}:", "bold yellow")
         yield quote_untrusted(items, {})
 

@@ -28,7 +28,7 @@ from server._rules.undone_work import with_active_rules
 from server.configuration.roles import OperatorVerb
 from server.console._agents.selection import agent_path, selection_fields
 from server.console._agents.spreadsheet import stays_as_csv
-from server.console._approvals.risks import Risk, risks_of
+from server.console._approvals.risks import RiskEntry, risks_of
 from server.console._layout.change import Change, change_of
 from server.console._offers import command_actions
 from server.console.rendering import OperatorRequest, render_page
@@ -57,13 +57,13 @@ def _shared_values(work: WorkUndo) -> dict[str, Any]:
     return {"work": work, "reasons": REASONS, "belongs_together": BELONGS_TOGETHER, "path": path}
 
 
-def _risks(work: WorkUndo, shown: RequestScreen) -> list[Risk]:
+def _risks(work: WorkUndo, shown: RequestScreen) -> list[RiskEntry]:
     assert isinstance(shown, PlanApprovalScreen)
     undos = {call.undoes: call for call in shown.group.calls}
     risks = []
     for risk in work.risks:
         calls = [undos[command_id] for command_id in risk.command_ids if command_id in undos]
-        risks.append(Risk(texts=[risk.text, *risk.details], calls=calls))
+        risks.append(RiskEntry(texts=[risk.text, *risk.details], calls=calls))
     return risks + [risk for risk in risks_of(shown) if not risk.calls]
 
 

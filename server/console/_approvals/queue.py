@@ -11,6 +11,7 @@ from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities._passkeys import BATCH_MAX
 from capabilities.keys import APPROVAL_DOMAIN
+from execution.core._calls.risk_kinds import Gravity, Lists, Risk, RiskKind
 from execution.core._calls.signed_changes import UNKNOWN
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import undoes
@@ -23,13 +24,13 @@ from execution.text._phrases import join_phrases
 from execution.views._results.change_lists import changes_of
 from execution.views.status import approval_view
 from server._approvals import approvals
-from server._approvals.call_summary import summarize_call
+from server._approvals.by_itself import Candidate, why_by_itself
 from server._approvals.notes import is_too_outdated_to_run
 from server._approvals.plan_screen import PlanApprovalScreen
 from server._approvals.request import missing_diff_note
 from server._approvals.revisions import RevisionComparison, read_comparison
 from server.console._approvals.pending import load_attention
-from server.console._approvals.risks import Risk, risks_of
+from server.console._approvals.risks import RiskEntry, warning_entries
 from server.console._layout.change import Change, change_of
 from server.console._visibility import each_without_hidden_commands, visible_commands
 from server.console.rendering import OperatorRequest
@@ -48,6 +49,7 @@ class QueueItem:
     excluded: str
     is_outdated: bool
     change: Change | None = None
+    all_risks: Sequence[Risk] = ()
 
     @property
     def sequence(self) -> str:
@@ -55,9 +57,20 @@ class QueueItem:
         return sequence_of(self.shown.saga.root)
 
     @property
-    def risks(self) -> list[Risk]:
-        """What its own page would warn of. A plan is always opened, so its many calls are not examined here."""
-        return [] if isinstance(self.shown, PlanApprovalScreen) else risks_of(self.shown)
+    def risks(self) -> list[RiskEntry]:
+        """What its own page would warn of."""
+        return warning_entries(self.all_risks)
+
+    @property
+    def labels(self) -> list[str]:
+        """What its row says besides the warnings. The row has the counts and the note on a missing diff already."""
+        labels = (risk for risk in self.all_risks if risk.gravity is Gravity.LABEL)
+        return [risk.sentence for risk in labels if risk.kind not in (RiskKind.DELETION, RiskKind.UNKNOWN_EFFECT)]
+
+    @property
+    def remarks(self) -> list[str]:
+        """The notes of its preview, such as that a trigger runs."""
+        return [risk.sentence for risk in self.all_risks if risk.gravity is Gravity.NOTE]
 
     @property
     def is_corrected(self) -> bool:
@@ -166,53 +179,35 @@ def _read_listed(
 
 
 def _queue_item(visit: OperatorRequest, request: _ListedRequest) -> QueueItem:
-    change = _change_layout(request.shown)
+    shown = request.shown
+    change = _change_layout(shown)
+    # A plan is always opened, so its many calls are not examined here.
+    risks = [] if isinstance(shown, PlanApprovalScreen) else shown.risks()
+    candidate = Candidate(
+        shown=shown,
+        risks=risks,
+        is_outdated=request.is_outdated,
+        revision=request.revision,
+        is_too_long=_is_too_long(shown, change),
+    )
+    exclusion = why_by_itself(candidate, Lists.INBOX)
+    excluded = exclusion.text if exclusion else ""
     return QueueItem(
-        shown=request.shown,
-        message=base64url.encode(APPROVAL_DOMAIN + approvals.statement_to_sign(request.shown, visit.operator)),
-        excluded=_exclusion_reason(visit, request, change),
+        shown=shown,
+        message=base64url.encode(APPROVAL_DOMAIN + approvals.statement_to_sign(shown, visit.operator)),
+        excluded=excluded if visit.can_sign_approvals else "Only your passkey can approve it.",
         is_outdated=request.is_outdated,
         change=change,
+        all_risks=risks,
     )
 
 
-def _exclusion_reason(visit: OperatorRequest, request: _ListedRequest, change: Change | None) -> str:
-    shown = request.shown
-    if not visit.can_sign_approvals:
-        return "Only your passkey can approve it."
+def _is_too_long(shown: approvals.RequestScreen, change: Change | None) -> bool:
     if isinstance(shown, PlanApprovalScreen):
-        return f"A plan of {len(shown.group.calls)} call{'s' * (len(shown.group.calls) != 1)}."
-    if request.is_outdated:
-        return "It is out of date, so nothing would be written."
-    if shown.high_risk or shown.kept_run_time_ms:
-        return "It is high-risk." if shown.high_risk else "It was approved for a later time before."
-    if shown.unauthorized:
-        return "It also needs reauthorization."
-    if change and (cautions := shown.cautions()):
-        return f"{next(iter(cautions))}."
-    if isinstance(shown, approvals.CustomApprovalScreen) and shown.removes_much_text():
-        return "It removes much of a text."
-    if isinstance(shown, approvals.CustomApprovalScreen) and (summary := summarize_call(shown)).has_unshown:
-        return f"{summary.counts} This list cannot show them all."
-    if not change and shown.needs_own_page():
-        return _reasons_for_own_page(shown)
+        return True
     others = (rows for heading, rows in shown.sections().items() if heading not in ("Arguments", "Steps"))
     size = sum(len(name) + len(text) for rows in others for name, text in rows) + (change.size if change else 0)
-    if size > ARGUMENT_CHARS_MAX or (shown.live and shown.has_shortened_diff()):
-        return "It is too long for this list."
-    revision = request.revision
-    return f"An earlier version was {revision.decision}." if revision and revision.same_object else ""
-
-
-def _reasons_for_own_page(shown: approvals.RequestScreen) -> str:
-    headings = [f"{risk.heading}." for risk in risks_of(shown)]
-    if shown.draft:
-        headings.insert(0, f"{shown.draft.heading}.")
-    if is_corrected(shown):
-        headings.append("It was corrected in WordPress.")
-    if (added := shown.added_steps()) and added.has_final_step:
-        headings.append("One of its steps cannot be recalled.")
-    return " ".join(headings) or "It has details that this list cannot show."
+    return size > ARGUMENT_CHARS_MAX or bool(shown.live and shown.has_shortened_diff())
 
 
 async def selected_views(

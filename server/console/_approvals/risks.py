@@ -1,4 +1,4 @@
-"""Collects the signed risks of a proposal, which its page shows in one box."""
+"""Lays out the risks of a proposal: its page has the warnings in one box, and the notes below the change."""
 
 from __future__ import annotations
 
@@ -6,26 +6,30 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from execution.core._calls.risk_kinds import WARNING_HEADING, Risk, RiskKind
 from execution.proposal import CallView
 from server._approvals.call_summary import summarize_call
 from server._approvals.plan_screen import PlanApprovalScreen
-from server._approvals.request import (
-    ADDITIONS_HEADING,
-    CORRECTED_HEADING,
-    GRAVE_HEADINGS,
-    WARNING_HEADING,
-    CustomApprovalScreen,
-    RequestScreen,
-)
+from server._approvals.request import CustomApprovalScreen, RequestScreen, by_heading
 
-_SHOWN_ELSEWHERE: Final = ("Point of no return", "Warnings", ADDITIONS_HEADING, CORRECTED_HEADING)
-"""A plan's highlights have the first two. The others are only notes: many plugins add to every post, and an editor's
-correction is no risk."""
+_HAS_OWN_PLACE: Final = frozenset(
+    {
+        RiskKind.DELETION,
+        RiskKind.UNKNOWN_EFFECT,
+        RiskKind.NO_UNDO,
+        RiskKind.LIMITED_UNDO,
+        RiskKind.PIVOT,
+        RiskKind.REMOVED_HTML,
+        RiskKind.NOTIFICATION,
+        RiskKind.FINAL_STEP,
+    }
+)
+"""The labels that a page shows in its heading, its diff, its fields or its steps. Any other is among the notes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Risk:
-    """`is_grave` marks a loss, or harm beyond what was asked for. `calls` are those of a plan that have this risk."""
+class RiskEntry:
+    """An entry of the box. `calls` are those of a plan that have this risk."""
 
     texts: Sequence[str]
     heading: str = ""
@@ -33,40 +37,39 @@ class Risk:
     calls: Sequence[CallView] = ()
 
 
-def risks_of(request: RequestScreen) -> list[Risk]:
-    """Return the risks, worst first. An ordinary change has none."""
-    risks = _risks_of_changes(request)
-    for heading, texts in request.cautions().items():
-        if request.draft and heading == request.draft.heading:  # pages show it apart, with its link
-            continue
-        if heading == WARNING_HEADING:  # the box itself has this heading
-            risks.append(Risk(texts=texts))
-        elif heading not in _SHOWN_ELSEWHERE:
-            risks.append(Risk(heading=heading, texts=texts, is_grave=heading in GRAVE_HEADINGS))
-    return sorted(risks, key=lambda risk: not risk.is_grave)
+def risks_of(request: RequestScreen) -> list[RiskEntry]:
+    """Return the entries of the box, worst first. An ordinary change has none."""
+    if not isinstance(request, PlanApprovalScreen):
+        return warning_entries(request.risks())
+    entries = []
+    for each in request.summary().highlights:
+        if each.is_risk:
+            entries.append(RiskEntry(texts=[each.reasons], is_grave=each.is_grave, calls=each.calls))
+    entries += warning_entries(request.risks_beside_calls())
+    return sorted(entries, key=lambda entry: not entry.is_grave)
+
+
+def warning_entries(risks: Sequence[Risk]) -> list[RiskEntry]:
+    """Return an entry for each heading and for each warning without one, worst first."""
+    # Pages and rows show the state of a draft apart, with its link.
+    warnings = [risk for risk in risks if risk.gravity.is_warning and risk.kind is not RiskKind.DRAFT_STATE]
+    entries = [RiskEntry(texts=[risk.text], is_grave=risk.gravity.is_grave) for risk in warnings if not risk.heading]
+    grave_headings = {risk.heading for risk in warnings if risk.gravity.is_grave}
+    for heading, texts in by_heading(warnings).items():
+        shown = "" if heading == WARNING_HEADING else heading  # the box itself has this heading
+        entries.append(RiskEntry(heading=shown, texts=texts, is_grave=heading in grave_headings))
+    return sorted(entries, key=lambda entry: not entry.is_grave)
 
 
 def notes_of(request: RequestScreen) -> list[str]:
-    """Return what is worth knowing about a single change, but is no risk. A plan has its notes beside its calls."""
+    """Return what is worth knowing, but is no warning. The notes of a plan's calls stand beside those."""
+    above: Sequence[str] = ()
     if isinstance(request, PlanApprovalScreen):
-        return []
-    if isinstance(request, CustomApprovalScreen):
-        summary = summarize_call(request)
-        above = {*summary.doubts, *summary.exceptions, *summary.overview}
-        return [text for text in (*summary.notes, *summary.patterns) if text not in above]
-    cautions = request.cautions()
-    notes = [f"{ADDITIONS_HEADING}: {text}" for text in cautions.get(ADDITIONS_HEADING, ())]
-    if corrected := cautions.get(CORRECTED_HEADING):
-        notes.append(f"{CORRECTED_HEADING}: {'; '.join(corrected)}")
-    return notes
-
-
-def _risks_of_changes(request: RequestScreen) -> list[Risk]:
-    if isinstance(request, PlanApprovalScreen):
-        highlights = (each for each in request.summary().highlights if each.is_risk)
-        return [Risk(texts=[each.reasons], is_grave=each.is_grave, calls=each.calls) for each in highlights]
-    if not isinstance(request, CustomApprovalScreen):
-        return []
-    summary = summarize_call(request)
-    losses = [Risk(texts=[text], is_grave=True) for text in summary.losses]
-    return losses + [Risk(texts=[text]) for text in (*summary.doubts, *summary.exceptions)]
+        risks = request.risks_beside_calls()
+    else:
+        risks = request.risks()
+        if isinstance(request, CustomApprovalScreen):
+            above = summarize_call(request).overview
+    notes = [risk for risk in risks if not risk.gravity.is_warning and risk.kind not in _HAS_OWN_PLACE]
+    sentences = [risk.text for risk in notes if not risk.heading and risk.text not in above]
+    return sentences + [f"{heading}: {'; '.join(texts)}" for heading, texts in by_heading(notes).items()]

@@ -14,7 +14,6 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from capabilities._passkeys import BATCH_MAX
-from execution.core._calls.tools import wrapped_tool_name
 from execution.core._principals import PERSON
 from execution.core.states import ApprovalState
 from execution.proposal import CommandView
@@ -48,11 +47,6 @@ class SignedProposal:
     content_hash: str
     signature: str
 
-    @property
-    def sequence(self) -> tuple[str, str, str]:
-        """One agent's calls to one system."""
-        return self.view.principal, self.view.object_kind, self.view.site
-
 
 @dataclass(slots=True, kw_only=True)
 class SelectionProgress:
@@ -62,14 +56,12 @@ class SelectionProgress:
         proposals: In the order proposed, which is the order of their approval.
         outcomes: By command ID, whether each proposal that has had its turn was approved.
         begun: The proposals whose turn has begun. One without an outcome may have been approved.
-        interrupted: The sequences of wrapped calls in which one was skipped.
     """
 
     proposals: list[SignedProposal]
     selection: Selection
     outcomes: dict[str, bool] = field(default_factory=dict)
     begun: set[str] = field(default_factory=set)
-    interrupted: set[tuple[str, str, str]] = field(default_factory=set)
     notes: list[str] = field(default_factory=list)
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
@@ -131,7 +123,7 @@ def _not_next_error() -> CommandFailed:
 async def _take_turn(visit: OperatorRequest, progress: SelectionProgress, proposal: SignedProposal) -> None:
     command_id = proposal.view.command_id
     title = quoted_title(proposal.view)
-    if proposal.sequence in progress.interrupted:
+    if progress.selection.follows_skipped(proposal.view):
         progress.notes.append(f"{title} was skipped, because it follows a skipped call.")
         progress.outcomes[command_id] = False
         return
@@ -139,8 +131,7 @@ async def _take_turn(visit: OperatorRequest, progress: SelectionProgress, propos
         progress.notes += await _approve_once(visit, progress, proposal)
     except CommandFailed as error:
         progress.notes.append(f"{title} was skipped: {cause_of(error)}")
-        if wrapped_tool_name(proposal.view.intent):
-            progress.interrupted.add(proposal.sequence)
+        progress.selection.skip(proposal.view)
         progress.outcomes[command_id] = False
         return
     progress.outcomes[command_id] = True

@@ -140,8 +140,7 @@ class PairedCall:
     def deletes_something(self) -> bool:
         """Whether the pair, the tool's name, the HTTP method or a chosen operation says so."""
         chosen = [str(value) for path, value in self._options() if self._is_choice(path)]
-        text = " ".join([self.pair.action, self.tool.name, self.method, *chosen])
-        return not DELETING_VERBS.isdisjoint(re.findall("[a-z]+", snake_case(text)))
+        return names_deletion(self.pair.action, self.tool.name, self.method, *chosen)
 
     def value_at(self, name: str) -> Any:
         """Return the argument with a dotted name, which can lead through JSON in a string. None if it is not given."""
@@ -228,3 +227,8 @@ def _unless_dry_run(call: PairedCall) -> PairedCall:
     if not any(call.given.get(name) is True for name in flags):
         return call
     return PairedCall(call.tool, call.pair.model_copy(update={"action": "parent"}), call.arguments, call.terms)
+
+
+def names_deletion(*names: str) -> bool:
+    """Whether one of these names of tools, methods or actions has a verb for deleting."""
+    return not DELETING_VERBS.isdisjoint(re.findall("[a-z]+", snake_case(" ".join(names))))

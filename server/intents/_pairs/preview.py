@@ -19,6 +19,7 @@ from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import PreviewData, WarningKind
 from execution.core._calls.readings import ABSENT, CURRENT, Reading
 from execution.core._calls.refusals import CUT_TEXT, has_cut_text
+from execution.core._calls.risk_kinds import RiskKind
 from execution.core._plans.projection import active_projection
 from execution.core._stale_reads.replacements import report_replacements
 from execution.core.outcomes import FailureClass, Unprepared
@@ -164,6 +165,7 @@ def _unguarded(call: PairedCall, ctx: DeclaredContext, problem: str, *, may_crea
         change = replace(change, caution=text)
     preview = PreviewData(
         is_advisory=True,
+        caution_kind=None if may_create or warning else RiskKind.BLIND.value,
         difference=f"{problem}.",  # explains why a plan stops here, if its page had a diff
         outlook_json=outlook_json(UndoOutlook(kind="final", note=NOT_READ)),
         changes_json=_as_json(ChangeList((change,)), ctx),
@@ -228,6 +230,7 @@ def _guarded(
         state_digest=reading.digest,
         kept_digests=_field_digests(state, earlier.loose),
         doubt=wording.renumbering(state) or None,
+        caution_kind=RiskKind.BLIND.value if _has_text_for_fields(state) else None,
         follows_earlier_calls=earlier.may_interfere or None,
         outlook_json=outlook_json(inverse.outlook(state) if is_saved else UndoOutlook(kind="final")),
         changes_json=_as_json(changes, ctx),
@@ -241,6 +244,12 @@ def _guarded(
         preview = preview.with_warning(mask_secrets(warning, secrets_of(ctx.settings)), WarningKind.LOSS)
     preview = preview.with_warning(wording.shifted_positions(state, earlier), WarningKind.CAUTION)
     return replace(preview, guard_terms=state.call.terms.to_document(), name_digest=readings[NAME].digest)
+
+
+def _has_text_for_fields(state: ObjectState) -> bool:
+    """Whether the call sets fields, but its read gave only a text, such as an error message that it did not mark."""
+    changes_part = state.call.pair.part or state.match.is_part
+    return state.is_part and isinstance(state.item, str) and bool(state.unread) and not changes_part
 
 
 def _shown_values(state: ObjectState, earlier: EarlierCalls, reading: Reading, ctx: DeclaredContext) -> PreviewData:

@@ -28,6 +28,7 @@ from execution.core._calls.order import WriteOrder
 from execution.core.events import canonical
 from execution.core.outcomes import Unprepared
 from execution.proposal import IntakeRefused, Proposal
+from server.intents._pairs.call import names_deletion
 from server.intents._wrapped.file import STEP, WrappedFile, WrappedTool, locate_errors
 from server.intents._wrapped.health import SECRET_UNREADABLE, ServerFinding, examine, mcp_tools_by_system
 from server.intents._wrapped.reads import read_operation
@@ -308,6 +309,8 @@ def _server_tool(tool: WrappedTool, places: Collection[str]) -> ServerTool:
         except BadValue as error:
             raise ValueError(error.reason) from None
 
+    actions = [pair.action for pair in tool.pairs]
+    methods = [(step.request or "").partition(" ")[0] for step in tool.declaration.steps]
     return ServerTool(
         name=f"{'query' if tool.is_read else 'propose'}_{tool.declaration.name}_{tool.name}",
         description=tool.declaration.summary,
@@ -326,6 +329,8 @@ def _server_tool(tool: WrappedTool, places: Collection[str]) -> ServerTool:
         or needs_preview(tool.declaration)
         or any(pair.is_guarded for pair in tool.pairs),
         has_undo=_has_undo(tool.declaration) or any(map(_may_be_undone, tool.pairs)),
+        deletes=names_deletion(tool.name, *methods, *actions),
+        updates_through_pair="update" in actions,
     )
 
 

@@ -4,6 +4,7 @@ import json
 from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -119,8 +120,9 @@ def request_with(subject):
     ],
 )
 def test_a_rule_does_not_approve_a_possible_loss(subject, cause):
-    assert checks._warning_needs_person(saga(), request_with({"facts": {"READ": check_result()}})) is None
-    assert cause in checks._warning_needs_person(saga(), request_with(subject))
+    leased = Mock(saga=saga(), env=Mock(catalog=Mock(servers={})))
+    assert checks._risk_needs_person(leased, request_with({"facts": {"READ": check_result()}})) is None
+    assert cause in checks._risk_needs_person(leased, request_with(subject))
 
 
 def test_a_rule_does_not_approve_what_may_be_a_reworded_part_of_the_same_request():

@@ -4,11 +4,12 @@ from dataclasses import replace
 
 import pytest
 
+from execution.core._calls.call_risks import why_no_rule_approves
 from execution.core._calls.changes import ChangeList
 from execution.core._calls.requests import SAME_VALUES_AS
 from execution.core.events import canonical
 from execution.policy._draft_rules import draft_mismatch
-from execution.policy._rule_facts import FactLimit, fact_mismatch, preview_needs_person
+from execution.policy._rule_facts import FactLimit, fact_mismatch
 from execution.policy._rule_folders import is_folder, is_under
 from execution.policy.approval_rules import ADD, SHORT_RULE_S, RuleTerms, parse_rules
 from tests.execution.core.rows import row, saga
@@ -123,8 +124,8 @@ def previewed(facts_json="{}", **preview):
 
 @pytest.mark.parametrize("doubt", [{"warning": "Triggers run."}, {"is_cut_off": True}, {"is_unseen": True}])
 def test_a_preview_with_a_doubt_needs_a_person(doubt):
-    assert preview_needs_person(previewed()) is None
-    assert preview_needs_person(previewed(**doubt))
+    assert why_no_rule_approves("shop.sql", previewed()) is None
+    assert why_no_rule_approves("shop.sql", previewed(**doubt))
 
 
 @pytest.mark.parametrize("subject", [{}, previewed("{")])

@@ -1,9 +1,12 @@
 """The sum of a plan, and the calls that it points out."""
 
+from dataclasses import replace
+
 import pytest
 
+from execution.core._calls.call_risks import SignedCall, call_risks
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
-from execution.core._calls.check_fields import DIFF_FIELD
+from execution.core._calls.check_fields import DIFF_FIELD, PreviewData
 from execution.proposal import CallView
 from execution.text._lost_text import describe_loss
 from execution.views._results.change_lists import plan_sum, signed_changes
@@ -12,7 +15,14 @@ from server._approvals.plan_summary import summarize_plan
 
 def plan(*calls):
     shared = {"tool": "t", "intent": "t", "site": "default", "title": "Call", "state": "PENDING", "undo": "undoable"}
-    return [CallView(position=number, **(shared | each)) for number, each in enumerate(calls, start=1)]
+    return [previewed(position=number, **(shared | each)) for number, each in enumerate(calls, start=1)]
+
+
+def previewed(warning=None, **fields):
+    call = CallView(**fields)
+    preview = PreviewData(changes_json=call.changes and call.changes.to_json(), warning=warning)
+    signed = SignedCall(intent="t", arguments={}, results=[preview.stored()], is_undo=bool(call.undoes), undo=call.undo)
+    return replace(call, risks=tuple(call_risks(signed)))
 
 
 def move(source, destination):
@@ -57,7 +67,7 @@ def test_sorting_into_many_folders_is_not_unusual():
 
 def test_many_calls_with_one_reason_do_not_hide_a_single_one():
     final = [MOVES[0] | {"undo": "final"}] * 150
-    lost = MOVES[0] | {"warnings": ("It replaces a file.",), "losses": ("It replaces a file.",)}
+    lost = MOVES[0] | {"warning": "The file that it replaces is lost for good."}
     highlights = summarize_plan(plan(*final, lost, *final)).highlights
     assert [len(each.calls) for each in highlights] == [1, 300]
 

@@ -244,6 +244,7 @@ EDITS_IN_GROUPS: Final = GroupSupport(
     needs_person=_needs_person,
     read_ahead=_read_ahead,
     name_of=_post_name,
-    settled_at_turn=("text_notes",),  # a plan that was signed without them still covers its calls
+    # These follow from the content, which is compared. A plan that was signed with fewer still covers its calls.
+    settled_at_turn=("text_notes", "warnings", "hidden", "site_links"),
     is_reproducible=lambda proposal, frozen: _frozen_text(proposal, frozen) is not None,
 )

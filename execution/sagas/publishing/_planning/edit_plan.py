@@ -67,9 +67,12 @@ def plan_edit(plan_whole: PlanWhole, proposal: Proposal, previous: PreviousVersi
         edit=_changes_besides_content(base, params, named, text) | limits,
         removed=text.content.removed,
         text_notes=tuple(dict.fromkeys(each for each in notes if each not in known)),
-        hidden=_new_invisible_chars(params.hidden, base, html),
-        warnings=(*limits.get(FINAL, ()), *dict.fromkeys(each for each in warnings if each not in known)),
     )
+    # What a post has already is not reported again, unless readers get it now. A rule may have approved its draft.
+    if not params.makes_public:
+        params = replace(params, hidden=_new_invisible_chars(params.hidden, base, html))
+        warnings = tuple(each for each in warnings if each not in known)
+    params = replace(params, warnings=(*limits.get(FINAL, ()), *dict.fromkeys(warnings)))
     new_notes = tuple(note for note in plan.notes if note not in known)
     return frozen_edit(replace(plan, notes=new_notes, derived=text.to_derived()), params, proposal, html)
 

@@ -185,7 +185,7 @@ def _plan_whole_article(
         take_over=bool(arguments.get("take_over")),
         create_tags=rules.create_tags,
         create_categories=rules.create_categories and bool(_list_argument(arguments, "categories")),
-        site_links=site_links(content.decode(), _base_html(proposal), rules.url or rules.system, slug),
+        site_links=site_links(content.decode(), _html_with_known_links(proposal), rules.url or rules.system, slug),
         **_type_and_fields(arguments, previous, rules),
         only_if_deleted=previous.live and proposal.version == previous.version,
         base_edited=base_version not in (None, previous.external_version) or bool(previous.plan.get("edit")),
@@ -302,6 +302,14 @@ def _picture_params(proposal: Proposal, rules: SiteRules, html: str, files: Mapp
     )
     verbatim = proposal.base is None and _content_format(proposal.arguments) != "markdown"
     return planner.params(html, _base_html(proposal), verbatim=verbatim)
+
+
+def _html_with_known_links(proposal: Proposal) -> str:
+    """When a hidden post becomes public, all its links are checked, because no person may have seen its draft."""
+    was_hidden = (proposal.base or {}).get("status") not in ("publish", "future")
+    if was_hidden and proposal.arguments.get("status") in ("publish", "future"):
+        return ""
+    return _base_html(proposal)
 
 
 def _base_html(proposal: Proposal) -> str:
