@@ -3,6 +3,8 @@
 Units and admissions form separate batches, so a fence never waits for an admission. Other functions share a batch only
 if they name the same locks, and either all or none of them write a unit. Jobs that name the same saga or lock keep
 their order. A function that must run alone follows all earlier units and functions, and precedes all later ones.
+
+A function runs alone unless it names its locks, so that code written for SQLite's single writer stays correct.
 """
 
 from __future__ import annotations
