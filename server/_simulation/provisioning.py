@@ -1,6 +1,8 @@
 """Simulates the declared provisioning intent on the sandbox's services, without sockets.
 
 Searches lag, the services refuse some writes, and applications change while their commands run.
+
+The form with one SQL database is not simulated. Its integration tests lose each response instead.
 """
 
 from __future__ import annotations
