@@ -50,6 +50,7 @@ class ErrorCode(StrEnum):
     CHANGED_SINCE_READ = "changed_since_read"
     CHECK_DEADLINE = "check_deadline"
     CLOCK_SKEW = "clock_skew"
+    COMPENSATION_UNCONFIRMED = "compensation_unconfirmed"
     CONFLICT = "conflict"
     CONNECT_FOLDER_MISSING = "connect_folder_missing"
     CONNECT_PROGRAM_MISSING = "connect_program_missing"

@@ -76,6 +76,7 @@ class OperationRefused(Exception):
         self.detail = detail
         self.command_id: str | None = None
         """The command concerned, where known, for use in advice."""
+        self.object_kind: str | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -508,6 +509,7 @@ def _tag_refusal_with_command(saga: SagaState) -> Iterator[None]:
         yield
     except OperationRefused as error:
         error.command_id = saga.root.command_id
+        error.object_kind = saga.root.object_kind
         raise
 
 

@@ -23,6 +23,7 @@ from uuid import UUID
 from _remit.error_codes import ErrorCode
 from _remit.progress import filtering_notes
 from execution.api._excerpts import excerpt, safe_code, truncate_outcome
+from execution.api._returned_errors import returned_error
 from execution.api.model import Check, Compensation, Context, Function, Intent, Result, Step
 from execution.api.planning import frozen_arguments
 from execution.api.redaction import REDACTED, contains_secret, redact, secrets_of
@@ -83,6 +84,9 @@ class Hooks:
         """Return the lookup result that the engine sees."""
         return await read()
 
+    def on_exception(self, ctx: AnyContext, error: BaseException) -> None:
+        """Receive an undeclared exception of one of the intent's functions. Its message may contain secrets."""
+
 
 class _RedactedRequest(WrappedRequest):
     """Removes secrets from a request's outcomes before they reach the journal."""
@@ -135,6 +139,7 @@ class _ActionCall:
     ctx: AnyContext
     run: Callable[[], Awaitable[object]]
     has_lookup: bool
+    is_compensation: bool = False
 
     async def connect(self) -> None:
         return None
@@ -161,6 +166,9 @@ class _ActionCall:
                 # False does not prove that nothing was written, so it cannot count as a refusal.
                 return Lost(code="action_returned_false")
             with catch_user_errors(_call_label("result", self.ctx)):
+                if returned := returned_error(value, is_compensation=self.is_compensation):
+                    # Only the author knows which errors prove that nothing was written.
+                    return Lost(code="action_returned_error", system_code=returned)
                 receipt = _receipt_from_result(value) or Receipt(resource_id=self.ctx.key)
                 return Landed(receipt=receipt)
         except Unprepared as error:
@@ -192,6 +200,9 @@ class BoundIntent:
     def adapt(self, action: Action[Ports], name: str, operation: Step | Compensation) -> Action[Ports]:
         """Return the action that the engine runs. A subclass can replace its lookup."""
         return action
+
+    def _is_compensation(self, operation: Step | Compensation) -> bool:
+        return isinstance(operation, Compensation)
 
     def key(self, context: command.StepContext, step: str) -> str:
         """Return a step's `ctx.key`. External objects store it, so it must never change.
@@ -289,6 +300,7 @@ class BoundIntent:
                 ctx=ctx,
                 run=partial(self._call_user_code, "action", operation.action, ctx),
                 has_lookup=operation.lookup is not None,
+                is_compensation=self._is_compensation(operation),
             )
         assert operation.prepare is not None
         try:
@@ -338,6 +350,8 @@ class BoundIntent:
             and self._is_lookup_premature(name, ctx, context)
         ):
             return replace(result, unasked=True, outage=False)
+        if isinstance(result, Present) and self._is_compensation(operation):
+            return await self._contradiction(name, ports, context) or result
 
         compensation = operation.compensation if isinstance(operation, Step) else None
         step_result = ctx.results.get(name)
@@ -356,6 +370,29 @@ class BoundIntent:
         if isinstance(undo_result, CannotTell):
             return undo_result
         return result
+
+    async def _contradiction(self, undo_name: str, ports: Ports, context: command.StepContext) -> LookupResult | None:
+        """Return what replaces the "done" of a compensation's lookup, or None if that can be believed."""
+        if undo_name.upper() not in context.unsent_compensations:
+            return None
+        return await self.find_object_without_id(undo_name.removeprefix("undo_"), ports, context)
+
+    async def find_object_without_id(
+        self, name: str, ports: Ports, context: command.StepContext
+    ) -> Failed | CannotTell | None:
+        """Return `Failed` if the step's result has its key in place of an ID, and its lookup still finds the object.
+
+        A compensation's lookup that asks for that ID finds nothing, and mistakes this for "already removed".
+        """
+        step = next((step for step in self.intent.all_steps if step.name == name), None)
+        result = self.results(context).get(name)
+        if step is None or step.lookup is None or result is None or result.id != self.key(context, name):
+            return None
+        ctx = await self.context(name, ports, context)
+        found = await self.hooks.lookup(ctx, partial(self._call_lookup, step.lookup, ctx))
+        if isinstance(found, Present | Pending):
+            return Failed(code=ErrorCode.COMPENSATION_UNCONFIRMED)
+        return found if isinstance(found, CannotTell) else None
 
     def _is_lookup_premature(self, name: str, ctx: AnyContext, context: command.StepContext) -> bool:
         """Whether a restore has this step looked up while an earlier step, whose result it may need, has none."""
@@ -432,6 +469,10 @@ class BoundIntent:
         try:
             with filtering_notes(lambda note: excerpt(note, secrets_of(ctx.settings))):
                 return await call_user_code(_call_label(kind, ctx), partial(function, ctx), threads=self.hooks.threads)
+        except UserCodeError as error:
+            if error.original is not None:
+                self.hooks.on_exception(ctx, error.original)
+            raise
         except Unprepared as error:
             secrets = secrets_of(ctx.settings)
             # `from None` keeps the original error, which may quote a secret, out of tracebacks.

@@ -12,6 +12,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, Protocol, runtime_checkable
 
+from _remit.error_codes import ErrorCode
 from execution import catalog
 from execution.api import planning
 from execution.api._objects.watched_calls import WatchedBinding
@@ -55,6 +56,13 @@ _MESSAGES: Final = {
     "code_redacted": "The system's error code is not shown because it contains one of the intent's secrets.",
     "pivot_landed_late": "The main step took effect after it was given up, so Remit stopped the rollback.",
     "action_returned_false": "The action returned False. To report a refusal it must raise remit.Rejected.",
+    "action_returned_error": (
+        "The action returned an exception or an HTTP error. To report a refusal it must raise remit.Rejected."
+    ),
+    ErrorCode.COMPENSATION_UNCONFIRMED: (
+        "The compensation's lookup says that it is done, but nothing was sent and the step's lookup still finds the "
+        "object. Remit has no ID for that object, so remove it by hand, and make the action and its lookup return one."
+    ),
     "action_still_running": "The action timed out but is still running, so it may yet take effect.",
     "lookup_result_invalid": "The lookup must return None, a boolean, a Result, an object with an id, or a list.",
     "check_result_invalid": "The check must return True, False or a Result.",

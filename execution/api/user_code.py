@@ -17,15 +17,20 @@ from execution.core.outcomes import Unprepared
 
 _LOG: Final = logging.getLogger("remit.intents")
 _BUGS: Final = (TypeError, LookupError, AttributeError, NameError, ImportError, AssertionError, StopIteration)
-FRAMES_MAX: Final = 3
+FRAMES_MAX: Final = 6
+"""How many frames are logged at each end of a traceback."""
 PLANNING_TIMEOUT_S: Final = 10.0
 
 
 class UserCodeError(Exception):
-    """A function raised an undeclared exception. `is_bug` means that waiting for the system will not help."""
+    """A function raised an undeclared exception. `is_bug` means that waiting for the system will not help.
 
-    def __init__(self, *, is_bug: bool) -> None:
+    `original` is that exception, for tests. It is not chained, because its message must not reach a log.
+    """
+
+    def __init__(self, *, is_bug: bool, original: BaseException | None = None) -> None:
         super().__init__()
+        self.original = original
         self.is_bug = is_bug
 
 
@@ -37,10 +42,17 @@ def catch_user_errors(label: str) -> Iterator[None]:
     except (Unprepared, UserCodeError):
         raise
     except (Exception, SystemExit) as error:  # noqa: BLE001  # a vendor SDK can raise anything
-        frames = traceback.extract_tb(error.__traceback__)[2:][:FRAMES_MAX]
-        where = " > ".join(f"{frame.filename}:{frame.lineno}" for frame in frames)
-        _LOG.warning("%s raised %s at %s", label, type(error).__name__, where or "its call")
-        raise UserCodeError(is_bug=isinstance(error, _BUGS)) from None
+        _LOG.warning("%s raised %s at %s", label, type(error).__name__, _location(error) or "its call")
+        raise UserCodeError(is_bug=isinstance(error, _BUGS), original=error) from None
+
+
+def _location(error: BaseException) -> str:
+    """Return the calls from the author's function down to the line that raised."""
+    frames = traceback.extract_tb(error.__traceback__)[2:]  # the first two are Remit's own
+    lines = [f"{frame.filename}:{frame.lineno}" for frame in frames]
+    if len(lines) > 2 * FRAMES_MAX:
+        lines = [*lines[:FRAMES_MAX], "...", *lines[-FRAMES_MAX:]]
+    return " > ".join(lines)
 
 
 async def call_user_code(label: str, function: Callable[[], object], *, threads: bool) -> Any:

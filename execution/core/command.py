@@ -407,5 +407,7 @@ class StepContext:
     plan_id: str = ""
     previewed: Mapping[str, Receipt] = field(default_factory=dict)
     """When a plan is previewed again, what this call's checks found for its approver."""
+    unsent_compensations: frozenset[str] = frozenset()
+    """The saga's compensations that have made no attempt, by command type."""
     is_audit: bool = False
     """The lookup is for an audit or a review, so its result decides nothing by itself."""

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
+from execution.core._reviews.left_unknown import no_lookup_can_settle
 from execution.core.command import Command, Review, SagaState
 from execution.core.events import FactType, canonical
 from execution.core.frozen import fast_init
@@ -197,7 +198,8 @@ def open_review(
     """Open a review unless the step has an open one of that kind. A repeated review lists the earlier rulings."""
     if any(r.command_id == command_id and r.kind is kind and r.closed_at_ms is None for r in draft.saga.reviews):
         return
-    facts = {**at.evidence(command_id), **facts} if kind is ReviewKind.OUTCOME_UNKNOWN else facts
+    if kind in (ReviewKind.OUTCOME_UNKNOWN, ReviewKind.COMPENSATION_FAILED):
+        facts = {**at.evidence(command_id), **facts}
     facts = {**facts, **_earlier_rulings(draft, command_id, kind)}
     review = Review(
         review_id=at.new_id("rev"),
@@ -205,7 +207,7 @@ def open_review(
         command_id=command_id,
         kind=kind,
         facts=canonical(facts),
-        verdicts=",".join(_offered_verdicts(draft.row(command_id), kind, facts, at)),
+        verdicts=",".join(_offered_verdicts(draft.saga, draft.row(command_id), kind, facts, at)),
         opened_at_ms=at.now_ms,
         owner=at.review_owner,
     )
@@ -248,10 +250,17 @@ def _earlier_rulings(draft: UnitOfWork, command_id: str, kind: ReviewKind) -> di
     return {"answered_before": ", ".join(said)} if said and kind not in NOTED else {}
 
 
-def _offered_verdicts(row: Command, kind: ReviewKind, facts: Mapping[str, Any], at: DecisionContext) -> tuple[str, ...]:
-    """Return the allowed verdicts. `compensate` needs a removable duplicate, and `rebase` an object of ours with a
-    version.
+def _offered_verdicts(
+    saga: SagaState, row: Command, kind: ReviewKind, facts: Mapping[str, Any], at: DecisionContext
+) -> tuple[str, ...]:
+    """Return the allowed verdicts. `rebase` needs an object of ours with a version.
+
+    `compensate` needs a removable duplicate, or a pivot that `abandon` would leave unknown and steps to roll back.
     """
+    if kind is ReviewKind.OUTCOME_UNKNOWN and row.effect_class is EffectClass.PIVOT:
+        can_roll_back = any(step.effect_class is EffectClass.COMPENSABLE for step in saga.members)
+        if can_roll_back and no_lookup_can_settle(saga, row):
+            return ("present", "absent", "compensate", "abandon")
     if kind is ReviewKind.CONFLICT and (facts.get("code") in NO_BASE or not at.expects(row.command_id)):
         return tuple(verdict for verdict in VERDICTS[kind] if verdict != Verdict.REBASE)
     may_go = kind is ReviewKind.DUPLICATE and facts.get("extra") and row.effect_class is EffectClass.COMPENSABLE

@@ -308,9 +308,9 @@ class LeasedSaga:
         return self.env.decision_context(saga, self.definition, self.evidence, excepted)
 
     def evidence(self, command_id: str) -> Mapping[str, str]:
-        """Return what an operator should search for to tell whether the step happened."""
+        """Return what an operator should search for to find the object of a step, or that of its compensation."""
         row = self.saga.member(command_id)
-        if row.kind is not CommandKind.STEP:
+        if row.kind not in (CommandKind.STEP, CommandKind.COMPENSATION):
             return {}
         return step_of(self.definition, self.saga, row).evidence(self.context(command_id))
 

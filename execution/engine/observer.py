@@ -62,7 +62,14 @@ def step_context(
             (step.completed_at_ms for step in saga.members if step.effect_class is EffectClass.PIVOT), None
         ),
         attempt_digests=tuple(attempt.request_digest for attempt in saga.attempts_of(command_id)),
+        unsent_compensations=_unsent_compensations(saga),
     )
+
+
+def _unsent_compensations(saga: SagaState) -> frozenset[str]:
+    """Archiving removes a saga's attempts, and a restore adds some that have no time, so both are tested."""
+    untimed = [row for row in saga.members if row.compensates and not row.removes and row.last_attempt_at_ms is None]
+    return frozenset(row.command_type for row in untimed if not saga.attempts_of(row.command_id))
 
 
 def step_receipts(saga: SagaState, row: Command) -> dict[str, Receipt]:

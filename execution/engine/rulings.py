@@ -34,6 +34,8 @@ from execution.core._decisions.duplicates import (
 )
 from execution.core._decisions.restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED, settle_followers
 from execution.core._decisions.stale_gates import pivot_done, skip_unapproved_notifications
+from execution.core._reviews.abandonment import Abandonment, abandonment_of
+from execution.core._reviews.left_unknown import rules_out_and_rolls_back
 from execution.core._reviews.verdicts import FINDINGS, is_untried_compensation
 from execution.core.command import Command, Review
 from execution.core.definition import CheckGate
@@ -147,6 +149,14 @@ def ruling_objection(
 ) -> str | None:
     """Return the code of the reason to reject the ruling, or None."""
     row = draft.row(review.command_id)
+    if rules_out_and_rolls_back(review, review.verdict):
+        # This makes the same claim as `absent`, which a receipt disproves.
+        refusal = ruling_objection(
+            draft, replace(review, verdict=Verdict.ABSENT), sighting, quiet, observable=observable
+        )
+        if refusal is None and landed_receipt(draft.saga, row) is not None:
+            return "receipt_on_record"
+        return refusal
     if review.verdict == Verdict.COMPENSATE:
         return _refusal_to_remove(row, sighting, quiet)
     if review.kind in FINDINGS and review.verdict == Verdict.CONTINUE:
@@ -269,7 +279,7 @@ def _ruled_before_quiescence(draft: UnitOfWork, review: Review) -> bool:
 def _apply_verdict(drive: LeasedSaga, draft: UnitOfWork, review: Review, sighting: LookupResult | None) -> None:
     command_id = review.command_id
     row = draft.row(command_id)
-    if review.verdict == Verdict.COMPENSATE:
+    if review.verdict == Verdict.COMPENSATE and not rules_out_and_rolls_back(review, review.verdict):
         _remove_duplicates(drive, draft, review, sighting)
         return
     if _ends_the_saga(row, review):
@@ -286,6 +296,13 @@ def _apply_verdict(drive: LeasedSaga, draft: UnitOfWork, review: Review, sightin
         if review.kind is ReviewKind.DRIFT and row.state is State.SUCCESS and _is_complete_effect(sighting):
             draft.set(command_id, verified_at_ms=draft.now_ms)  # someone repaired it
         return
+    _rule_on_step(drive, draft, review, sighting)
+
+
+def _rule_on_step(drive: LeasedSaga, draft: UnitOfWork, review: Review, sighting: LookupResult | None) -> None:
+    """Move a step or compensation out of NEEDS_REVIEW."""
+    command_id = review.command_id
+    row = draft.row(command_id)
     match review.verdict:
         case Verdict.PRESENT | Verdict.CONTINUE if _completes_step(review, row, sighting):
             _mark_present(draft, command_id, sighting)
@@ -293,8 +310,11 @@ def _apply_verdict(drive: LeasedSaga, draft: UnitOfWork, review: Review, sightin
             settle_followers(draft, drive.definition, row)
             _close_attempts(draft, command_id)
             _requeue_step(draft, command_id, Trigger.RULED_ABSENT, next_retry_at_ms=draft.now_ms)
+        case Verdict.COMPENSATE:
+            settle_followers(draft, drive.definition, row)
+            _abandon_step(draft, command_id, Abandonment.ROLL_BACK)
         case Verdict.ABANDON:
-            _abandon_step(draft, command_id)
+            _abandon_step(draft, command_id, abandonment_of(draft.saga, review))
         case Verdict.REBASE:
             _adopt_current_external_version(draft, command_id, sighting)
         case _:
@@ -379,17 +399,18 @@ def _return_to_pre_pivot(draft: UnitOfWork, command_id: str) -> None:
         draft.set(draft.root.command_id, ending=draft.root.ending or "abandoned")
 
 
-def _abandon_step(draft: UnitOfWork, command_id: str) -> None:
-    """Fail the step. Before the pivot this also fails its saga or nested saga."""
+def _abandon_step(draft: UnitOfWork, command_id: str, abandonment: Abandonment) -> None:
+    """Fail the step or compensation, and end the saga if the step's abandonment does that."""
     _close_attempts(draft, command_id)
     draft.move(command_id, Trigger.RULED_ABANDON)
-    _return_to_pre_pivot(draft, command_id)
     row = draft.row(command_id)
     if row.compensates is not None:
         if not row.removes:
             draft.set(row.compensates, compensation_state=CompensationState.FAILED)
         return
-    if draft.root.phase is Phase.PRE_PIVOT and nested.blocks_pivot(draft.saga, row):
+    if abandonment is Abandonment.ROLL_BACK:
+        _return_to_pre_pivot(draft, command_id)
+    if abandonment in (Abandonment.ROLL_BACK, Abandonment.STOP):
         draft.set(draft.root.command_id, ending=draft.root.ending or "abandoned")
 
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from execution.core._decisions.stale_gates import is_overtaken
+from execution.core._reviews.left_unknown import steps_left_unknown
 from execution.core.command import SagaState
 from execution.core.definition import SagaDefinition
 from execution.core.follow_up import FollowUp, SagaEnding
-from execution.core.states import CommandKind, CompensationState, State
+from execution.core.states import CommandKind, CompensationState, EffectClass, State
 from execution.ports import Ports
 
 
@@ -34,6 +35,7 @@ def uncompensated_steps(saga: SagaState) -> tuple[str, ...]:
 
 def _saga_ending(saga: SagaState) -> SagaEnding:
     if saga.root.state is not State.SUCCESS:
-        return SagaEnding.REMAINS if uncompensated_steps(saga) else SagaEnding.NOTHING
+        may_remain = any(row.effect_class is EffectClass.COMPENSABLE for row in steps_left_unknown(saga))
+        return SagaEnding.REMAINS if may_remain or uncompensated_steps(saga) else SagaEnding.NOTHING
     forward = [row for row in saga.members if row.compensates is None and not is_overtaken(saga.root, row)]
     return SagaEnding.GAPS if any(row.state is State.FAILED for row in forward) else SagaEnding.DONE

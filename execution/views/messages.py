@@ -11,9 +11,19 @@ from execution.core._calls.batches import has_stopped_early, is_amid_batches
 from execution.core._calls.tools import has_tool_error
 from execution.core._person import person_of
 from execution.core._principals import PERSON
+from execution.core._reviews.left_unknown import steps_left_unknown
 from execution.core.command import SagaState
 from execution.core.identity import ARTICLE
-from execution.core.states import IN_DOUBT, ApprovalState, Blocker, EffectClass, Phase, RejectionReason, State
+from execution.core.states import (
+    IN_DOUBT,
+    ApprovalState,
+    Blocker,
+    CommandKind,
+    EffectClass,
+    Phase,
+    RejectionReason,
+    State,
+)
 from execution.policy.approvers import approvers_needed, describe_awaited_approvers
 from execution.proposal import StatusMessage, WaitingFor
 from execution.text._phrases import (
@@ -30,6 +40,7 @@ from execution.text.timestamps import format_timestamp
 from execution.views.articles import CORRECTABLE, ArticlePresenter
 from execution.views.follow_ups import uncompensated_steps
 from execution.views.presenter import Presenter
+from execution.views.summary import is_partly_done, is_unconfirmed, missing_steps, standing_steps
 
 _SOON: Final = frozenset(
     {
@@ -130,11 +141,51 @@ def status_message(saga: SagaState, told: MessageFacts) -> StatusMessage:
     """Describe the command in sentences that are each true on their own."""
     presenter = presenter_of(saga, told.wording, told.now_ms)
     if not saga.root.is_terminal:
-        return _unfinished_message(presenter, told)
+        return _unfinished_message(presenter, told).with_failures(_delayed_rollback_note(saga))
     finding = _LOOK if any(review.closed_at_ms is None for review in saga.reviews) else ""
     if saga.root.state is State.SUCCESS:
-        return _finished_message(presenter, told, finding)
-    return _failure_message(presenter, told).with_notes(finding)
+        return _finished_message(presenter, told, finding).with_failures(_unknown_preparation_note(saga))
+    return _failure_message(presenter, told).with_failures(_unknown_preparation_note(saga)).with_notes(finding)
+
+
+def _delayed_rollback_note(saga: SagaState) -> str:
+    """Say that the command was stopped, if its rollback cannot begin before a step's outcome is known."""
+    root = saga.root
+    if root.ending not in _ENDINGS or root.state is not State.RUNNING or root.phase is not Phase.PRE_PIVOT:
+        return ""
+    steps = [row for row in saga.members if row.kind is CommandKind.STEP and not row.is_terminal]
+    awaited = [row.command_type for row in steps if is_unconfirmed(saga, row)]
+    if not awaited:
+        return ""
+    wait = phrase("Its rollback waits until the outcome of {steps} is known.", steps=_name_steps(saga, awaited))
+    return join_phrases((_ENDINGS[root.ending], wait))
+
+
+def _unknown_preparation_note(saga: SagaState) -> str:
+    """Name the steps before the pivot that were left unknown, and were therefore not compensated."""
+    names = [row.command_type for row in steps_left_unknown(saga) if row.effect_class is EffectClass.COMPENSABLE]
+    if not names:
+        return ""
+    return phrase("{steps} may have taken effect, and was not undone.", steps=_name_steps(saga, names))
+
+
+def _partly_done_message(presenter: Presenter, told: MessageFacts) -> StatusMessage:
+    """List the steps by their outcome. The intent's word for success would claim all of them."""
+    saga = presenter.saga
+    accepted = presenter.accepted_steps()
+    missing = missing_steps(saga)
+    unknown = [row for row in missing if is_unconfirmed(saga, row)]
+    groups = {
+        "Done: {steps}.": [row for row in standing_steps(saga) if row not in accepted],
+        "Accepted, not verified: {steps}.": accepted,
+        "Not confirmed: {steps}.": unknown,
+        "Not done: {steps}.": [row for row in missing if row not in unknown],
+    }
+    details = []
+    for template, rows in groups.items():
+        if rows:
+            details.append(phrase(template, steps=_name_steps(saga, (row.command_type for row in rows))))
+    return StatusMessage("is only partly done", (*details, told.later or ""))
 
 
 def outage_sentences(waiting: WaitingFor) -> str:
@@ -145,6 +196,8 @@ def outage_sentences(waiting: WaitingFor) -> str:
 def _unfinished_message(presenter: Presenter, told: MessageFacts) -> StatusMessage:
     saga = presenter.saga
     past = told.past
+    if is_partly_done(saga):
+        return _with_activity(_partly_done_message(presenter, told), presenter, told)
     if presenter.is_only_accepted():
         return _with_activity(_accepted_message(told), presenter, told)
     if told.proven:
@@ -222,6 +275,8 @@ def _finished_message(presenter: Presenter, told: MessageFacts, finding: str) ->
     if told.given_up:
         notes.append(phrase("An administrator skipped these steps: {steps}.", steps=_name_steps(saga, told.given_up)))
     notes.append(finding)
+    if is_partly_done(saga):
+        return _partly_done_message(presenter, told).with_failures(*notes)
     if presenter.is_only_accepted():
         return _accepted_message(told).with_failures(*notes)
     if told.proven and told.later is None:

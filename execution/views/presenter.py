@@ -7,9 +7,9 @@ from collections.abc import Mapping
 
 from execution.catalog import StatusWording
 from execution.core._calls.tools import wrapped_tool_name
-from execution.core._decisions.restored_steps import INCONCLUSIVE_READINGS
+from execution.core._reviews.left_unknown import is_pivot_left_unknown
 from execution.core.command import Command, SagaState, parse_params
-from execution.core.states import EffectClass, ReviewKind, State, Verdict
+from execution.core.states import CompensationState, EffectClass, State
 from execution.proposal import StatusMessage
 from execution.store.connection import Connection
 from execution.text._phrases import phrase, step_names
@@ -72,7 +72,8 @@ class Presenter:
         """Return the successful steps that were approved as having no lookup."""
         steps = json.loads(self.saga.approvals[-1].subject).get("steps", ()) if self.saga.approvals else ()
         names = {step["name"].upper() for step in steps if not step["verified"]}
-        return [row for row in self.saga.members if row.command_type in names and row.state is State.SUCCESS]
+        steps = [row for row in self.saga.members if row.command_type in names and row.state is State.SUCCESS]
+        return [row for row in steps if row.compensation_state is not CompensationState.DONE]
 
     def is_only_accepted(self) -> bool:
         """Whether the pivot succeeded but cannot be verified."""
@@ -80,20 +81,7 @@ class Presenter:
 
     def is_left_unknown(self) -> bool:
         """Whether an operator closed the review of a pivot's unknown outcome, which no lookup could settle."""
-        saga = self.saga
-        steps = json.loads(saga.approvals[-1].subject).get("steps", ()) if saga.reviews and saga.approvals else ()
-        unverified = {
-            step["name"].upper() for step in steps if isinstance(step, dict) and step.get("verified") is False
-        }
-        unverified |= {row.command_type for row in saga.members if row.error_code in INCONCLUSIVE_READINGS}
-        return any(
-            review.kind is ReviewKind.OUTCOME_UNKNOWN
-            and review.verdict == Verdict.ABANDON
-            and (row := saga.member(review.command_id)).command_type in unverified
-            and (row.effect_class, row.state) == (EffectClass.PIVOT, State.FAILED)
-            and review.closed_by != "remit"
-            for review in saga.reviews
-        )
+        return is_pivot_left_unknown(self.saga)
 
     def gaps(self) -> tuple[str, ...]:
         """Return clauses about other steps that qualify a verified success."""

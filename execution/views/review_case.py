@@ -19,7 +19,16 @@ from execution.core._reviews.verdicts import default_manual_check, describe_revi
 from execution.core.command import Attempt, Command, Review, SagaState
 from execution.core.definition import SagaDefinition
 from execution.core.events import FactType, JournalEvent
-from execution.core.states import ApprovalState, CommandKind, EffectClass, ResendPolicy, ReviewKind, State, Verdict
+from execution.core.states import (
+    ApprovalState,
+    CommandKind,
+    CompensationState,
+    EffectClass,
+    ResendPolicy,
+    ReviewKind,
+    State,
+    Verdict,
+)
 from execution.core.transitions import Trigger
 from execution.engine.observer import Observer, StepLookup
 from execution.ports import Clock, Ports
@@ -34,11 +43,19 @@ from execution.views._results.responses import system_messages
 
 SIGHTINGS: Final = frozenset({FactType.OBSERVED, FactType.VERIFIED, FactType.RULED})
 _READS_SHOWN: Final = 10
+_ROLLBACK_LOOKUPS: Final[Mapping[str | None, str]] = {
+    "PRESENT": "rollback done",
+    "ABSENT": "rollback not done",
+    "FAILED": "rollback not done",
+}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LastLookup:
-    """The last lookup result for one step. `asked_at_ms` is None if there was no lookup."""
+    """The last lookup result for one step. `asked_at_ms` is None if there was no lookup.
+
+    `rollback` replaces the verdict for people where "present" would mislead.
+    """
 
     step: str
     system: str
@@ -52,6 +69,7 @@ class LastLookup:
     reference: str | None = None
     code: str | None = None
     difference: tuple[str, ...] = ()
+    rollback: str | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -228,7 +246,23 @@ def _last_lookups(
     for look in looks:
         body = lookup_event_body(look.sighting, source=look.system, asked_at_ms=look.asked_at_ms, purpose="person")
         seen[look.command_id] = body
-    return tuple(_last_lookup(row, seen.get(row.command_id)) for row in saga.members if _has_effect(row))
+    records = []
+    for row in filter(_has_effect, saga.members):
+        record = _last_lookup(row, seen.get(row.command_id))
+        records.append(replace(record, rollback=_describe_rollback(saga, row, record)))
+    return tuple(records)
+
+
+def _describe_rollback(saga: SagaState, row: Command, record: LastLookup) -> str | None:
+    """A compensation's lookup finds the rollback and not the object, and a step's lookup may predate its rollback."""
+    if row.kind is CommandKind.COMPENSATION:
+        return _ROLLBACK_LOOKUPS.get(record.verdict)
+    if row.compensation_state is not CompensationState.DONE:
+        return None
+    undone_ms = saga.member(row.compensation_command).completed_at_ms if row.compensation_command else None
+    if record.verdict == "PRESENT" and undone_ms is not None and (record.asked_at_ms or 0) > undone_ms:
+        return "rolled back, but still found"
+    return "rolled back"
 
 
 def _last_lookup(row: Command, body: Mapping[str, Any] | None) -> LastLookup:

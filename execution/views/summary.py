@@ -9,11 +9,21 @@ from typing import Final
 from execution.admission.history import ObjectState, _saved_unpublished_article
 from execution.core import nested
 from execution.core._decisions.apply import REBASED, is_refusal_unconfirmed, landed_receipt
-from execution.core._decisions.stale_gates import is_overtaken
-from execution.core.command import Command, SagaState, parse_receipt
+from execution.core._decisions.stale_gates import is_overtaken, pivot_done
+from execution.core._reviews.left_unknown import steps_left_unknown
+from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.definition import CheckGate, SagaDefinition
 from execution.core.states import CANCELLED as CANCELLED
-from execution.core.states import IN_DOUBT, ApprovalState, Blocker, CommandKind, EffectClass, ReviewKind, State
+from execution.core.states import (
+    IN_DOUBT,
+    ApprovalState,
+    Blocker,
+    CommandKind,
+    CompensationState,
+    EffectClass,
+    ReviewKind,
+    State,
+)
 from execution.core.states import NOT_RUN as NOT_RUN
 from execution.ports import Ports
 
@@ -85,6 +95,34 @@ def summarize_saga(
         ruled=(bool(open_reviews) or saga.is_removing_duplicate)
         and all(review.verdict is not None for review in open_reviews),
     )
+
+
+def is_partly_done(saga: SagaState) -> bool:
+    """Whether the pivot of an author's own saga has succeeded, and a later step has not.
+
+    An article is published whatever becomes of its later steps. Remit cannot know that of another saga, in which they
+    may be the second half of a transfer.
+    """
+    if not pivot_done(saga) or not missing_steps(saga):
+        return False
+    return "arguments" in parse_params(saga.root.params or "{}").get("plan", {})
+
+
+def missing_steps(saga: SagaState) -> list[Command]:
+    """Return the steps that have not succeeded, except in nested sagas that the command continues without."""
+    unfinished = [row for row in saga.members if row.kind is CommandKind.STEP and row.state is not State.SUCCESS]
+    return [row for row in unfinished if nested.failure_boundary(saga, row) is None]
+
+
+def standing_steps(saga: SagaState) -> list[Command]:
+    """Return the steps that have run and were not compensated."""
+    steps = [row for row in saga.members if row.kind is CommandKind.STEP and _has_run(row)]
+    return [row for row in steps if row.compensation_state is not CompensationState.DONE]
+
+
+def is_unconfirmed(saga: SagaState, row: Command) -> bool:
+    """Whether a step that has not succeeded may have taken effect, even if it was abandoned."""
+    return _may_have_taken_effect(saga, row) or row in steps_left_unknown(saga)
 
 
 def _has_run(row: Command) -> bool:

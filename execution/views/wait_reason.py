@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Any, Final
 
-from execution.core.command import Command, SagaState
+from execution.core.command import Command, SagaState, parse_params
 from execution.core.definition import SagaDefinition
 from execution.core.events import FactType
 from execution.core.states import Blocker
@@ -22,6 +22,10 @@ from execution.views.outages import waiting_for_system
 from execution.views.summary import SagaSummary
 
 BLOCKER_EVENTS: Final = (FactType.BLOCKED, FactType.UNBLOCKED)
+KEEP_OLDER_VERSION: Final = (
+    "Add the earlier version of a Python intent to its `older=[...]`, or restore that of an intent file to "
+    "`intent-versions/`, and restart Remit."
+)
 _ENDS: Final[Mapping[str, tuple[str, str]]] = MappingProxyType(
     {
         Blocker.HELD: ("the end of a pause or freeze", "an operator"),
@@ -105,15 +109,25 @@ def waiting_for(
         )
         ends_ms = found.window_ends_ms
         return WaitingFor(what=_describe_blocker(what, found), who=who, since_ms=found.at_ms, window_ends_ms=ends_ms)
+    if definition is not None and definition.version != root.definition_version:
+        return _wait_for_version(saga)
     if outage := waiting_for_system(saga, definition):
         return outage
     if row := next((row for row in saga.members if row.is_pending), None):
         what = phrase("{system} to finish {step}", system=row.target_system, step=StepName(row.command_type))
         since_ms = row.last_attempt_at_ms or updated_ms(saga)
         return WaitingFor(what=what, who=NOBODY, since_ms=since_ms, next_try_ms=row.next_check_at_ms)
-    here = definition is None or definition.version == root.definition_version
-    worker = "the worker" if here else f"a worker whose release has {root.command_type} v{root.definition_version}"
-    return WaitingFor(what=worker, who=NOBODY, since_ms=updated_ms(saga))
+    return WaitingFor(what="the worker", who=NOBODY, since_ms=updated_ms(saga))
+
+
+def _wait_for_version(saga: SagaState) -> WaitingFor:
+    """Remit ships the earlier versions of its own sagas, but only its author can keep those of another intent."""
+    root = saga.root
+    what = f"a worker whose release has {root.command_type} v{root.definition_version}"
+    if "definition" not in parse_params(root.params or "{}").get("plan", {}):
+        return WaitingFor(what=what, who=NOBODY, since_ms=updated_ms(saga))
+    advice = f"The intent has changed since this command was proposed. {KEEP_OLDER_VERSION}"
+    return WaitingFor(what=what, who="an operator", since_ms=updated_ms(saga), advice=advice)
 
 
 def _removal_wait(saga: SagaState) -> WaitingFor | None:

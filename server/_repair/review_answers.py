@@ -8,10 +8,12 @@ from typing import Final, NamedTuple, assert_never
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._decisions.restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED
 from execution.core._plans.groups import RESTORED
+from execution.core._reviews.abandonment import Abandonment, abandonment_of
+from execution.core._reviews.left_unknown import rules_out_and_rolls_back
 from execution.core._reviews.verdicts import FINDINGS, has_unknown_outcome
 from execution.core.follow_up import step_link_of
 from execution.core.next_action import steps_to_compensate
-from execution.core.states import CommandKind, Phase, ReviewKind, State, Verdict
+from execution.core.states import CommandKind, ReviewKind, State, Verdict
 from execution.text._phrases import StepName, join_phrases, parts_of
 from execution.views.review_case import ReviewCase
 
@@ -73,6 +75,8 @@ def _label_and_gist(case: ReviewCase, verdict: Verdict) -> tuple[str, str]:
             return "Roll back anyway", "The edit that was made outside Remit is lost."
         case Verdict.REBASE:
             return "Replace the other version", "Remit first asks for a new approval, which shows what is lost."
+        case Verdict.COMPENSATE if rules_out_and_rolls_back(case.review, verdict):
+            return "It did not happen: roll back", ""
         case Verdict.COMPENSATE:
             return "Remove the duplicate", ""
         case Verdict.ABANDON:
@@ -96,10 +100,14 @@ def _abandon_label(case: ReviewCase) -> str:
 def _abandon_gist(case: ReviewCase) -> str:
     if step_link_of(case.saga.root) and not steps_to_compensate(case.saga) and not is_about_rollback(case):
         return "Remit does not send it again. The article stays as it is."
-    is_after_pivot = case.saga.root.phase is not Phase.PRE_PIVOT
     is_step = case.saga.member(case.review.command_id).kind is CommandKind.STEP
-    if is_after_pivot and is_step and not is_about_rollback(case):
+    if not is_step or is_about_rollback(case):
+        return ""
+    abandonment = abandonment_of(case.saga, case.review)
+    if abandonment is Abandonment.GO_ON:
         return "Remit does not send it again. Everything else goes on."
+    if abandonment is Abandonment.STOP and not steps_to_compensate(case.saga):
+        return "Remit does not send it again, and the command ends."
     return ""
 
 
@@ -162,6 +170,8 @@ def ruling_consequence(case: ReviewCase, verdict: str) -> str:
     if not answer.is_unchecked:
         needs_warning = answer.gist == _MAY_REPEAT and case.row.error_code not in INCONCLUSIVE_READINGS
         return join_phrases((answer.would, _MAY_REPEAT)) if needs_warning else answer.would
+    if rules_out_and_rolls_back(case.review, verdict):
+        return "Nothing checks your ruling. Remit rolls back the earlier steps, so if it did happen, it stands alone."
     if verdict == Verdict.ABSENT:
         return "Nothing checks your ruling. Remit sends the request again, so if it did happen, it happens twice."
     return "Nothing checks your ruling. Remit records the change as done, so if it did not happen, it never will."

@@ -40,7 +40,7 @@ _FINISH: Final = (
 )
 _STRANDED: Final = (
     "Enable that version of the intent again, in the configuration of each worker, until these commands have "
-    "finished. If a newer release accepted them, upgrade the workers."
+    "finished. A Python intent lists it in `older=[...]`. If a newer release accepted them, upgrade the workers."
 )
 
 log = logging.getLogger("remit.upgrading")

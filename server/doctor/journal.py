@@ -24,6 +24,7 @@ from execution.store.errors import StoreError, StoreUnusable
 from execution.store.incarnation import has_changed
 from execution.store.opening import HEAD
 from execution.text.timestamps import format_age
+from execution.views.wait_reason import KEEP_OLDER_VERSION
 from server._access.freezes import describe_origin, describe_scope, freezes_widest_first, lift_command
 from server._permissions.operators import known_operators
 from server._setup.upgrade import format_counts
@@ -239,7 +240,10 @@ def _check_backlog(
             fix = "They run in turn. To finish sooner, add a worker or raise their system's `concurrent`."
         yield Symptom(code="work_overdue", severity=Severity.WARNING, detail=detail, fix=fix)
     if unknown:
-        fix = "Run a worker of the release that accepted these commands until they finish."
+        fix = (
+            "Run a worker of the release that accepted these commands until they finish, unless you have changed "
+            f"their intent. {KEEP_OLDER_VERSION}"
+        )
         detail = f"{format_counts(unknown)}: this release cannot finish them"
         yield Symptom(code="definition_missing", severity=Severity.PROBLEM, detail=detail, fix=fix)
 

@@ -88,6 +88,15 @@ class UndoBinding(BoundIntent):
         observe, verify = partial(self._recover, name), partial(self._verify, name)
         return replace(action, observe=observe, verify=verify, looks_first=False, rechecked=False, trusts_refusals=True)
 
+    def _is_compensation(self, operation: Step | Compensation) -> bool:
+        return self.inverse is None
+
+    async def _contradiction(self, undo_name: str, ports: Ports, context: StepContext) -> LookupResult | None:
+        if context.attempt_digests:
+            return None
+        _, earlier, _ = await self._load(undo_name, ports, context)
+        return await self.original.find_object_without_id(undo_name.removeprefix("undo_"), ports, earlier)
+
     async def context(self, name: str, ports: Ports, context: StepContext) -> AnyContext:
         return (await self._load(name, ports, context))[0]
 

@@ -12,6 +12,7 @@ from execution.core._calls.batches import BATCH, is_batch, reported_progress, ru
 from execution.core._decisions.decide import StepDecision, StepState
 from execution.core._decisions.duplicates import is_duplicate_object
 from execution.core._decisions.outage import attempts_lost_to_outage, outage_s
+from execution.core._reviews.left_unknown import is_pivot_left_unknown
 from execution.core._run_time import run_time_ms
 from execution.core.command import Approval, Attempt, Command, SagaState, parse_params, parse_receipt, receipt_json
 from execution.core.definition import Action, ApprovalGate, CheckGate, OnRefused, P, SagaDefinition, StepDefinition
@@ -124,7 +125,7 @@ def is_aborting(saga: SagaState) -> bool:
         step = next(row for row in saga.members if row.effect_class is EffectClass.PIVOT)
         resends = bool(saga.open_attempts(step.command_id)) and not root.blocked_by
         return not resends and landed_receipt(saga, step) is None
-    return root.phase is Phase.PRE_PIVOT
+    return root.phase is Phase.PRE_PIVOT or is_pivot_left_unknown(saga)
 
 
 def step_state(

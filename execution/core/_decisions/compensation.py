@@ -20,7 +20,8 @@ from execution.core._decisions.batches import end_after_some_batches
 from execution.core._decisions.duplicates import removable_duplicates, removal_params
 from execution.core._decisions.recheck import recheck_finished_saga
 from execution.core._decisions.stale_gates import pivot_done
-from execution.core.command import Command, Review, fast_replace
+from execution.core._reviews.left_unknown import is_pivot_left_unknown, steps_left_unknown
+from execution.core.command import Command, Review, SagaState, fast_replace
 from execution.core.definition import Action, SagaDefinition, StepDefinition
 from execution.core.events import FactType
 from execution.core.next_action import (
@@ -69,8 +70,11 @@ def start_compensation(draft: UnitOfWork, reason: str, at: DecisionContext) -> N
     for review in draft.saga.reviews:
         if review.kind is ReviewKind.NESTED_SAGA_FAILED and review.closed_at_ms is None:
             close_reviews(draft, review.command_id, reason)
-    if not steps_to_compensate(draft.saga):
-        draft.phase(Phase.UNWOUND)
+    has_effects = bool(steps_to_compensate(draft.saga))
+    # A pivot that may have happened needs the steps before it, so they stay.
+    if not has_effects or is_pivot_left_unknown(draft.saga):
+        if not has_effects:
+            draft.phase(Phase.UNWOUND)
         clear_finished_blockers(draft)
         draft.free_locks()
         return
@@ -168,7 +172,7 @@ def next_compensation(draft: UnitOfWork, definition: SagaDefinition[Any], at: De
     if next_action is not None:
         return next_action
     root_id = draft.root.command_id
-    if any(row.compensation_state is CompensationState.FAILED for row in steps_to_compensate(draft.saga)):
+    if _may_effect_remain(draft.saga):
         draft.move(root_id, Trigger.PERSON_NEEDED, {"code": "compensation_failed"})
         if not any(review.closed_at_ms is None for review in draft.saga.reviews):
             # No review is left to wait for, but an effect remains, so the saga does not end as compensated.
@@ -180,6 +184,13 @@ def next_compensation(draft: UnitOfWork, definition: SagaDefinition[Any], at: De
     draft.phase(Phase.UNWOUND)
     clear_finished_blockers(draft)
     return recheck_finished_saga(draft, at)
+
+
+def _may_effect_remain(saga: SagaState) -> bool:
+    """Whether a compensation has failed, or was never run because its step was left unknown."""
+    if any(row.compensation_state is CompensationState.FAILED for row in steps_to_compensate(saga)):
+        return True
+    return any(row.effect_class is EffectClass.COMPENSABLE for row in steps_left_unknown(saga))
 
 
 def _compensate_each(

@@ -251,6 +251,8 @@ def _after_lookup_without_receipt(at: StepState, sighting: LookupResult, jitter:
             return _retry_or_fail(at, ErrorCode.GONE, None, jitter)
         case Foreign(code=code, difference=difference):
             return _conflict_decision(T.FOUND_FOREIGN, code, difference)
+        case Failed(code=ErrorCode.COMPENSATION_UNCONFIRMED as code):  # it would be sent with a wrong ID
+            return _failure_decision(at, (T.NOT_APPLIED, T.GIVEN_UP), FailureClass.PERMANENT, code, at.on_refused)
         case Absent():
             if at.unproven and at.repeat is ResendPolicy.NEVER and at.quiet_in_s != 0.0:
                 return _back_to_reconciliation(ErrorCode.NOT_QUIESCENT, at.quiet_in_s)

@@ -11,9 +11,9 @@ from dataclasses import replace
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.core._calls.readings import STATE_UNCLEAR, WRITE_NOT_SHOWN
 from execution.core._decisions.apply import RULED_ABSENT, action_of
 from execution.core._plans.groups import RESTORED
+from execution.core._reviews.left_unknown import INCONCLUSIVE_READINGS as INCONCLUSIVE_READINGS
 from execution.core.command import Attempt, Command, Review, SagaState
 from execution.core.definition import SagaDefinition
 from execution.core.states import (
@@ -33,10 +33,6 @@ STATE_NOT_RECORDED: Final = ErrorCode.STATE_NOT_RECORDED
 """The code of a lookup that has no earlier reading, or no present one, to compare."""
 LOOKUP_NEEDS_RESULT: Final = ErrorCode.LOOKUP_NEEDS_RESULT
 """The lookup follows an ID from the write's response, which was lost."""
-INCONCLUSIVE_READINGS: Final = frozenset(
-    {STATE_UNCLEAR, STATE_CHANGED, STATE_NOT_RECORDED, WRITE_NOT_SHOWN, LOOKUP_NEEDS_RESULT}
-)
-"""The codes of lookups that have read all that they can, and leave the decision to an operator."""
 NOTHING_CHANGED: Final = "nothing_changed"
 """Why Remit closed the review of a restored plan that still needs its approval."""
 _READ_UNCHANGED: Final = "read_unchanged"

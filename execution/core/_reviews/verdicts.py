@@ -17,6 +17,8 @@ from execution.core._decisions.duplicates import must_keep_own_object, removable
 from execution.core._decisions.restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core._plans.groups import RESTORED
 from execution.core._principals import PERSON
+from execution.core._reviews.abandonment import Abandonment, abandonment_of
+from execution.core._reviews.left_unknown import rules_out_and_rolls_back
 from execution.core.command import Command, Review, SagaState
 from execution.core.follow_up import STEP_FAILED
 from execution.core.next_action import steps_to_compensate
@@ -24,7 +26,6 @@ from execution.core.states import (
     CommandKind,
     CompensationState,
     EffectClass,
-    Phase,
     ReviewKind,
     State,
     Verdict,
@@ -254,6 +255,8 @@ def describe_verdict(saga: SagaState, review: Review, verdict: Verdict, *, has_l
     row = saga.member(review.command_id)
     if is_untried_compensation(review, row):
         return _describe_untried_verdict(row, verdict)
+    if rules_out_and_rolls_back(review, verdict):
+        return _describe_absence_and_rollback(saga, row)
     is_inconclusive = row.error_code in INCONCLUSIVE_READINGS
     if is_inconclusive and verdict in (Verdict.PRESENT, Verdict.ABSENT):
         return _describe_unconfirmed_verdict(row, verdict)
@@ -263,6 +266,8 @@ def describe_verdict(saga: SagaState, review: Review, verdict: Verdict, *, has_l
 def is_unchecked(saga: SagaState, review: Review, verdict: Verdict, *, has_lookup: bool) -> bool:
     """Whether Remit cannot check the system, and relies on this ruling about a write's outcome."""
     row = saga.member(review.command_id)
+    if rules_out_and_rolls_back(review, verdict):
+        return True
     if is_untried_compensation(review, row) or row.error_code in INCONCLUSIVE_READINGS:
         return False
     if verdict is Verdict.PRESENT:
@@ -302,9 +307,9 @@ def _describe_step_verdict(saga: SagaState, review: Review, verdict: Verdict, *,
         case Verdict.ABANDON if not has_lookup and row.kind is CommandKind.STEP and saga.open_attempts(row.command_id):
             unknown = _about(row, "Leave the outcome of {step} unknown and do not send it again.")
             is_only_step = sum(each.kind is CommandKind.STEP for each in saga.members) == 1
-            return join_phrases((unknown, "End the command." if is_only_step else _describe_abandon(saga, row)))
+            return join_phrases((unknown, "End the command." if is_only_step else _describe_abandon(saga, review)))
         case Verdict.ABANDON:
-            return _describe_abandon(saga, row)
+            return _describe_abandon(saga, review)
         case Verdict.CONTINUE:
             return _describe_continue(review, row)
         case Verdict.COMPENSATE:
@@ -373,25 +378,52 @@ def _describe_removal(review: Review, row: Command) -> str:
     )
 
 
-def _describe_abandon(saga: SagaState, row: Command) -> str:
+def _describe_absence_and_rollback(saga: SagaState, row: Command) -> str:
+    claim = _about(
+        row,
+        "Mark {step} as not done. Remit cannot check that and relies on your ruling. Refused if an earlier request "
+        "may still complete.",
+    )
+    return join_phrases((claim, _describe_rollback(saga)))
+
+
+def _describe_abandon(saga: SagaState, review: Review) -> str:
+    row = saga.member(review.command_id)
     if row.removes:
         return _about(row, "Skip {step} and keep the duplicate.")
     if row.kind is CommandKind.COMPENSATION:
         return _about(row, "Skip the rollback step {step}. The change stays, and the final status reports that.")
-    if saga.root.phase is Phase.PRE_PIVOT:
-        child = nested.failure_boundary(saga, row) if row.state is State.NEEDS_REVIEW else None
-        if child is None:
-            return _describe_rollback(saga)
+    abandonment = abandonment_of(saga, review)
+    if abandonment is Abandonment.STOP:
+        return _describe_stop(saga)
+    if abandonment is Abandonment.ROLL_BACK:
+        return _describe_rollback(saga)
+    if abandonment is Abandonment.ROLL_BACK_NESTED:
+        child = nested.failure_boundary(saga, row)
+        assert child is not None
         return f'Roll back the nested saga "{child.name}", then apply its failure policy: {child.on_failure}.'
     if row.kind is CommandKind.GATE:
         return "Skip the notifications and keep the completed steps. The final status reports what was skipped."
     return _about(row, "Skip {step} only. The other steps continue, and the final status reports the skipped step.")
 
 
-def _describe_rollback(saga: SagaState) -> str:
-    steps = [
+def _standing_steps(saga: SagaState) -> list[str]:
+    """Return the steps that a rollback would reverse, newest first."""
+    return [
         step.command_type for step in steps_to_compensate(saga) if step.compensation_state is not CompensationState.DONE
     ]
+
+
+def _describe_stop(saga: SagaState) -> str:
+    stop = "End the command and send nothing more."
+    steps = _standing_steps(saga)
+    if not steps:
+        return stop
+    return join_phrases((stop, phrase("These steps are not rolled back: {steps}.", steps=step_names(steps[::-1]))))
+
+
+def _describe_rollback(saga: SagaState) -> str:
+    steps = _standing_steps(saga)
     if not steps:
         return "End the command. There is nothing to roll back."
     return phrase("End the command and roll back these steps, newest first: {steps}.", steps=step_names(steps))

@@ -78,6 +78,7 @@ _SHORTFALLS: Final = {
         "were lost since, as an audit found, probably in a restore or a failover",
     ),
     Verification.STORED_DIFFERENTLY: ("ran, but the system does not show everything as it was approved",) * 2,
+    Verification.PARTLY_DONE: ("ran without some of its steps", "ran without some of their steps"),
     Verification.PAGE_UNCHECKED: (
         "is stored, but Remit could not check its public page",
         "are stored, but Remit could not check their public pages",

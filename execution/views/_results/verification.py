@@ -13,7 +13,7 @@ from execution.core._calls.losses import is_lost
 from execution.core.command import SagaState
 from execution.views._results.read_back import was_stored_differently
 from execution.views.messages import presenter_of
-from execution.views.summary import SagaSummary
+from execution.views.summary import SagaSummary, is_partly_done
 
 
 class Verification(Enum):
@@ -24,6 +24,7 @@ class Verification(Enum):
     LOST = auto()
     STORED_DIFFERENTLY = auto()
     ALREADY_THERE = auto()
+    PARTLY_DONE = auto()
     PAGE_UNCHECKED = auto()
     PAGE_DIFFERS = auto()
 
@@ -34,6 +35,8 @@ def verification_of(saga: SagaState, summary: SagaSummary) -> Verification:
         return Verification.LOST
     if was_stored_differently(saga) or shortfall_of(saga) is not None:
         return Verification.STORED_DIFFERENTLY
+    if is_partly_done(saga):
+        return Verification.PARTLY_DONE
     if steps_found_existing(saga):
         return Verification.ALREADY_THERE
     presenter = presenter_of(saga)

@@ -500,6 +500,8 @@ def cancel(
         await sign_and_apply(acting_operator(at, operator, OperatorVerb.CANCEL), command, reason=reason)
         saga = await saga_of(at, command)
         effect = "Its completed steps will be rolled back."
+        if any(row.is_pending for row in saga.members):
+            effect = "Its completed steps will be rolled back once the system has finished the job that is running."
         if runs_in_batches(saga) and saga.attempts:
             effect = f"It stops after its current batch. `remit status {command}` then says how far it got."
         Output(as_json).show(

@@ -1,0 +1,263 @@
+"""An author's saga that goes wrong: its status and its reviews agree with the system."""
+
+import http.client
+import io
+from dataclasses import replace
+from types import SimpleNamespace
+
+import httpx
+import pytest
+from pydantic import BaseModel
+
+import remit
+from execution.api.calls import BoundIntent
+from execution.views.review_case import load_review_case
+from server._repair.review_answers import answers_of
+from tests.support.intents.undoing_harness import UndoingHarness as Harness
+
+
+class Order(BaseModel):
+    order_id: str = "o1"
+
+
+async def write(ctx):
+    ctx.client.append(ctx.step)
+
+
+async def find(ctx):
+    return ctx.step in ctx.client
+
+
+async def decline(ctx):
+    raise remit.Rejected("declined")
+
+
+def order(*steps):
+    return remit.Intent("order", summary="Order", arguments=Order, key="order_id", steps=steps)
+
+
+async def open_case(harness, command_id):
+    review = next(each for each in (await harness.saga(command_id)).reviews if each.closed_at_ms is None)
+    return await load_review_case(harness.store, harness.catalog, harness.clock, review)
+
+
+RECORD = remit.Step("record", write, lookup=find, compensation=remit.Compensation(write, lookup=find))
+DECLINED = remit.Step("pay", decline)
+ACTIVATION = order(RECORD, remit.Step("entitle", write, max_run_s=600), remit.Step("notice", write))
+
+
+async def test_leaving_an_unknown_pivot_sends_nothing_more_and_names_what_stands():
+    writes = []
+    async with Harness(ACTIVATION, client=writes) as harness:
+        harness.lose_response("entitle")
+        command = (await harness.run()).command_id
+        answer = answers_of(await open_case(harness, command))[-1]
+        assert (answer.label, answer.gist) == ("Leave it", "")
+        assert "send nothing more" in answer.would
+        assert "not rolled back: RECORD" in answer.would
+        harness.clock.skip(3_600)
+        assert (await harness.rule(command, "abandon")).state == "FAILED"
+        view = await harness.status(command)
+        assert (view.done, view.answers.executed, view.phase) == (True, "unknown", "POST_PIVOT")
+        assert "RECORD" in view.say_to_user
+        assert await harness.audit() == []
+        # A revision of the same order needs its lock.
+        assert (await harness.settle(await harness.propose(revision=2))).state == "AWAITING_APPROVAL"
+    assert writes == ["record", "entitle"]
+
+
+async def test_an_unknown_pivot_is_ruled_out_and_rolled_back_only_after_quiescence():
+    writes = []
+    async with Harness(ACTIVATION, client=writes) as harness:
+        harness.lose_request("entitle")
+        command = (await harness.run()).command_id
+        labels = {answer.verdict: answer.label for answer in answers_of(await open_case(harness, command))}
+        assert labels["compensate"] == "It did not happen: roll back"
+        await harness.rule(command, "compensate")
+        assert ((await open_case(harness, command)).review.reason, writes) == ("refused: not_quiescent", ["record"])
+        harness.clock.skip(3_600)
+        assert (await harness.rule(command, "compensate")).state == "COMPENSATED"
+        assert (await harness.status(command)).answers.executed == "no"
+    assert writes == ["record", "undo_record"]
+
+
+async def test_abandoning_a_pivot_that_its_lookup_misses_promises_the_rollback_that_follows():
+    writes = []
+    async with Harness(order(RECORD, remit.Step("pay", write, lookup=find)), client=writes) as harness:
+        harness.lose_request("pay")
+        command = (await harness.run()).command_id
+        answers = answers_of(await open_case(harness, command))
+        assert [answer.verdict for answer in answers] == ["present", "absent", "abandon"]
+        assert answers[-1].gist == ""
+        assert "roll back these steps, newest first: RECORD" in answers[-1].would
+        assert (await harness.rule(command, "abandon")).state == "COMPENSATED"
+    assert writes == ["record", "undo_record"]
+
+
+async def test_a_rollback_around_a_step_that_was_left_unknown_is_not_compensated():
+    writes = []
+    hold = replace(RECORD, name="hold", lookup=None)
+    async with Harness(order(RECORD, hold, DECLINED), client=writes) as harness:
+        harness.lose_response("hold")
+        command = (await harness.run()).command_id
+        assert (await harness.rule(command, "abandon")).state == "FAILED"
+        assert "HOLD may have taken effect" in (await harness.status(command)).say_to_user
+    assert writes == ["record", "hold", "undo_record"]
+
+
+def hold_without_id(returns):
+    """The client maps the IDs of its holds to their keys."""
+
+    async def hold(ctx):
+        ctx.client["h1"] = ctx.key
+        return returns
+
+    async def is_held(ctx):
+        return ctx.key in ctx.client.values()
+
+    async def release(ctx):
+        ctx.client.pop(ctx.results["hold"].id, None)
+
+    async def is_released(ctx):
+        return ctx.results["hold"].id not in ctx.client
+
+    return remit.Step("hold", hold, lookup=is_held, compensation=remit.Compensation(release, lookup=is_released))
+
+
+@pytest.mark.parametrize(("returns", "is_lost"), [("h1", True), ({"booking_id": "h1"}, False)])
+async def test_a_compensation_that_has_no_id_is_reviewed_while_its_object_is_found(returns, is_lost):
+    holds = {}
+    async with Harness(order(hold_without_id(returns), DECLINED), client=holds) as harness:
+        if is_lost:
+            harness.lose_response("hold")
+        outcome = await harness.run()
+        assert (outcome.reviews, outcome.error) == (("COMPENSATION_FAILED",), "compensation_unconfirmed")
+        assert (await open_case(harness, outcome.command_id)).facts["key"] == holds["h1"]
+        assert (await harness.rule(outcome.command_id, "present")).state == "NEEDS_REVIEW"
+        holds.clear()
+        assert (await harness.rule(outcome.command_id, "present")).state == "COMPENSATED"
+        assert await harness.audit() == []
+
+
+async def test_the_audit_finds_an_object_that_an_earlier_release_took_for_compensated(monkeypatch):
+    async def believe(*arguments):
+        return None
+
+    holds = {}
+    async with Harness(order(hold_without_id(None), DECLINED), client=holds) as harness:
+        with monkeypatch.context() as earlier:
+            earlier.setattr(BoundIntent, "find_object_without_id", believe)
+            assert ((await harness.run()).state, list(holds)) == ("COMPENSATED", ["h1"])
+        assert await harness.audit() == ["exists_after_undoing"]
+
+
+async def test_an_undo_that_has_no_id_does_not_succeed():
+    holds = {}
+    async with Harness(order(hold_without_id(None)), client=holds) as harness:
+        undo = await harness.propose_undo((await harness.run()).command_id)
+        await harness.settle(undo)
+        outcome = await harness.approve(undo)
+    assert (outcome.state, outcome.error, list(holds)) == ("FAILED", "compensation_unconfirmed", ["h1"])
+
+
+def standard_library_response(status):
+    socket = SimpleNamespace(makefile=lambda mode: io.BytesIO(b"HTTP/1.1 %d Status\r\n\r\n" % status))
+    response = http.client.HTTPResponse(socket)
+    response.begin()
+    return response
+
+
+@pytest.mark.parametrize(
+    ("value", "state"),
+    [
+        (httpx.Response(402), "NEEDS_REVIEW"),
+        (httpx.Response(404), "NEEDS_REVIEW"),
+        (standard_library_response(400), "NEEDS_REVIEW"),
+        (remit.Rejected("declined"), "NEEDS_REVIEW"),
+        (remit.Rejected, "NEEDS_REVIEW"),
+        (ValueError("declined"), "NEEDS_REVIEW"),
+        (httpx.Response(399), "SUCCESS"),
+        ({"status_code": 402, "headers": {}}, "SUCCESS"),
+        (SimpleNamespace(id="probe-1", status_code=500, status=500), "SUCCESS"),
+    ],
+)
+async def test_a_returned_error_is_an_unknown_outcome(value, state):
+    async with Harness(order(remit.Step("pay", lambda ctx: value)), client=[]) as harness:
+        outcome = await harness.run()
+    assert (outcome.state, outcome.reviews) == (state, () if state == "SUCCESS" else ("OUTCOME_UNKNOWN",))
+
+
+@pytest.mark.parametrize(("status", "state"), [(404, "COMPENSATED"), (410, "COMPENSATED"), (409, "NEEDS_REVIEW")])
+async def test_a_compensation_may_find_its_object_gone(status, state):
+    record = replace(RECORD, compensation=remit.Compensation(lambda ctx: httpx.Response(status)))
+    async with Harness(order(record, DECLINED), client=[]) as harness:
+        assert (await harness.run()).state == state
+
+
+async def test_half_of_a_transfer_says_what_is_done_and_what_is_not():
+    transfer = order(remit.Step("withdraw", write, lookup=find), remit.Step("deposit", decline, lookup=find))
+    async with Harness(transfer, client=[]) as harness:
+        outcome = await harness.run()
+        waiting = await harness.status(outcome.command_id)
+        await harness.rule(outcome.command_id, "abandon")
+        ended = await harness.status(outcome.command_id)
+    assert (outcome.verified, waiting.verified, ended.verified, ended.done) == (False, False, False, True)
+    for view in (waiting, ended):
+        assert view.say_to_user.startswith("Order o1 is only partly done. Done: WITHDRAW. Not done: DEPOSIT.")
+
+
+async def test_a_cancellation_says_which_job_it_waits_for():
+    writes = []
+
+    async def follow(ctx):
+        return remit.Pending() if writes == ["record"] else await find(ctx)
+
+    async with Harness(order(replace(RECORD, lookup=follow), DECLINED), client=writes) as harness:
+        command = (await harness.run()).command_id
+        await harness.cancel(command)
+        said = (await harness.status(command)).say_to_user
+        assert said.endswith("It was cancelled. Its rollback waits until the outcome of RECORD is known.")
+        writes.append("job finished")
+        assert (await harness.settle(command)).state == "COMPENSATED"
+
+
+async def test_the_review_of_a_rollback_does_not_list_a_cancelled_step_as_present():
+    hotel = replace(RECORD, name="hotel", compensation=remit.Compensation(decline, lookup=find))
+    async with Harness(order(hotel, replace(RECORD, name="flight"), DECLINED), client=[]) as harness:
+        case = await open_case(harness, (await harness.run()).command_id)
+    assert {record.step: record.rollback or record.verdict for record in case.records} == {
+        "HOTEL": "PRESENT",
+        "FLIGHT": "rolled back",
+        "PAY": None,
+        "UNDO_FLIGHT": "rollback done",
+        "UNDO_HOTEL": "rollback not done",
+    }
+
+
+class Settings(BaseModel):
+    token: remit.Secret
+
+
+@pytest.mark.parametrize("depth", [3, 40])
+async def test_the_log_has_the_line_that_raised_and_only_the_harness_has_the_message(depth, caplog, capsys):
+    def read_price(token):
+        return {}[f"price for {token}"]
+
+    def descend(levels, token):
+        return descend(levels - 1, token) if levels else read_price(token)
+
+    def pay(ctx):
+        return descend(depth, ctx.settings.token.get())
+
+    intent = replace(order(remit.Step("pay", pay)), settings=Settings)
+    async with Harness(intent, settings=Settings(token=remit.Secret("s3cret-t0ken")), client=[]) as harness:
+        await harness.run()
+    for function in (pay, read_price):
+        assert f"{__file__}:{function.__code__.co_firstlineno + 1}" in caplog.text
+    assert "KeyError" in caplog.text
+    assert "price for" not in caplog.text
+    shown = harness.tracebacks["pay"]
+    assert "in read_price" in shown
+    assert "KeyError: 'price for " in shown
+    assert "s3cret-t0ken" not in shown
+    assert shown in capsys.readouterr().err
