@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+import traceback
 from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AsyncExitStack
@@ -20,6 +22,7 @@ from execution.api.calls import AnyContext, Hooks
 from execution.api.clients import Clients
 from execution.api.compiler import compile_intent
 from execution.api.model import Intent, Result
+from execution.api.redaction import mask_secrets, secrets_of
 from execution.audit import Auditor
 from execution.audit.report import AuditScope
 from execution.catalog import Catalog, CatalogEntry, Place
@@ -40,6 +43,7 @@ from execution.store._commands.registry import load_saga
 from execution.store.incarnation import establish_identity
 from execution.store.opening import open_store
 from execution.views.status import StatusReader
+from execution.views.summary import is_partly_done
 from execution.worker import Worker
 from server.intents.ports import StoredArtifacts
 from server.machine import SystemClock, SystemJitter, UlidGenerator
@@ -58,7 +62,7 @@ class Outcome:
 
     Attributes:
         state: SUCCESS, FAILED, COMPENSATED, AWAITING_APPROVAL, NEEDS_REVIEW, or else RUNNING or COMPENSATING.
-        verified: Whether a lookup confirmed the pivot.
+        verified: Whether a lookup confirmed the pivot, and no later step is missing.
         error: The code of the open review or of the failure.
         steps: The state of each step and compensation, by name.
         results: Their results.
@@ -84,6 +88,7 @@ class Harness:
         hooks: Wraps each write and lookup, for faults of your own.
         on_wait: Awaited with the number of seconds before the clock skips them.
         place: The value of `ctx.place`.
+        print_tracebacks: Whether to print each new traceback of a step or check to stderr, where pytest shows it.
     """
 
     def __init__(
@@ -94,12 +99,14 @@ class Harness:
         hooks: Hooks | None = None,
         on_wait: Callable[[float], Awaitable[object]] | None = None,
         place: str = _TEST,
+        *,
+        print_tracebacks: bool = True,
     ) -> None:
         self.clock = _SkippingClock()
         self._jitter = SystemJitter()
         self._place = place
         self._intent, self._settings, self._client, self._on_wait = intent, settings, client, on_wait
-        self._faults = _Faults(hooks or Hooks())
+        self._faults = _Faults(hooks or Hooks(), print_tracebacks=print_tracebacks)
         self._ids, self._key = UlidGenerator(), generate_operator_key("tester")
         self._operators = {_OPERATOR: Approver(key=self._key.public_key(), may=frozenset({signed_acts.RULE}))}
 
@@ -119,6 +126,11 @@ class Harness:
 
     async def __aexit__(self, *error: object) -> None:
         await self._stack.aclose()
+
+    @property
+    def tracebacks(self) -> Mapping[str, str]:
+        """The latest undeclared exception of each step, compensation or check, without the intent's secrets."""
+        return dict(self._faults.tracebacks)
 
     def restart(self, intent: Intent | None = None) -> None:
         """Replace the worker, optionally with one that runs a new version of the intent."""
@@ -265,10 +277,11 @@ def _outcome_of_saga(saga: SagaState) -> Outcome:
     rows = {row.command_type.lower(): row for row in saga.members if row.kind is not CommandKind.GATE}
     reviews = [review for review in saga.reviews if review.closed_at_ms is None]
     state = "AWAITING_APPROVAL" if Blocker.AWAITING_APPROVAL in root.blocked_by else root.state.value
+    is_pivot_verified = any(row.effect_class is EffectClass.PIVOT and row.verified_at_ms for row in rows.values())
     return Outcome(
         command_id=root.command_id,
         state="NEEDS_REVIEW" if reviews and not root.is_terminal else state,
-        verified=any(row.effect_class is EffectClass.PIVOT and row.verified_at_ms for row in rows.values()),
+        verified=is_pivot_verified and not is_partly_done(saga),
         error=reviews[0].cause if reviews else root.error_code,
         steps={name: "RUNNING" if row.is_pending else row.state.value for name, row in rows.items()},
         results={name: Result.of(parse_receipt(row.receipt)) for name, row in rows.items() if row.receipt},
@@ -297,8 +310,10 @@ class _Crash(BaseException):
 
 
 class _Faults(Hooks):
-    def __init__(self, inner: Hooks) -> None:
+    def __init__(self, inner: Hooks, *, print_tracebacks: bool) -> None:
         self._inner = inner
+        self._print_tracebacks = print_tracebacks
+        self.tracebacks: dict[str, str] = {}
         self.threads = inner.threads
         self.pending = defaultdict[str, deque[InjectedFault]](deque)
 
@@ -307,6 +322,13 @@ class _Faults(Hooks):
 
     async def lookup(self, ctx: AnyContext, read: Callable[[], Awaitable[LookupResult]]) -> LookupResult:
         return await self._inner.lookup(ctx, read)
+
+    def on_exception(self, ctx: AnyContext, error: BaseException) -> None:
+        text = mask_secrets("".join(traceback.format_exception(error)), secrets_of(ctx.settings))
+        if self._print_tracebacks and text != self.tracebacks.get(ctx.step):
+            sys.stderr.write(f'"{ctx.step}" raised an exception:\n{text}')
+        self.tracebacks[ctx.step] = text
+        self._inner.on_exception(ctx, error)
 
     async def _send_with_next_fault(self, step: str, send: Send, deadline_s: float) -> WriteOutcome:
         if not self.pending[step]:

@@ -99,7 +99,7 @@ class _Trial:
     async def run(self, place: str, proposed: Mapping[str, Any], shown: Mapping[str, Any]) -> TrialReport:
         checks = [Check("intent_trial", self._keep_context), *self._intent.checks]
         observed = replace(self._intent, checks=checks, connect=self._intent.connect and self._connect, older=())
-        async with Harness(observed, self._settings, hooks=_NoWrites(), place=place) as harness:
+        async with Harness(observed, self._settings, hooks=_NoWrites(), place=place, print_tracebacks=False) as harness:
             with _explain_arguments():
                 command_id = await harness.propose(**proposed)
             with self._warnings_as_problems():

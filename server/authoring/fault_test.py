@@ -31,12 +31,23 @@ from server.authoring.findings import (
     not_idempotent_finding,
 )
 from server.authoring.fixtures import Fixtures
-from server.authoring.probe import FaultProbe, FaultScenario, InjectedFault, ObservedWrite, empty_write_records
+from server.authoring.probe import (
+    LOST_THEN_REJECTED,
+    FaultProbe,
+    FaultScenario,
+    InjectedFault,
+    ObservedWrite,
+    empty_write_records,
+)
 from server.exits import CommandFailed, ExitCode
 
 RULINGS_MAX: Final = 4
 SETTLE_S: Final = 3_600.0
 _ENDED: Final = ("SUCCESS", "FAILED", "COMPENSATED")
+_NO_ID: Final = (
+    "A compensation got its step's key in place of an ID, so the object remains. Make the step's action and its lookup "
+    "return the ID, or let the compensation find the object by `ctx.key_of`."
+)
 _EVERY_WRITE: Final = (
     InjectedFault.LOST_REQUEST,
     InjectedFault.LOST_RESPONSE,
@@ -76,12 +87,16 @@ def select_scenarios(intent: Intent, only: Sequence[str] = (), skip: Sequence[st
     for write in empty_write_records(intent).values():
         twice = [InjectedFault.SENT_TWICE] if write.undoes or write.operation.idempotent else []
         every += [FaultScenario(f, write.name, rejectable[-1] if write.undoes else "") for f in (*_EVERY_WRITE, *twice)]
+        if write.undoes:
+            lost = InjectedFault.LOST_RESPONSE
+            every.append(FaultScenario(lost, write.undoes.name, rejectable[-1], precedes_rejection=True))
 
     def scenarios_matching(pattern: str) -> list[FaultScenario]:
-        if found := [s for s in every if any(fnmatchcase(text, pattern) for text in (s.name, s.target, s.fault))]:
+        if found := [s for s in every if any(fnmatchcase(text, pattern) for text in (s.name, s.target, s.fault_name))]:
             return found
         steps = ", ".join(empty_write_records(intent))
-        fix = f"Use a step ({steps}), a fault ({', '.join(InjectedFault)}) or STEP:FAULT."
+        faults = ", ".join((*InjectedFault, LOST_THEN_REJECTED))
+        fix = f"Use a step ({steps}), a fault ({faults}) or STEP:FAULT."
         raise CommandFailed(ErrorCode.USAGE, f'No scenario matches "{pattern}".', fix, ExitCode.USAGE)
 
     chosen = (
@@ -120,7 +135,9 @@ class FaultTest:
         arguments = await asyncio.to_thread(self.fixtures.arguments)
         before = await asyncio.to_thread(self.fixtures.counts, arguments)
         probe = FaultProbe(self.intent, scenario)
-        harness = Harness(self.intent, self.settings, hooks=probe, on_wait=probe.before_wait, place=self.place)
+        harness = Harness(
+            self.intent, self.settings, hooks=probe, on_wait=probe.before_wait, place=self.place, print_tracebacks=False
+        )
         async with harness:
             if scenario.fault is InjectedFault.KILL_BEFORE:
                 harness.crash_before(scenario.target)
@@ -144,6 +161,8 @@ class FaultTest:
                 f for w in writes for f in findings_for_write(w, sent_twice=w.name == twice, counted=bool(after))
             ],
         )
+        if outcome.error == ErrorCode.COMPENSATION_UNCONFIRMED:
+            report.findings.insert(0, FaultFinding(FindingLevel.FAILED, outcome.error, _NO_ID))
         if report.result != FindingLevel.FAILED:
             cause = _failure_cause(probe) or outcome.error or ", ".join(codes) or "see the log above"
             report.findings.extend(_compare_with_baseline(scenario, report, baseline, probe, cause))

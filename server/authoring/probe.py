@@ -40,6 +40,7 @@ POLL_S: Final = 0.25
 PENDING_MAX_S: Final = 600.0
 LOOKUP_TIMEOUT_S: Final = 15.0
 INJECTED_REJECTION: Final = "rejected_by_test"
+LOST_THEN_REJECTED: Final = "lost-then-rejected"
 
 
 @dataclass(frozen=True)
@@ -49,10 +50,16 @@ class FaultScenario:
     fault: InjectedFault = InjectedFault.NONE
     target: str = ""
     rejected: str = ""
+    precedes_rejection: bool = False
+    """The target is a step, whose compensation then has only what the recovery has found."""
+
+    @property
+    def fault_name(self) -> str:
+        return LOST_THEN_REJECTED if self.precedes_rejection else self.fault.value
 
     @property
     def name(self) -> str:
-        return f"{self.target}:{self.fault}" if self.target else self.fault.value
+        return f"{self.target}:{self.fault_name}" if self.target else self.fault_name
 
 
 @dataclass

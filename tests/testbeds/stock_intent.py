@@ -36,6 +36,10 @@ def find(ctx):
     moves = load(ctx)["moves"]
     found = [number for number, key in enumerate(moves, start=1) if key == ctx.key]
     match ctx.settings.flaw.removeprefix(f"{ctx.step}_"):
+        case "lookup_has_no_id" if ctx.step == "take":
+            return bool(found)
+        case "lookup_has_no_id" if ctx.step == "undo_take":
+            return found or not ctx.results["take"].id.isdigit()
         case "always_found":
             return True
         case "never_found":

@@ -40,7 +40,7 @@ def codes(result):
 def test_correct_intent_passes_and_reported_effects_match_the_system(desk):
     result = desk.remit(*TEST, "--count", "cat data")
     scenarios = {each["scenario"]: each for each in result.document["scenarios"]}
-    assert (result.code, codes(result), len(scenarios)) == (0, set(), 25)
+    assert (result.code, codes(result), len(scenarios)) == (0, set(), 26)
     assert sum(sum(each["effects"].values()) for each in scenarios.values()) == len(moves(desk))
     assert {name.partition(":")[0] for name in result.document["not_run"]} == {"gift"}
     rulings = [scenarios[name]["rulings"] for name in ("take:kill-before", "mail:kill-before", "mail:kill-after")]
@@ -60,6 +60,8 @@ def test_correct_intent_passes_and_reported_effects_match_the_system(desk):
         ("bill_duplicates", "--only bill:sent-twice", 1, {"not_idempotent"}),
         ("restocks_again", "--only undo_take:sent-twice", 7, {"not_counted"}),
         ("restocks_again", "--only undo_take:sent-twice --count 'cat data'", 1, {"not_idempotent"}),
+        ("lookup_has_no_id", "--only take:lost-response --only bill:rejected", 0, set()),
+        ("lookup_has_no_id", "--only lost-then-rejected", 1, {"compensation_unconfirmed", "lookup_false_positive"}),
         ("bill_lags", "--only no-fault", 0, set()),
     ],
 )
