@@ -8,6 +8,7 @@ from typing import Final
 
 from _remit.error_codes import ErrorCode
 from execution.admin.operations import OperationRefused
+from execution.core.identity import ARTICLE
 from execution.policy._permissions import ACCESS_ENDED, OWN_CHANGE
 from server._permissions.refusals import NothingChanged
 from server.exits import WHICH_COMMAND, ExitCode
@@ -25,6 +26,7 @@ _AUTH: Final = frozenset(
         ErrorCode.OUTSIDE_LIMITS,
     }
 )
+_FOR_ARTICLES: Final = " To unpublish an article, run `remit withdraw COMMAND`."
 _REFUSALS: Final = {
     "unknown_command": ("the command does not exist", WHICH_COMMAND),
     "unknown_review": ("the review does not exist", "Run `remit review ls` to list open reviews."),
@@ -35,7 +37,7 @@ _REFUSALS: Final = {
     "already_decided": ("someone has already decided", "Run `remit why COMMAND`."),
     "already_ended": (
         "the command has already ended",
-        "Run `remit why COMMAND`. To unpublish an article, run `remit withdraw COMMAND`.",
+        f"Run `remit why COMMAND`.{_FOR_ARTICLES}",
     ),
     "approval_expired": ("the approval request has expired", "Run `remit repeat COMMAND` to request approval again."),
     "proposer_cannot_approve": ("you cannot approve your own proposal", "Ask another approver."),
@@ -68,7 +70,7 @@ _REFUSALS: Final = {
     "not_held": ("the command is not paused", "Run `remit freeze ls` to list holds and freezes."),
     "too_late": (
         "the command has gone too far for this action",
-        "Run `remit why COMMAND`. To unpublish an article, run `remit withdraw COMMAND`.",
+        f"Run `remit why COMMAND`.{_FOR_ARTICLES}",
     ),
     "until_is_past": ("the end time is in the past", "Use a future time."),
     "reason_too_long": ("the reason has too many characters", "Shorten it."),
@@ -94,6 +96,8 @@ async def explain_refusals() -> AsyncIterator[None]:
     except OperationRefused as error:
         exit_code = ExitCode.AUTH if error.code in _AUTH else ExitCode.FAILED
         cause, fix = _REFUSALS.get(error.code, (error.code.replace("_", " "), ""))
+        if error.object_kind != ARTICLE:
+            fix = fix.removesuffix(_FOR_ARTICLES)
         fix = fix.replace("COMMAND", error.command_id or "COMMAND")
         detail = f" ({error.detail})" if error.detail else ""
         raise NothingChanged(error.code, f"{cause}{detail}", fix, exit_code) from None

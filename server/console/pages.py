@@ -30,7 +30,7 @@ from execution.text._phrases import for_people
 from execution.views._draft_states import public_draft_label
 from execution.views._stops.cancellation import describe_cancellation
 from execution.views.causes import causes_of
-from execution.views.review_case import load_review_case
+from execution.views.review_case import ReviewCase, load_review_case
 from execution.views.search import SearchCriteria, search
 from server._access.agent_names import resolve_proposer
 from server._access.freezes import describe_scope, restrictions_blocking
@@ -55,6 +55,7 @@ from server._repair.blocked_undo import find_blocked_undo
 from server._repair.review_answers import Answer
 from server._repair.step_runs import offered_steps
 from server._rules.similar_calls import similar_calls
+from server.configuration.loader import ConfigError
 from server.configuration.roles import OperatorRole, OperatorVerb
 from server.console import signing
 from server.console._agents import report
@@ -396,7 +397,7 @@ async def review_page(visit: OperatorRequest) -> Response:
         )
         known = {"orphan": orphan, "facts": facts, "options": options, "by_hand": BY_HAND}
         return render_page("orphan.html", visit, **known, version=version, others=others, may=_allowed_actions(visit))
-    case = await load_review_case(at.store, at.catalog, at.clock, question.review)
+    case, lookup_note = await _load_case(visit, question.review)
     view = await find_status(at, case.saga.root.command_id)
     compared = []
     for each in edited_fields(case.facts):
@@ -415,6 +416,7 @@ async def review_page(visit: OperatorRequest) -> Response:
         answers=permitted_answers(visit, case),
         answer_count=len(case.options),
         case=case,
+        lookup_note=lookup_note,
         version=version,
         causes=(*map(for_people, view.problems), *causes_of(case.saga)),
         view=view,
@@ -430,6 +432,19 @@ async def review_page(visit: OperatorRequest) -> Response:
         others=others,
         may=_allowed_actions(visit),
     )
+
+
+async def _load_case(visit: OperatorRequest, review: Review) -> tuple[ReviewCase, str]:
+    """Also return a note if new lookups were asked for. The page's own refreshes make none."""
+    at, note = visit.at, ""
+    if "look" in visit.request.query_params and visit.active and OperatorVerb.REVIEW_RULE in visit.verbs:
+        from server._repair.fresh_lookups import load_case_with_lookups  # it loads the adapters
+
+        try:
+            return await load_case_with_lookups(at, review), "Remit has just looked these up."
+        except ConfigError:
+            note = "This process lacks the systems' credentials. On a worker's host, run remit review show --look."
+    return await load_review_case(at.store, at.catalog, at.clock, review), note
 
 
 def _facts_for_people(facts: Mapping[str, Any]) -> dict[str, Any]:

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
@@ -30,7 +29,6 @@ if TYPE_CHECKING:
     from execution.core._reviews.orphan import Orphan
     from execution.core.command import Review
     from execution.core.states import ReviewKind, Verdict
-    from execution.ports import Ports
     from execution.store._approvals.pending import ReviewItem
     from execution.store.connection import Connection
     from execution.views.review_case import ReviewCase
@@ -287,27 +285,17 @@ async def _load_case(at: Installation, asked: Review, *, look: bool) -> ReviewCa
 
     if not look:
         return await load_review_case(at.store, at.catalog, at.clock, asked)
-    async with _open_ports(at) as ports:
-        looker = at.build_observer(ports, at.throttle())
-        return await load_review_case(at.store, at.catalog, at.clock, asked, looker)
+    from server._repair.fresh_lookups import load_case_with_lookups
+
+    return await load_case_with_lookups(at, asked)
 
 
 async def _current_orphan_state(at: Installation, orphan: Orphan) -> str:
     from execution.audit.orphans import describe_current_state
+    from server._repair.fresh_lookups import open_ports
 
-    async with _open_ports(at) as ports:
+    async with open_ports(at) as ports:
         return await describe_current_state(ports, orphan)
-
-
-@asynccontextmanager
-async def _open_ports(at: Installation) -> AsyncIterator[Ports]:
-    from server.intents.ports import build_adapters
-
-    outside = build_adapters(at)
-    try:
-        yield outside.ports
-    finally:
-        await outside.aclose()
 
 
 def _titles_of(conn: Connection, reviews: Sequence[ReviewItem]) -> dict[str, str]:

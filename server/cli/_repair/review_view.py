@@ -190,7 +190,7 @@ def _render_three_way_diff(each: FieldComparison) -> list[RenderableType]:
 
 
 def _lookup_row(record: LastLookup) -> tuple[object, ...]:
-    seen = record.verdict
+    seen = record.rollback or record.verdict
     if seen is not None and record.code:
         seen += f" ({record.code})"
     if seen is not None and record.difference:
