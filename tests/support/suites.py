@@ -235,6 +235,7 @@ ALL_OF_THE_CASES = (
     "tests/pipelines/test_killed_pipeline.py",
     "tests/repo/",
     "tests/security/",
+    "tests/simulation/sagas/test_sagas.py",
 )
 """Releases, kills, attacks, and cases that share a costly setup. CI always runs them.
 

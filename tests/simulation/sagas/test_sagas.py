@@ -1,0 +1,25 @@
+"""A fixed sample of the generated sagas. `python -m tests.simulation.sagas` runs many more."""
+
+from tests.simulation.sagas.run import run_seed
+from tests.support.sampling import sampled
+
+MUST_REACH = {
+    "SUCCESS",
+    "FAILED",
+    "COMPENSATED",
+    "undo SUCCESS",
+    "cancelled",
+    "It happened",
+    "It did not happen: send it again",
+    "It did not happen: roll back",
+    "Leave it",
+    "Retry",
+    "Abandon",
+    "Abandon the rollback",
+}
+
+
+async def test_generated_sagas_tell_the_truth():
+    reports = [await run_seed(seed) for seed in sampled(range(1, 121), full=range(1, 2_001))]
+    assert [str(report) for report in reports if report.violation] == []
+    assert MUST_REACH - set().union(*(report.seen for report in reports)) == set()
