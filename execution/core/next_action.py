@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.core._reviews.left_unknown import no_lookup_can_settle
+from execution.core._left_unknown import no_lookup_can_settle
 from execution.core.command import Command, Review, SagaState
 from execution.core.events import FactType, canonical
 from execution.core.frozen import fast_init

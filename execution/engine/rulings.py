@@ -34,8 +34,8 @@ from execution.core._decisions.duplicates import (
 )
 from execution.core._decisions.restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED, settle_followers
 from execution.core._decisions.stale_gates import pivot_done, skip_unapproved_notifications
+from execution.core._left_unknown import rules_out_and_rolls_back
 from execution.core._reviews.abandonment import Abandonment, abandonment_of
-from execution.core._reviews.left_unknown import rules_out_and_rolls_back
 from execution.core._reviews.verdicts import FINDINGS, is_untried_compensation
 from execution.core.command import Command, Review
 from execution.core.definition import CheckGate

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from execution.core._decisions.stale_gates import is_overtaken
-from execution.core._reviews.left_unknown import steps_left_unknown
+from execution.core._left_unknown import steps_left_unknown
 from execution.core.command import SagaState
 from execution.core.definition import SagaDefinition
 from execution.core.follow_up import FollowUp, SagaEnding

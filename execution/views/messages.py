@@ -9,9 +9,9 @@ from typing import Final
 from execution.catalog import StatusWording
 from execution.core._calls.batches import has_stopped_early, is_amid_batches
 from execution.core._calls.tools import has_tool_error
+from execution.core._left_unknown import steps_left_unknown
 from execution.core._person import person_of
 from execution.core._principals import PERSON
-from execution.core._reviews.left_unknown import steps_left_unknown
 from execution.core.command import SagaState
 from execution.core.identity import ARTICLE
 from execution.core.states import (

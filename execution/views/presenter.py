@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from execution.catalog import StatusWording
 from execution.core._calls.tools import wrapped_tool_name
-from execution.core._reviews.left_unknown import is_pivot_left_unknown
+from execution.core._left_unknown import is_pivot_left_unknown
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.states import CompensationState, EffectClass, State
 from execution.proposal import StatusMessage

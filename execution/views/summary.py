@@ -10,7 +10,7 @@ from execution.admission.history import ObjectState, _saved_unpublished_article
 from execution.core import nested
 from execution.core._decisions.apply import REBASED, is_refusal_unconfirmed, landed_receipt
 from execution.core._decisions.stale_gates import is_overtaken, pivot_done
-from execution.core._reviews.left_unknown import steps_left_unknown
+from execution.core._left_unknown import steps_left_unknown
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.definition import CheckGate, SagaDefinition
 from execution.core.states import CANCELLED as CANCELLED

@@ -7,9 +7,9 @@ from typing import Final, NamedTuple, assert_never
 
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._decisions.restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED
+from execution.core._left_unknown import rules_out_and_rolls_back
 from execution.core._plans.groups import RESTORED
 from execution.core._reviews.abandonment import Abandonment, abandonment_of
-from execution.core._reviews.left_unknown import rules_out_and_rolls_back
 from execution.core._reviews.verdicts import FINDINGS, has_unknown_outcome
 from execution.core.follow_up import step_link_of
 from execution.core.next_action import steps_to_compensate

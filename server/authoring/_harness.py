@@ -43,7 +43,6 @@ from execution.store._commands.registry import load_saga
 from execution.store.incarnation import establish_identity
 from execution.store.opening import open_store
 from execution.views.status import StatusReader
-from execution.views.summary import is_partly_done
 from execution.worker import Worker
 from server.intents.ports import StoredArtifacts
 from server.machine import SystemClock, SystemJitter, UlidGenerator
@@ -62,7 +61,7 @@ class Outcome:
 
     Attributes:
         state: SUCCESS, FAILED, COMPENSATED, AWAITING_APPROVAL, NEEDS_REVIEW, or else RUNNING or COMPENSATING.
-        verified: Whether a lookup confirmed the pivot, and no later step is missing.
+        verified: Whether a lookup confirmed the pivot. The status is `verified` only if no later step is missing.
         error: The code of the open review or of the failure.
         steps: The state of each step and compensation, by name.
         results: Their results.
@@ -277,11 +276,10 @@ def _outcome_of_saga(saga: SagaState) -> Outcome:
     rows = {row.command_type.lower(): row for row in saga.members if row.kind is not CommandKind.GATE}
     reviews = [review for review in saga.reviews if review.closed_at_ms is None]
     state = "AWAITING_APPROVAL" if Blocker.AWAITING_APPROVAL in root.blocked_by else root.state.value
-    is_pivot_verified = any(row.effect_class is EffectClass.PIVOT and row.verified_at_ms for row in rows.values())
     return Outcome(
         command_id=root.command_id,
         state="NEEDS_REVIEW" if reviews and not root.is_terminal else state,
-        verified=is_pivot_verified and not is_partly_done(saga),
+        verified=any(row.effect_class is EffectClass.PIVOT and row.verified_at_ms for row in rows.values()),
         error=reviews[0].cause if reviews else root.error_code,
         steps={name: "RUNNING" if row.is_pending else row.state.value for name, row in rows.items()},
         results={name: Result.of(parse_receipt(row.receipt)) for name, row in rows.items() if row.receipt},

@@ -12,7 +12,7 @@ from execution.core._calls.batches import BATCH, is_batch, reported_progress, ru
 from execution.core._decisions.decide import StepDecision, StepState
 from execution.core._decisions.duplicates import is_duplicate_object
 from execution.core._decisions.outage import attempts_lost_to_outage, outage_s
-from execution.core._reviews.left_unknown import is_pivot_left_unknown
+from execution.core._left_unknown import is_pivot_left_unknown
 from execution.core._run_time import run_time_ms
 from execution.core.command import Approval, Attempt, Command, SagaState, parse_params, parse_receipt, receipt_json
 from execution.core.definition import Action, ApprovalGate, CheckGate, OnRefused, P, SagaDefinition, StepDefinition

@@ -20,7 +20,7 @@ from execution.core._decisions.batches import end_after_some_batches
 from execution.core._decisions.duplicates import removable_duplicates, removal_params
 from execution.core._decisions.recheck import recheck_finished_saga
 from execution.core._decisions.stale_gates import pivot_done
-from execution.core._reviews.left_unknown import is_pivot_left_unknown, steps_left_unknown
+from execution.core._left_unknown import is_pivot_left_unknown, steps_left_unknown
 from execution.core.command import Command, Review, SagaState, fast_replace
 from execution.core.definition import Action, SagaDefinition, StepDefinition
 from execution.core.events import FactType

@@ -12,8 +12,8 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.core._decisions.apply import RULED_ABSENT, action_of
+from execution.core._left_unknown import INCONCLUSIVE_READINGS as INCONCLUSIVE_READINGS
 from execution.core._plans.groups import RESTORED
-from execution.core._reviews.left_unknown import INCONCLUSIVE_READINGS as INCONCLUSIVE_READINGS
 from execution.core.command import Attempt, Command, Review, SagaState
 from execution.core.definition import SagaDefinition
 from execution.core.states import (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import Enum, auto
 
 from execution.core import nested
-from execution.core._reviews.left_unknown import abandoning_leaves_unknown
+from execution.core._left_unknown import abandoning_leaves_unknown
 from execution.core.command import Review, SagaState
 from execution.core.states import EffectClass, Phase, State
 

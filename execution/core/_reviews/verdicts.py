@@ -15,10 +15,10 @@ from execution.core import nested
 from execution.core._calls.readings import STATE_UNCLEAR, WRITE_NOT_SHOWN
 from execution.core._decisions.duplicates import must_keep_own_object, removable_duplicates
 from execution.core._decisions.restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED, STATE_NOT_RECORDED
+from execution.core._left_unknown import rules_out_and_rolls_back
 from execution.core._plans.groups import RESTORED
 from execution.core._principals import PERSON
 from execution.core._reviews.abandonment import Abandonment, abandonment_of
-from execution.core._reviews.left_unknown import rules_out_and_rolls_back
 from execution.core.command import Command, Review, SagaState
 from execution.core.follow_up import STEP_FAILED
 from execution.core.next_action import steps_to_compensate

@@ -201,7 +201,7 @@ async def test_half_of_a_transfer_says_what_is_done_and_what_is_not():
         waiting = await harness.status(outcome.command_id)
         await harness.rule(outcome.command_id, "abandon")
         ended = await harness.status(outcome.command_id)
-    assert (outcome.verified, waiting.verified, ended.verified, ended.done) == (False, False, False, True)
+    assert (waiting.verified, ended.verified, ended.done) == (False, False, True)
     for view in (waiting, ended):
         assert view.say_to_user.startswith("Order o1 is only partly done. Done: WITHDRAW. Not done: DEPOSIT.")
 
