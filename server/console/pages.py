@@ -165,6 +165,7 @@ async def command_page(visit: OperatorRequest) -> Response:
         visit,
         shown=shown,
         change=await change_shown(shown) if visit.active else None,
+        unseen_risks=await asyncio.to_thread(risks_of, shown) if shown and visit.active and view.approval.rule else [],
         calls=await calls_shown(shown) if visit.active else [],
         changes=await _diffs_of_edit(visit, shown) if shown and visit.active else {},
         cancellation=await visit.at.store.read(lambda conn: describe_cancellation(conn, saga.root)),

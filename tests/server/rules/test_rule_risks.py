@@ -47,9 +47,10 @@ async def test_a_rule_leaves_a_blind_write_to_a_person(desk, tracker):
 async def test_a_rule_still_approves_what_follows_from_the_pair(desk, tracker):
     desk.edit("bugs", "update_issue", pair=PAIR | {"action": "update", "part": True})
     assert (await add(desk, "--intent", "bugs")).code == 0
-    async with serving(desk, "--allow-rules") as agent:
+    async with serving(desk, "--allow-rules") as agent, operating(desk) as operator:
         tracker.set(read_result="Issue 1 is open")
         part = await agent.propose(*update(1, body="A part"))
         assert part["state"] == DONE, part["approval"].get("why_manual")
+        assert "despite these risks Remit cannot show which part" in text(await operator.command(part))
         tracker.set(failing_reads=9)
         assert (await agent.propose(*comment(2)))["state"] == DONE
