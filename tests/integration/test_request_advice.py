@@ -21,7 +21,8 @@ OTHER_CREDIT = change("UPDATE customer SET credit = credit + 7 WHERE id = 100")
 def server(tmp_path):
     """A server without undo. Its calls fail if they have `error`."""
     mail = tool("mail", {name: {"type": "string"} for name in ("to", "subject", "body")})
-    return Upstream(tmp_path / "server", tool("save"), tool("drop"), mail)
+    save = tool("save", {name: {"type": "string"} for name in ("text", "error")})
+    return Upstream(tmp_path / "server", save, tool("drop"), mail)
 
 
 @pytest.fixture
