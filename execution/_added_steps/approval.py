@@ -17,6 +17,7 @@ from _remit.error_codes import ErrorCode
 from execution._added_steps.outdated.article_state import final_values, load_notice, was_restored
 from execution._added_steps.outdated.live_post import read_live_post
 from execution._added_steps.preview import described_arguments, load_article_values, load_copy, plan_step
+from execution._added_steps.turn import unshown_by_article
 from execution._plans.approval import frozen_values, has_same_values
 from execution.admission._added_steps import step_proposer
 from execution.catalog import Catalog
@@ -218,7 +219,7 @@ def _reason_to_ask_again(leased: LeasedSaga, evidence: _Evidence) -> str | None:
         return "the article was changed while the step waited, and now has what the step sends again"
     if leased.saga.approvals:
         return "its own approval was withdrawn or has expired"
-    return None
+    return unshown_by_article(leased.saga)
 
 
 def _needs_resend(leased: LeasedSaga) -> bool:

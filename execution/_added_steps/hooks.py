@@ -11,11 +11,13 @@ from typing import Any
 from execution.catalog import CatalogEntry
 from execution.core._plans.groups import is_group, progress_of
 from execution.core.command import Approval, Command, DueSaga, SagaState, StepContext
+from execution.core.definition import CheckFinding, CheckGate
 from execution.core.follow_up import ADDED_STEPS, step_link_of
 from execution.core.next_action import Next
-from execution.core.outcomes import CannotTell, Refused
+from execution.core.outcomes import CannotTell, Receipt, Refused
 from execution.engine._hooks import ApprovalCheck, RecordRequest
 from execution.engine.leased_saga import Guard, LeasedSaga, WorkerContext
+from execution.ports import Ports
 from execution.proposal import Proposal
 from execution.store.errors import FenceRefused
 
@@ -73,6 +75,13 @@ class AddedSteps:
         from execution._added_steps.preview import preview_added_steps
 
         return await preview_added_steps(env, root, intent, context, source)
+
+    async def check(
+        self, leased: LeasedSaga, gate: CheckGate[Ports], context: StepContext
+    ) -> tuple[CheckFinding, ...] | Receipt | CannotTell:
+        from execution._added_steps.turn import check_at_turn
+
+        return await check_at_turn(leased, gate, context)
 
     async def run(self, leased: LeasedSaga) -> Next:
         from execution._added_steps.runner import run_added_steps

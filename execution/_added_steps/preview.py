@@ -102,7 +102,7 @@ async def _preview(
 async def _show_step(
     env: WorkerContext, root: Command, step: AddedStep, article: Mapping[str, Any], read_picture: ReadPicture
 ) -> ShownStep:
-    """Raises IntakeRefused if the step could not be proposed. If it uses a result, its checks must wait for that."""
+    """Raises IntakeRefused if the step could not be proposed."""
     intent = env.catalog.intents.get(step.intent)
     copy, losses = await _make_copy(env, step, article, read_picture)
     fitted = await env.store.hot(partial(load_copy, signed=copy)) if copy else {}
@@ -114,7 +114,7 @@ async def _show_step(
         arguments = arguments_before_results(env.catalog, step, article)
         known = [name for name, value in arguments.items() if _is_known(env.catalog, step, article, name, value)]
         check_known_arguments(intent, arguments | fitted, known)
-        problems = StepProblems()
+        problems = await _check_with_samples(env, root, step, intent, {ARTICLE: article, COPY: fitted})
     place = {"place": step.place}
     return ShownStep(
         **{each.name: getattr(step, each.name) for each in fields(AddedStep)},
@@ -127,7 +127,25 @@ async def _show_step(
         copy=copy,
         losses=[*losses, *problems.losses],
         doubts=problems.doubts,
+        risks=problems.risks,
+        baselines=problems.baselines,
     )
+
+
+async def _check_with_samples(
+    env: WorkerContext, root: Command, step: AddedStep, intent: CatalogEntry, scope: Mapping[str, Any]
+) -> StepProblems:
+    """Read what a step replaces, if it names that without the results that it uses.
+
+    A custom intent's checks are left out, because its author may not expect an argument that is only a sample.
+    """
+    if intent.grant not in env.catalog.servers:
+        return StepProblems()
+    try:
+        planned = await plan_step(env, root, step, {**scope, STEPS: _described_results(step)}, step_proposer(root))
+    except IntakeRefused:
+        return StepProblems()
+    return await check_step(env, root, planned, has_samples=True)
 
 
 async def _make_copy(
@@ -221,13 +239,17 @@ def described_arguments(catalog: Catalog, step: AddedStep, article: Mapping[str,
 
 def arguments_before_results(catalog: Catalog, step: AddedStep, article: Mapping[str, Any]) -> dict[str, Any]:
     """Return the arguments with a description in place of each earlier step's result. Raises IntakeRefused."""
+    return render_arguments(catalog, step, {ARTICLE: article, STEPS: _described_results(step)})
+
+
+def _described_results(step: AddedStep) -> dict[str, Any]:
     results: dict[str, Any] = {}
     for _, name, *path in (each for each in step.reads if each[0] == STEPS):
         table = results.setdefault(name, {})
         for member in path[:-1]:
             table = table.setdefault(member, {})
         table[path[-1]] = f"(the {'.'.join(path)} from the step {name})"
-    return render_arguments(catalog, step, {ARTICLE: article, STEPS: results})
+    return results
 
 
 def _with_descriptions(value: Any, described: Mapping[str, str]) -> Any:

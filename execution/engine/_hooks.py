@@ -16,11 +16,13 @@ from execution.catalog import CatalogEntry
 from execution.core._calls.readings import Readings
 from execution.core._plans.groups import link_of
 from execution.core.command import Approval, Command, Review, SagaState, StepContext
+from execution.core.definition import CheckFinding, CheckGate
 from execution.core.follow_up import step_link_of
 from execution.core.next_action import Next
-from execution.core.outcomes import CannotTell, Refused
+from execution.core.outcomes import CannotTell, Receipt, Refused
 from execution.core.unit_of_work import UnitOfWork
 from execution.policy._size_limits import CallSize
+from execution.ports import Ports
 from execution.proposal import Proposal
 from execution.store.errors import FenceRefused
 
@@ -86,6 +88,11 @@ class FollowUps(Protocol):
         /,
     ) -> dict[str, Any] | CannotTell:
         """Return what the approver signs about them. `source` is the subject, or the proposal of a call in a plan."""
+
+    async def check(
+        self, leased: LeasedSaga, gate: CheckGate[Ports], context: StepContext, /
+    ) -> tuple[CheckFinding, ...] | Receipt | CannotTell:
+        """Run a check of a follow-up, and compare its result with what that approver was shown."""
 
     async def run(self, leased: LeasedSaga, /) -> Next:
         """Start those that are due."""

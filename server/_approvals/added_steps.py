@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
+from execution.core._calls.risk_kinds import Risk, RiskKind, risks_of_kind
 from execution.core._plans.added_steps import Occasion, ShownStep, StepsPreview
 from execution.core._plans.step_copies import StepCopy
 from server._approvals.stored_wording import reworded_for_people
@@ -42,7 +43,7 @@ class StepsView:
     steps: list[StepView]
     left_out: list[str]
     has_final_step: bool
-    risks: list[str]
+    risks: list[Risk]
 
 
 def steps_view(signed: Mapping[str, Any], *, is_run: bool = False) -> StepsView | None:
@@ -52,12 +53,14 @@ def steps_view(signed: Mapping[str, Any], *, is_run: bool = False) -> StepsView 
         return None
     heading = "Sent after your approval" if is_run else _HEADINGS.get(preview.occasion, "Sent afterwards")
     left_out = [reworded_for_people(f"{name} is not sent, because {why}.") for name, why in preview.left_out.items()]
-    problems = [f"{step.name}: {sentence}" for step in preview.steps for sentence in (*step.losses, *step.doubts)]
+    risks = risks_of_kind(RiskKind.STEP_PROBLEM, left_out)
+    for step in preview.steps:
+        risks += [replace(risk, text=f"{step.name}: {risk.text}") for risk in _risks_of(step)]
     return StepsView(
         heading=heading if preview.steps else _NOTHING_SENT,
         steps=[_step_view(step) for step in preview.steps],
         left_out=left_out,
-        risks=[] if preview.was_never_public else [*left_out, *problems],
+        risks=[] if preview.was_never_public else risks,
         has_final_step=not all(step.is_harmless for step in preview.steps),
     )
 
@@ -74,13 +77,24 @@ def steps_of_calls(signed: Mapping[int, Mapping[str, Any]]) -> StepsView | None:
             listed.copies.extend(step.copies)
             rows = [(f"call {position}, {name}", value) for name, value in step.sends]
             listed.sends.extend(rows or [(f"call {position}", "no arguments")])
+    risks = []
+    for position, view in views.items():
+        risks += [replace(risk, text=f"Call {position}: {risk.text}") for risk in view.risks]
     return StepsView(
         heading="Sent after the plan, for each change that stays" if steps else _NOTHING_SENT,
         steps=list(steps.values()),
         left_out=[f"Call {position}: {sentence}" for position, view in views.items() for sentence in view.left_out],
-        risks=[f"Call {position}: {sentence}" for position, view in views.items() for sentence in view.risks],
+        risks=risks,
         has_final_step=any(view.has_final_step for view in views.values()),
     )
+
+
+def _risks_of(step: ShownStep) -> list[Risk]:
+    """A list may offer an article only if it could offer each of its steps alone."""
+    risks = [Risk(RiskKind(code), text) for code, text in step.risks]
+    said = {risk.text for risk in risks}
+    problems = (text for text in (*step.losses, *step.doubts) if text not in said)
+    return [*risks, *risks_of_kind(RiskKind.STEP_PROBLEM, problems)]
 
 
 def _step_view(step: ShownStep) -> StepView:

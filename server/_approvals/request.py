@@ -392,7 +392,7 @@ class RequestScreen:
         added = self.added_steps()
         if added is None:
             return []
-        risks = risks_of_kind(RiskKind.STEP_PROBLEM, added.risks)
+        risks = list(added.risks)
         if added.has_final_step:
             risks.append(Risk(RiskKind.FINAL_STEP, "One of its steps cannot be recalled."))
         return risks

@@ -50,7 +50,10 @@ def compare(ctx: Context[Any, Any], current: object, proposed: object, *, unread
         >>> Check("file_changed", lambda ctx: compare(ctx, ctx.client.read(ctx.args.path), ctx.args.text))
     """
     from execution.api._previews.lossy_writes import lost_text_fields, refuse_cut_text  # only workers get here
+    from execution.core._stale_reads.replacements import report_comparison
 
+    if not unreadable:
+        report_comparison(current, proposed)
     before = _as_diffable_text(current)
     reading = Reading.unreadable() if unreadable else Reading.decoded(current if isinstance(current, str) else None)
     reading = reading if reading.missing else Reading.of(before)

@@ -93,6 +93,8 @@ HELD_AS_STALE_FIELD: Final = "remit_stale_held"
 """Marks such a write on a system that refuses stale writes. No rule approves."""
 BASED_ON_FIELD: Final = "remit_based_on"
 """Marks a write that names its reads. It does not follow its agent's earlier calls."""
+UNSHOWN_FIELD: Final = "remit_unshown"
+"""For an added step, a clause on the loss or edit that its article's page did not show. A person is asked."""
 LOCATION_CHECK: Final = "location_changed"
 """The check whose result has the `url` at which a wrapped call acts."""
 _ANNOUNCES_LOSS: Final = re.compile("lost for good|Remit does not save")
@@ -159,6 +161,9 @@ class PreviewData:
     # In a plan
     follows_earlier_calls: bool | None = _stored_as(FOLLOWS_FIELD)
     is_unseen: bool | None = _stored_as(UNSEEN_FIELD)
+
+    # In an added step
+    unshown: str | None = _stored_as(UNSHOWN_FIELD)
 
     # From a pair
     guard_terms: Mapping[str, Any] | None = _stored_as(GUARD_FIELD)

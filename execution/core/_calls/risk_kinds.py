@@ -207,6 +207,11 @@ _GRAVITY_IN_PLAN: Final = {
 }
 """The title of a single call says what it does, but in a plan it is one of many. Without an undo, it ends rollback."""
 
+NOT_IN_STEPS: Final = frozenset({RiskKind.DOUBT, RiskKind.DECLARED_FINAL, RiskKind.UNDECLARED})
+"""These follow from the tool and the templates that an operator has chosen, so every article would have them."""
+OF_REPLACED_VALUES: Final = frozenset({RiskKind.LOST_VALUE, RiskKind.CAUTION, RiskKind.EXCEPTION})
+"""A step does not have these if it replaces only what steps have written, as in a file for the latest article."""
+
 SIGNED_IN_ARTICLES: Final = {
     "earlier_copies": RiskKind.MAYBE_SENT,
     "visibility_change": RiskKind.VISIBILITY_CHANGE,

@@ -74,6 +74,8 @@ class ShownStep(AddedStep):
     definition, policy_hash: the version of the intent and the hash of its settings. With others, it asks again.
     copy: a `StepCopy` as JSON, if its intent has limits. losses: a sentence for each thing that will not arrive.
     doubts: a sentence for a check that failed or could not run, and that may pass by the step's turn.
+    risks: the code and the text of each risk that its checks found.
+    baselines: a `Baseline` as JSON for each check that passed. Releases up to 0.11.0 stored none, which is None.
     """
 
     summary: str
@@ -85,6 +87,8 @@ class ShownStep(AddedStep):
     copy: Mapping[str, Any] = field(default_factory=dict)
     losses: Sequence[str] = ()
     doubts: Sequence[str] = ()
+    risks: Sequence[Sequence[str]] = ()
+    baselines: Mapping[str, Mapping[str, Any]] | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -95,8 +95,17 @@ def reversed_changes(changes: Mapping[str, ValueChange]) -> dict[str, ValueChang
 
 def explains_difference(value: ReplacedValue, shown: Any, writes: Iterable[OwnWrite]) -> bool | None:
     """Whether these writes, newest first, lead from the shown value to the present one. None if older ones might."""
+    return explains_digest(value, _digest(shown), writes)
+
+
+def has_digest(value: ReplacedValue, digest: str | None) -> bool:
+    """Whether the present value is the one with this digest."""
+    return _digest(value.before) == digest
+
+
+def explains_digest(value: ReplacedValue, shown_digest: str | None, writes: Iterable[OwnWrite]) -> bool | None:
+    """Like `explains_difference`. Without a digest, the writes must lead back to one that supplied the value."""
     key = key_of(value.object, value.field)
-    shown_digest = _digest(shown)
     digest = _digest(value.before)
     is_present = True
     for write in writes:

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import cached_property
-from json import loads
+from json import dumps, loads
 from typing import Any, ClassVar, Final, Literal
 
 
@@ -99,18 +99,48 @@ class Replacements:
 
 
 _REPORTED: Final = ContextVar[list[Replacements] | None]("replacements", default=None)
+_IS_FOR_STEP: Final = ContextVar[bool]("replacements_of_step", default=False)
 
 
 @contextmanager
-def collecting_replacements() -> Iterator[list[Replacements]]:
-    """Yield a list that gets what the check which runs inside it reports."""
+def collecting_replacements(*, is_for_step: bool = False) -> Iterator[list[Replacements]]:
+    """Yield a list that gets what the check which runs inside it reports. The last report is the most exact."""
     reported: list[Replacements] = []
     previous = _REPORTED.get()
+    was_for_step = _IS_FOR_STEP.get()
     _REPORTED.set(reported)
+    _IS_FOR_STEP.set(is_for_step)
     try:
         yield reported
     finally:
         _REPORTED.set(previous)  # a token would fail if another context closes the coroutine
+        _IS_FOR_STEP.set(was_for_step)
+
+
+def is_step_checked() -> bool:
+    """Whether the check is that of an added step. Its values are compared even if no agent can read its system."""
+    return _IS_FOR_STEP.get()
+
+
+def report_comparison(current: Any, proposed: Any) -> None:
+    """Report the two sides of an added step's diff, unless its check has described the values itself."""
+    reported = _REPORTED.get()
+    if reported is None or reported or not is_step_checked():
+        return
+    if isinstance(current, dict) and isinstance(proposed, dict):
+        # The other fields may change by themselves.
+        values = [_compared_value(str(field), current.get(field), sent) for field, sent in proposed.items()]
+    else:
+        values = [_compared_value("", current, proposed)]
+    reported.append(Replacements(values=values, name=lambda value: value.field or "the value"))
+
+
+def _compared_value(field: str, before: Any, after: Any) -> ReplacedValue:
+    is_extended = isinstance(before, str) and isinstance(after, str) and before in after
+    how: Literal["sets", "edits"] = "edits" if before and is_extended else "sets"
+    # An intent's values need not be JSON.
+    before, after = loads(dumps([before, after], default=str))
+    return ReplacedValue(object="", field=field, before=before, after=after, how=how, is_new=before is None)
 
 
 def report_replacements(describe: Callable[[], Replacements | None]) -> None:

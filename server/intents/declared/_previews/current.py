@@ -121,9 +121,10 @@ def _report_current_value(
     ctx: DeclaredContext,
     sides: tuple[Reading, Any],
 ) -> None:
-    if not reads:
+    from execution.core._stale_reads.replacements import is_step_checked, report_replacements  # only workers get here
+
+    if not reads and not is_step_checked():
         return
-    from execution.core._stale_reads.replacements import report_replacements  # only workers get here
     from server.intents.declared._previews.replacements import CurrentValue
 
     reading, proposed = sides
