@@ -140,7 +140,7 @@ async def load_pending_approval(at: Installation, command_id: str, *, cache: obj
 
     def read_journal(conn: Connection) -> RequestScreen:
         screen = _with_advice(at, conn, _read_pending(at, conn, command_id), None)
-        return with_recent_calls(at, conn, screen)
+        return with_recent_calls(at, conn, _with_risks_of_edits(at, conn, screen))
 
     async with explain_refusals():
         return await at.store.read(PrefetchingWork(read_journal, prefetch, reads_more=True))
@@ -241,6 +241,15 @@ def _concerns_copies(at: Installation, screen: RequestScreen) -> bool:
     if step_link_of(root) or is_step_run(root) or screen.action == "withdraw":
         return True
     return bool(at.catalog.added_steps.by_site) and (root.object_kind == ARTICLE or is_group(root))
+
+
+def _with_risks_of_edits(at: Installation, conn: Connection, screen: RequestScreen) -> RequestScreen:
+    """No list offers a plan, so only its own page needs these comparisons."""
+    if not isinstance(screen, PlanApprovalScreen) or not screen.post_edits():
+        return screen
+    from server._approvals.planned_edits import risks_of_edits
+
+    return replace(screen, unsigned_risks=(*screen.unsigned_risks, *risks_of_edits(at, conn, screen)))
 
 
 def _missing_arguments_error(command_id: str) -> CommandFailed:

@@ -32,6 +32,7 @@ from execution.sagas.publishing._content.content import plain_text
 from execution.sagas.publishing._edits.alt_text import alt_text_fields
 from execution.sagas.publishing._edits.categories import preview_categories
 from execution.sagas.publishing._edits.parts import is_part_edit, part_findings
+from execution.sagas.publishing._edits.site_notices import preview_links_and_tags
 from execution.sagas.publishing._edits.undone_posts import (
     describe_edited_fields,
     project_undo,
@@ -84,7 +85,7 @@ async def _read_ahead(ports: Ports, calls: Sequence[Mapping[str, Any]]) -> None:
         await site.read_ahead([each["post_id"] for each in alike if str(each.get("post_id")).isdecimal()])
 
 
-def _frozen_text(proposal: Proposal, frozen: Mapping[str, Any]) -> str | None:
+def frozen_text(proposal: Proposal, frozen: Mapping[str, Any]) -> str | None:
     """Return the edit's text, or None if it is not the one that was frozen.
 
     Plans of 0.11.0 and earlier kept only its hash, so their text is rendered again and can differ.
@@ -104,7 +105,7 @@ async def _preview(
     ports: Ports, proposal: Proposal, frozen: Mapping[str, Any], now_ms: int
 ) -> CallPreview | CannotTell:
     params, base = PublishParams.of(frozen), LivePost.from_json(proposal.base or {})
-    content = await asyncio.to_thread(_frozen_text, proposal, frozen)
+    content = await asyncio.to_thread(frozen_text, proposal, frozen)
     if content is None:
         finding = CheckFinding(code=NOT_REPRODUCIBLE, where="content", detail=NOT_REPRODUCIBLE_MESSAGE)
         return CallPreview(findings=(finding,))
@@ -127,9 +128,11 @@ async def _preview(
         if isinstance(findings, CannotTell):
             return findings
         if not findings:
-            categories = await preview_categories(for_post_type(ports.wordpress[params.site], frozen), params)
-            findings = categories.findings
-            notes += categories.warnings
+            site = for_post_type(ports.wordpress[params.site], frozen)
+            categories = await preview_categories(site, params)
+            others = await preview_links_and_tags(site, params, base)
+            findings = (*categories.findings, *others.findings)
+            notes += (*categories.warnings, *others.warnings)
     if params.undoes and not findings:
         project_undo(proposal, params, post)
     diff = unified_diff(base.content, content, ("live", "proposed"), whole=True) if content != base.content else []
@@ -246,5 +249,5 @@ EDITS_IN_GROUPS: Final = GroupSupport(
     name_of=_post_name,
     # These follow from the content, which is compared. A plan that was signed with fewer still covers its calls.
     settled_at_turn=("text_notes", "warnings", "hidden", "site_links"),
-    is_reproducible=lambda proposal, frozen: _frozen_text(proposal, frozen) is not None,
+    is_reproducible=lambda proposal, frozen: frozen_text(proposal, frozen) is not None,
 )

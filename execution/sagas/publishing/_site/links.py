@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any, Final
 from urllib.parse import unquote, urlsplit
@@ -11,7 +12,7 @@ from _remit.error_codes import ErrorCode
 from execution.core.command import StepContext
 from execution.core.definition import CheckGate
 from execution.core.outcomes import CannotTell, Receipt
-from execution.ports import Ports
+from execution.ports import Ports, WordPress
 from execution.sagas.publishing._site.target import site_of
 from execution.sagas.publishing.params import DRAFT
 from execution.text._articles.notices import notice_listing
@@ -35,11 +36,17 @@ def site_links(html: str, base_html: str, site_url: str, slug: str) -> tuple[str
 
 
 async def _check_site_links(ports: Ports, context: StepContext) -> Receipt:
-    codes = dict.fromkeys(context.params["site_links"], "unchecked")
+    warning = await link_warning(site_of(ports, context), context.params["site_links"])
+    return Receipt(resource_id="links", data={"warning": warning})
+
+
+async def link_warning(site: WordPress, urls: Sequence[str]) -> str:
+    """Name the links that the site does not serve or that could not be checked. It is empty if there are none."""
+    codes = dict.fromkeys(urls, "unchecked")
     with suppress(TimeoutError):
         async with asyncio.timeout(WITHIN_S):
             for url in codes:
-                page = await site_of(ports, context).public_page(url=url)
+                page = await site.public_page(url=url)
                 codes[url] = page.code if isinstance(page, CannotTell) else ""
     paths = {unquote("/" + url.split("/", 3)[3]): code for url, code in codes.items() if code not in _SERVED}
     missing = [path for path, code in paths.items() if code in _MISSING]
@@ -48,7 +55,7 @@ async def _check_site_links(ports: Ports, context: StepContext) -> Receipt:
         *notice_listing(missing, "relative_link", "The site has no page at these relative links: {}. Correct them."),
         *notice_listing(unchecked, "relative_link", "These relative links could not be checked on the site: {}."),
     )
-    return Receipt(resource_id="links", data={"warning": " ".join(notice.message for notice in notices)})
+    return " ".join(notice.message for notice in notices)
 
 
 def gate_warnings(context: StepContext) -> dict[str, Any]:

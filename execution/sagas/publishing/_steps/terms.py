@@ -72,15 +72,24 @@ async def _check_terms(ports: Ports, context: StepContext) -> tuple[CheckFinding
     if isinstance(categories, CannotTell):
         return categories
     created, findings = categories
-    tags = await site_of(ports, context).terms.find("tags", params.tags)
+    tags = await check_tags(site_of(ports, context).terms, params)
     if isinstance(tags, CannotTell):
         return tags
-    new = [position for position, tag in enumerate(tags) if tag.term_id is None]
-    findings += filter(None, (_tag_finding(params.tags[position], params) for position in new))
+    new, tag_findings = tags
+    findings += tag_findings
     data = {"new_tags": ",".join(map(str, new)), VERSION_SET_BY: ATTACH_TAGS if new else None}
     if created:
         data[NEW_CATEGORIES] = canonical(list(map(asdict, created)))
     return tuple(findings) or Receipt(resource_id="terms", data=data)
+
+
+async def check_tags(terms: SiteTerms, params: PublishParams) -> tuple[list[int], list[CheckFinding]] | CannotTell:
+    """Return the positions of the tags that the site lacks, and why any of them cannot be created."""
+    tags = await terms.find("tags", params.tags)
+    if isinstance(tags, CannotTell):
+        return tags
+    new = [position for position, tag in enumerate(tags) if tag.term_id is None]
+    return new, list(filter(None, (_tag_finding(params.tags[position], params) for position in new)))
 
 
 async def check_categories(

@@ -1,0 +1,97 @@
+"""Gives each edit in a plan the risks that follow from comparing it with its post, as its own page would."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from html import unescape
+from typing import Any, Final
+
+from capabilities.details import GrantAction
+from execution.admission._groups import StoredCall
+from execution.core._calls.risk_kinds import Risk, RiskKind, risks_of_kind
+from execution.core._plans.groups import calls_of_steps
+from execution.core.events import canonical
+from execution.core.identity import ARTICLE, workflow_id
+from execution.ports._live_post import LivePost
+from execution.sagas.publishing._content.pictures import library_label
+from execution.sagas.publishing._edits.calls import frozen_text
+from execution.sagas.publishing._edits.parts import is_part_edit
+from execution.sagas.publishing.params import PublishParams
+from execution.store._commands.groups import load_documents
+from execution.store.connection import Connection
+from server._approvals.request import ApprovalScreen, LiveArticle, RequestScreen
+from server._approvals.reverted_changes import reverted_changes
+from server.installation import Installation
+
+_SHOWN_OTHERWISE: Final = frozenset({RiskKind.CLAIM, RiskKind.RATING, RiskKind.WHITESPACE})
+"""The signed preview of a call has the first two, and a plan's diffs collapse no whitespace."""
+
+
+def risks_of_edits(at: Installation, conn: Connection, plan: RequestScreen) -> list[Risk]:
+    """Return those risks, each with the position of its call."""
+    calls = calls_of_steps(plan.subject["calls"], plan.subject["steps"])
+    edits = {position: call for position, call in enumerate(calls, 1) if call["intent"] == GrantAction.PUBLISH.action}
+    documents = load_documents(conn, [call["sha256"] for call in edits.values()])
+    risks = []
+    for position, entry in edits.items():
+        call = StoredCall.of(documents[entry["sha256"]])
+        screen = _own_screen(at, plan, call)
+        if screen is None:
+            continue
+        found = [risk for risk in screen.risks() if risk.kind not in _SHOWN_OTHERWISE]
+        if not call.params.get("undoes"):
+            found += risks_of_kind(RiskKind.REVERTED, reverted_changes(at, conn, screen))
+        risks += [replace(risk, call=position) for risk in found]
+    return risks
+
+
+def _own_screen(at: Installation, plan: RequestScreen, call: StoredCall) -> ApprovalScreen | None:
+    """Return the screen that the edit would have alone, without what only its draft can tell. It is never shown."""
+    intent = at.catalog.intents.get(call.proposal.intent)
+    if intent is None or is_part_edit(call.params):
+        return None
+    content = frozen_text(call.proposal, call.params)
+    if content is None:  # the plan cannot run, and its notes say so
+        return None
+    params = PublishParams.of(call.params)
+    base = LivePost.from_json(call.proposal.base or {})
+    written = {name.replace("featured_media", "featured_image") for name in params.named}
+    replaced = {name: value for name, value in _fields_of_post(base).items() if name in written}
+    subject = {**_fields_of_edit(params), "edits": list(params.named), "replaces": replaced}
+
+    site, object_id = call.proposal.site, call.proposal.object_id
+    root = replace(
+        plan.saga.root,
+        site=site,
+        object_kind=ARTICLE,
+        object_id=object_id,
+        workflow_id=workflow_id(plan.saga.root.tenant, ARTICLE, site, object_id),
+        command_type=intent.definition.name,
+        definition_version=intent.definition.version,
+        params=canonical({"plan": call.params}),
+    )
+    live = LiveArticle(fields=replaced, content=base.content)
+    saga = replace(plan.saga, root=root)
+    return ApprovalScreen(approval=plan.approval, subject=subject, proposed=content, live=live, saga=saga)
+
+
+def _fields_of_post(post: LivePost) -> dict[str, Any]:
+    return {
+        "title": unescape(post.title),
+        "excerpt": unescape(post.excerpt),
+        "meta_description": post.meta_description,
+        "categories": list(post.categories),
+        "tags": list(post.tags),
+        "featured_image": library_label(post.featured_media),
+    }
+
+
+def _fields_of_edit(params: PublishParams) -> dict[str, Any]:
+    return {
+        "title": params.title,
+        "excerpt": params.excerpt,
+        "meta_description": params.meta_description,
+        "categories": list(params.categories),
+        "tags": list(params.tags),
+        "featured_image": params.featured_image,
+    }
