@@ -6,11 +6,11 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
 from execution.core._principals import PERSON
-from execution.policy.fence import command_scopes
 from execution.policy.restrictions import COPIED_OR_RESTORED
 from execution.store._access import authority
 from execution.store._access.authority import FROZEN_ALL, Restriction, RestrictionKind
 from execution.text.timestamps import format_timestamp
+from server._access.freeze_scopes import blocking_scopes
 
 if TYPE_CHECKING:
     from execution.core.command import SagaState
@@ -34,7 +34,7 @@ async def restrictions_blocking(at: Installation, saga: SagaState) -> tuple[Rest
     """Return the holds and freezes that block any step of this command."""
     if saga.root.is_terminal:
         return ()
-    scopes = {scope for row in saga.members for scope in command_scopes(saga.root, row.target_system)}
+    scopes = blocking_scopes(at, saga)
     found = await at.store.read(authority.restrictions)
     return tuple(each for each in found if each.kind is RestrictionKind.FREEZE and each.scope in scopes)
 

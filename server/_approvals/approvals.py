@@ -50,6 +50,7 @@ from execution.views._kept_drafts import earlier_kept_drafts
 from execution.views._plans.groups import load_group
 from execution.views.deadline import approve_by_ms
 from execution.views.status import approval_view
+from server._access.freeze_scopes import freeze_windows
 from server._access.operation_errors import explain_refusals
 from server._approvals.blockers import blockers_of, read_authorization_problem
 from server._approvals.draft_check import read_draft_notice, refuse_if_draft_blocks
@@ -102,10 +103,7 @@ __all__ = [
 def freeze_delay(at: Installation, shown: RequestScreen) -> str | None:
     """Return the end of the freeze window that would delay the command if it were approved now."""
     root = shown.saga.root
-    definition = at.catalog.find_or_newest(root.command_type, root.definition_version)
-    if definition is None:
-        return None
-    windows = at.engine.windows.before_pivot(definition, root.site)
+    windows = freeze_windows(at, shown.saga)
     earliest_run_ms = max(at.clock.now_ms(), root.not_before_ms or 0)
     freeze = windows.active_freeze(earliest_run_ms)
     return freeze.until_local if freeze else None

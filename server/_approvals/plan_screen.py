@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from dataclasses import asdict, dataclass, replace
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import asdict, dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from capabilities.details import GrantAction
@@ -18,6 +18,7 @@ from server._approvals.argument_layout import ArgumentBlock, argument_blocks, ch
 from server._approvals.pictures import ShownPicture, picture_of_call
 from server._approvals.plan_summary import PlanSummary, risks_in_plan, summarize_plan
 from server._approvals.request import CustomApprovalScreen, _exact_rows, by_heading
+from server._approvals.unknown_outcomes import unknown_outcome_risks
 
 if TYPE_CHECKING:
     from server._approvals.added_steps import StepsView
@@ -36,6 +37,8 @@ class PlanApprovalScreen(CustomApprovalScreen):
     """The request of a plan."""
 
     group: GroupView
+    positions_of_recent: Mapping[str, int] = field(default_factory=dict)
+    """By the ID of each of the `recent` calls, the call of the plan that has the same tool."""
 
     @property
     def slug(self) -> str:
@@ -147,6 +150,7 @@ class PlanApprovalScreen(CustomApprovalScreen):
                 text = f"Call {call.position} {_undo_limit(call)}. Once it has run, a failure undoes nothing."
                 risks.append(Risk(RiskKind.PIVOT, text))
         risks += risks_of_kind(RiskKind.SAME_VALUES, [self.same_values])
+        risks += unknown_outcome_risks(self.recent, self.positions_of_recent)
         for call in calls:
             risks += risks_in_plan(call)
         return risks

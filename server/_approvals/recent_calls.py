@@ -12,7 +12,9 @@ from execution.core.command import Command
 from execution.store._batches.lockstep import read_each
 from execution.store._commands import registry
 from execution.store.connection import Connection
+from server._approvals.plan_screen import PlanApprovalScreen
 from server._approvals.request import RequestScreen
+from server._approvals.unknown_outcomes import may_have_taken_effect
 from server.installation import Installation
 
 RECENT_CALLS_MAX: Final = 5
@@ -23,7 +25,9 @@ _Tool = tuple[str, str, str]
 
 
 def with_recent_calls(at: Installation, conn: Connection, screen: RequestScreen) -> RequestScreen:
-    """Return the screen with its `recent`, if it shows a single call."""
+    """Return the screen with its `recent`. Those of a plan are only the calls with an unknown outcome."""
+    if isinstance(screen, PlanApprovalScreen):
+        return _with_unknown_calls(at, conn, screen)
     if not _is_single_call(screen):
         return screen
     call = screen.saga.root
@@ -44,6 +48,24 @@ def each_with_recent_calls(at: Installation, conn: Connection, screens: Sequence
         return replace(screen, recent=tuple(views[other.command_id] for other in others))
 
     return [with_own(screen) for screen in screens]
+
+
+def _with_unknown_calls(at: Installation, conn: Connection, plan: PlanApprovalScreen) -> PlanApprovalScreen:
+    """An earlier call belongs to the first of the plan's calls that has its tool."""
+    positions: dict[tuple[str, str], int] = {}
+    for call in plan.group.calls:
+        intent = at.catalog.intents.get(call.intent)
+        if intent is not None and intent.in_group is None:  # an edit is tied to a version of its post
+            positions.setdefault((intent.definition.name, call.site), call.position)
+    recent = []
+    by_command = {}
+    for (command_type, site), position in positions.items():
+        alone = replace(plan.saga.root, command_type=command_type, site=site)
+        others = _others_among(_latest_of_tool(conn, alone), alone)
+        for view in filter(may_have_taken_effect, read_each(conn, others, at.status.read_listed_view)):
+            recent.append(view)
+            by_command[view.command_id] = position
+    return replace(plan, recent=tuple(recent), positions_of_recent=by_command)
 
 
 def _is_single_call(screen: RequestScreen) -> bool:

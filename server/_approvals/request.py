@@ -24,7 +24,6 @@ from execution.core._plans.groups import Reversibility
 from execution.core._plans.same_finding import has_only_own_fields
 from execution.core.command import Approval, SagaState
 from execution.core.follow_up import ADDED_STEPS, STEP_NOTICE, is_step_run
-from execution.core.states import State
 from execution.engine.gates import approval_subject
 from execution.proposal import CommandView
 from execution.text._lost_text import describe_large_loss
@@ -36,6 +35,7 @@ from server._approvals.html_text import readable_lines
 from server._approvals.lookalikes import lookalike_warnings
 from server._approvals.pictures import ShownPicture, featured_among, shown_pictures
 from server._approvals.stored_wording import is_claim_warning, reworded_for_people
+from server._approvals.unknown_outcomes import unknown_outcome_risks
 from server.agent_api.results import format_time
 
 if TYPE_CHECKING:
@@ -798,10 +798,7 @@ class CustomApprovalScreen(RequestScreen):
             yield Risk(RiskKind.REPEAT, f"Every step runs again, even if it succeeded in {earlier}.")
         if self.same_values:
             yield Risk(RiskKind.SAME_VALUES, self.same_values)
-        for each in self.recent:
-            if not each.done and each.state != State.RUNNING and each.answers.executed == "unknown":
-                text = f"{each.command_id} may have taken effect. Check that this is not a retry of it."
-                yield Risk(RiskKind.EARLIER_UNKNOWN, text)
+        yield from unknown_outcome_risks(self.recent)
 
 
 def argument_risks(signed: Mapping[str, Any], shown: Mapping[str, Any]) -> list[Risk]:

@@ -11,6 +11,7 @@ from execution.core.command import SagaState
 from execution.core.follow_up import is_step_run
 from execution.text._phrases import Timestamp, phrase
 from execution.text.timestamps import InvalidTimestamp, format_timestamp, parse_instant
+from server._access.freeze_scopes import freeze_windows
 from server._approvals.request import RequestScreen
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
@@ -48,10 +49,7 @@ def check_run_time(installation: Installation, screen: RequestScreen, run_at_ms:
     latest_ms = min(screen.deadline_ms, root.deadline_at_ms or screen.deadline_ms) - _START_MARGIN_MS
     if run_at_ms > latest_ms:
         raise _refusal(f"the proposal expires before that time. Choose one up to {format_timestamp(latest_ms)}")
-    definition = installation.catalog.find_or_newest(root.command_type, root.definition_version)
-    if definition is None:
-        return
-    if freeze := installation.engine.windows.before_pivot(definition, root.site).active_freeze(run_at_ms):
+    if freeze := freeze_windows(installation, screen.saga).active_freeze(run_at_ms):
         raise _refusal(f"that time is in a freeze window, which ends at {freeze.until_local}")
 
 

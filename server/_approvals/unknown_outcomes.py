@@ -1,0 +1,23 @@
+"""Warns that a call, alone or in a plan, may be a reworded retry of one whose outcome is unknown."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from execution.core._calls.risk_kinds import Risk, RiskKind
+from execution.core.states import State
+from execution.proposal import CommandView
+
+
+def may_have_taken_effect(call: CommandView) -> bool:
+    """A call that is being sent just now does not count."""
+    return not call.done and call.state != State.RUNNING and call.answers.executed == "unknown"
+
+
+def unknown_outcome_risks(recent: Iterable[CommandView], positions: Mapping[str, int] | None = None) -> list[Risk]:
+    """`positions` has, by the ID of a recent call, the call of a plan that may repeat it."""
+    risks = []
+    for call in filter(may_have_taken_effect, recent):
+        text = f"{call.command_id} may have taken effect. Check that this is not a retry of it."
+        risks.append(Risk(RiskKind.EARLIER_UNKNOWN, text, call=(positions or {}).get(call.command_id)))
+    return risks
