@@ -19,6 +19,7 @@ _HEADINGS: Final[Mapping[str, str]] = {
     Occasion.WITHDRAWAL: "Sent after the withdrawal",
 }
 _SENTENCE_END: Final = re.compile(r"(?<=\w\w\.) (?=[A-Z])")
+_KINDS: Final = {kind.value: kind for kind in RiskKind}
 _NOTHING_SENT: Final = "Nothing is sent afterwards"
 
 
@@ -91,7 +92,7 @@ def steps_of_calls(signed: Mapping[int, Mapping[str, Any]]) -> StepsView | None:
 
 def _risks_of(step: ShownStep) -> list[Risk]:
     """A list may offer an article only if it could offer each of its steps alone."""
-    risks = [Risk(RiskKind(code), text) for code, text in step.risks]
+    risks = [Risk(_KINDS.get(code, RiskKind.WARNING), text) for code, text in step.risks]
     said = {risk.text for risk in risks}
     problems = (text for text in (*step.losses, *step.doubts) if text not in said)
     return [*risks, *risks_of_kind(RiskKind.STEP_PROBLEM, problems)]

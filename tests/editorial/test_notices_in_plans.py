@@ -41,6 +41,7 @@ async def test_each_edit_of_a_plan_has_its_own_notices(chain):
     plain = [await chain.post(content="<p>On 3 May.</p>") for _ in range(3)]
     ordinary = [await edit_of(chain, each, replacements=[{"old": "3 May", "new": "4 May"}]) for each in plain]
     risky = await edit_of(chain, post, title="Plum jma", tags=["Preserves"], content="On [3 May](/no-such-page/).")
+    risky["clear"] = ["structured_data"]
 
     alone = await chain.room.propose(**risky)
     shown = " ".join(text for _, text in await texts_of(chain, alone))

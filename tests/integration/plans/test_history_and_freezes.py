@@ -31,7 +31,13 @@ async def screens(desk, status):
 
 
 async def approve(desk, status, *options):
-    return await desk.asks("approve", status["command_id"], "--hash", status["approval"]["content_hash"], *options)
+    signed = (
+        "--hash",
+        status["approval"]["content_hash"],
+        "--operator-key",
+        str(next(desk.home.glob("operators/*.pem"))),
+    )
+    return await desk.asks("approve", status["command_id"], *signed, *options)
 
 
 async def test_an_earlier_call_that_may_have_taken_effect_is_named(desk, notes):
@@ -39,8 +45,7 @@ async def test_an_earlier_call_that_may_have_taken_effect_is_named(desk, notes):
         plan = await agent.plan(*CALLS)
         assert all("may have taken effect" not in screen for screen in await screens(desk, plan))
         lost = await agent.propose("notes_comment", {"text": "Fixed", "error": "timeout"})
-        await approve(desk, lost)
-        assert (await agent.settled(lost))["answers"]["executed"] == "unknown"
+        assert (await agent.approve(lost))["answers"]["executed"] == "unknown"
     for screen in await screens(desk, plan):
         assert f"Call 2: {lost['command_id']} may have taken effect." in screen
 

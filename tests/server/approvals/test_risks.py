@@ -13,7 +13,8 @@ from rich.console import Console
 from execution._plans.preview import Preview
 from execution.catalog import UndoOutlook
 from execution.core._calls.call_risks import why_no_rule_approves
-from execution.core._calls.risk_kinds import ByRule, Lists, Refusal, RiskKind
+from execution.core._calls.risk_kinds import NOT_IN_STEPS, ByRule, Lists, Refusal, RiskKind
+from execution.core._plans.step_baselines import StepFinding
 from execution.core.command import receipt_json
 from execution.core.outcomes import Receipt
 from execution.policy._draft_rules import draft_needs_person
@@ -34,6 +35,7 @@ from tests.server.approvals.risk_examples import (
     UNDO_IN_PLAN,
     ArticleExample,
     CallExample,
+    with_step,
 )
 from tests.server.console.visitor import text
 from tests.server.people.conftest import rename, running_team
@@ -206,4 +208,30 @@ async def test_the_risks_of_articles_and_their_steps_reach_every_entrance(world,
                 screen = await entrances.screen(command_id)
                 faults[kind] = await entrances.faults(command_id, kind, example)
                 faults[kind] += faults_of_rule(kind, draft_needs_person(screen.saga, screen.subject))
+    assert {kind: found for kind, found in faults.items() if found} == {}
+
+
+def in_step(example):
+    """Return an article with a step whose check has the example's result."""
+    finding = StepFinding(intent="JAM", arguments=example.arguments, data=example.result, replacements=None)
+    return ArticleExample(subject=with_step(risks=[[risk.kind, risk.text] for risk in finding.risks()]))
+
+
+async def test_an_article_has_the_warnings_of_its_steps_checks(world, office, olivia, monkeypatch):
+    decision = await decided(world, risk_class="low")
+    (command_id,) = await flood(world, 1, decision_id=decision.decision_id)
+    faults = {}
+    async with open_installation(load_config(office.home)) as at:
+        entrances = Entrances(replace(at, clock=world.clock), olivia, monkeypatch)
+        for kind, example in EXAMPLES.items():
+            if not isinstance(example, CallExample) or ALONE not in example.forms:
+                continue
+            article = in_step(example)
+            entrances.change = lambda screen, article=article: as_article(article, screen)
+            if kind in [risk.kind for risk in (await entrances.screen(command_id)).risks()]:
+                faults[kind] = await entrances.faults(command_id, kind, example)
+    # The others are the article's own, or follow from the history of a command, which a step does not have yet.
+    not_from_checks = {"invisible", "lookalike", "repeat", "same_values", "earlier_unknown", "other"}
+    of_calls = {kind for kind, each in EXAMPLES.items() if isinstance(each, CallExample) and ALONE in each.forms}
+    assert set(faults) == {kind for kind in of_calls if kind.gravity.is_warning} - NOT_IN_STEPS - not_from_checks
     assert {kind: found for kind, found in faults.items() if found} == {}
