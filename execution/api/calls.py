@@ -226,8 +226,7 @@ class BoundIntent:
         check_names = {self.gate_name(check.name): check.name for check in self.intent.checks}
         results = {}
         for step_name, receipt in context.receipts.items():
-            if receipt.resource_id == "ruled" and receipt.data.get("ruled"):
-                # An operator ruled the step present without a lookup, so the object's ID is unknown.
+            if _was_only_ruled_present(receipt):
                 continue
             public_name = check_names.get(step_name, step_name.lower())
             results[public_name] = Result.of(receipt)
@@ -245,9 +244,10 @@ class BoundIntent:
             client = await clients.get(self.intent, context.site, place.settings, threads=self.hooks.threads)
         except UserCodeError as error:
             raise Unprepared(FailureClass.TRANSIENT, _read_error("client", error)) from None
-        args = frozen_arguments(self.intent, ordered_arguments(context.params))
-        return Context(
-            args=require_value(args, "arguments_model_changed"),
+        stored_args = frozen_arguments(self.intent, ordered_arguments(context.params))
+        args = require_value(stored_args, "arguments_model_changed")
+        ctx = Context(
+            args=args,
             client=client,
             settings=place.settings,
             place=context.site,
@@ -264,6 +264,32 @@ class BoundIntent:
             sent_digests=context.attempt_digests,
             artifacts=ports.artifacts,
         )
+        if not self._has_loops:
+            return ctx
+        from execution.api._loops import with_loops  # only intents with a loop load this
+
+        return with_loops(self.intent, ctx, _unknown_results(context))
+
+    @property
+    def _has_loops(self) -> bool:
+        return any(step.for_each for step in self.intent.all_steps)
+
+    async def condition(self, step: Step, ports: Ports, context: command.StepContext) -> bool | CannotTell:
+        """Return whether a step with `run_if` runs. A hopeless CannotTell asks for a review, and any other a retry."""
+        from execution.api._conditions import condition_context  # only such steps load this
+
+        assert step.run_if is not None
+        try:
+            ctx = await self.context(step.name, ports, context)
+            ctx = condition_context(self.intent, ctx, _unknown_results(context))
+            value = await self._call_user_code("run_if", step.run_if, ctx)
+        except UserCodeError:
+            return CannotTell(code="condition_raised", hopeless=True)
+        except Unprepared as error:
+            return replace(_failed_lookup(error), hopeless=error.failure is not FailureClass.TRANSIENT)
+        if not isinstance(value, bool):  # a function that forgets to return must not skip its step
+            return CannotTell(code="condition_result_invalid", hopeless=True)
+        return value
 
     async def prepare(
         self,
@@ -275,6 +301,10 @@ class BoundIntent:
     ) -> Prepared:
         """Test the preconditions again and build the request. Raises Unprepared."""
         ctx = await self.context(name, ports, context)
+        if self._has_loops:
+            from execution.api._loops import has_loop_ended_check
+
+            checks = [check for check in checks if not has_loop_ended_check(self.intent, check, ctx)]
         for check in checks:
             finding = await self._run_check(check, ports, context)
             if isinstance(finding, CannotTell):
@@ -396,7 +426,7 @@ class BoundIntent:
 
     def _is_lookup_premature(self, name: str, ctx: AnyContext, context: command.StepContext) -> bool:
         """Whether a restore has this step looked up while an earlier step, whose result it may need, has none."""
-        step_names = [step.name for step in self.intent.all_steps]
+        step_names = [step.name for step in self.intent.all_steps if step.name in context.params["steps"]]
         # A restore records placeholder attempts, which have no digest.
         is_restored = bool(context.attempt_digests) and not any(context.attempt_digests)
         if name not in step_names or not is_restored:
@@ -483,6 +513,15 @@ class BoundIntent:
                 message=excerpt(error.message, secrets),
                 system_code=safe_code(error.system_code, secrets),
             ) from None
+
+
+def _was_only_ruled_present(receipt: Receipt) -> bool:
+    """Whether an operator ruled the step present without a lookup, so that its object's ID is unknown."""
+    return receipt.resource_id == "ruled" and bool(receipt.data.get("ruled"))
+
+
+def _unknown_results(context: command.StepContext) -> frozenset[str]:
+    return frozenset(name.lower() for name, receipt in context.receipts.items() if _was_only_ruled_present(receipt))
 
 
 def _is_as_approved(finding: tuple[CheckFinding, ...] | Receipt, approved: Receipt | None) -> bool:

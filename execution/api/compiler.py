@@ -65,6 +65,9 @@ _MESSAGES: Final = {
     ),
     "action_still_running": "The action timed out but is still running, so it may yet take effect.",
     "lookup_result_invalid": "The lookup must return None, a boolean, a Result, an object with an id, or a list.",
+    "condition_raised": "The step's condition raised an exception or read a result that is unknown, so the step has "
+    "neither run nor been skipped. The worker's log has the exception's type and location.",
+    "condition_result_invalid": "The step's condition must be true or false, so it has neither run nor been skipped.",
     "check_result_invalid": "The check must return True, False or a Result.",
     STATE_UNCLEAR: "The response was lost, and the object is neither as it was before nor as the write would leave it.",
     STATE_CHANGED: "After a restore, the object is neither as the approver saw it nor as the write would leave it.",
@@ -135,10 +138,11 @@ def _bind(intent: Intent, places: Mapping[str, Place], hooks: Hooks) -> BoundInt
 def _compile_definition(binding: BoundIntent) -> saga.SagaDefinition[Ports]:
     intent = binding.intent
     steps, checks = [], list(intent.checks)
+    effects = intent.effects
     for step in intent.all_steps:
-        effect = intent.effects[step.name]
+        effect = effects[step.name]
         steps.append(_compile_step(binding, step, effect, checks))
-        checks = [check for check in checks if check.until != step.name and effect is not Effect.PIVOT]
+        checks = [check for check in checks if not _ends_with(intent, check, step) and effect is not Effect.PIVOT]
     covered = tuple(name.upper() for name in intent.steps_up_to_pivot)
     approval = saga.ApprovalGate(
         name=binding.gate_name("approval"),
@@ -159,6 +163,15 @@ def _compile_definition(binding: BoundIntent) -> saga.SagaDefinition[Ports]:
         past=intent.past,
         follow_ups=(FINISH_BY_HAND, TAKE_AWAY_BY_HAND),
     )
+
+
+def _ends_with(intent: Intent, check: Check, step: Step) -> bool:
+    """Which item of a loop runs first depends on the command, so each gets the check and `prepare` chooses."""
+    if step.for_each and check.until == _declared_name(step):
+        from execution.api._loops import steps_of_loop  # only intents with a loop load this
+
+        return step is steps_of_loop(intent, _declared_name(step))[-1]
+    return check.until == step.name
 
 
 def _compile_check(binding: BoundIntent, check: Check) -> saga.CheckGate[Ports]:
@@ -185,12 +198,18 @@ def _compile_step(
         compensable_while="the pivot has not happened" if undo else "",
         resource=planning.locked_resource,
         when=lambda params: step.name in params["steps"],
+        condition=partial(binding.condition, step) if step.run_if else None,
         on_refused=_ON_FAILURE[step.on_rejected],
         on_exhausted=_ON_FAILURE[step.on_exhausted],
-        summary=step.summary or _docstring_summary(step.action) or step.name.replace("_", " "),
+        summary=step.summary or _docstring_summary(step.action) or _declared_name(step).replace("_", " "),
         manual=step.manual or default_manual_check(step.name),
         evidence=lambda context: {"key": binding.key(context, step.name)},
     )
+
+
+def _declared_name(step: Step) -> str:
+    """Return the name that the author gave. The step for an item adds a suffix to its loop's."""
+    return step.name.rpartition("_")[0] if step.for_each else step.name
 
 
 def _compile_action(
@@ -267,8 +286,21 @@ async def _approval_subject(
                 "system": step.action.system,
                 "verified": not step.action.unverified,
                 **({"harmless": True} if step.action.repeat is ResendPolicy.NATURAL else {}),
+                **_signed_flow(binding.intent, declared, context.params),
             }
-            for step in steps
+            for step, declared in zip(steps, binding.intent.all_steps, strict=True)
             if step.when(context.params)
         ],
     }
+
+
+def _signed_flow(intent: Intent, step: Step, params: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the step's item and whether it may be skipped. Other steps are signed as in earlier releases."""
+    signed: dict[str, Any] = {}
+    if step.for_each:
+        from execution.api._loops import signed_item  # only intents with a loop load this
+
+        signed["item"] = signed_item(intent, step, params["arguments"])
+    if step.run_if is not None:
+        signed["may_be_skipped"] = True
+    return signed

@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import KW_ONLY, dataclass, field
 from enum import StrEnum
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar, get_args
 
 from pydantic import BaseModel, GetCoreSchemaHandler
@@ -29,6 +30,8 @@ ClientT = TypeVar("ClientT")
 RESULT_BYTES_MAX: Final = 16_384
 KEY_LIFETIME_S: Final = 23 * 3_600.0
 """Just below the 24 hours for which many APIs keep an idempotency key."""
+_ITEMS_MAX: Final = 200
+"""Each item is a step, and the work for one step grows with the number of steps in its command."""
 REVISION: Final = "revision"
 RESERVED_ARGUMENTS: Final = frozenset({"place", "wait_seconds", "preview", "repeat_of", "capability_token"})
 
@@ -169,6 +172,10 @@ class Result:
         )
 
 
+def _no_loops(step: str) -> list[Result]:
+    raise LookupError(f'"{step}" is not a step with for_each')
+
+
 @dataclass(frozen=True, kw_only=True)
 class Context(Generic[ArgsT, ClientT]):
     """The argument of every action, lookup and check. Annotate it as `Context[YourArguments, YourClient]`.
@@ -182,7 +189,10 @@ class Context(Generic[ArgsT, ClientT]):
         key: 24 letters and digits that identify this effect on every attempt. Store it in the object so that the lookup
             can find it, or send it as the idempotency key. A compensation has its own key.
         key_of: Returns another step's key, given its name.
-        results: The results of finished steps and checks, by name.
+        results: The results of finished steps and checks, by name. A skipped step has none.
+        item: In a step with `for_each`, the item that it runs for. There, `results` and `key_of` give the result and
+            key for the same item if you name a step that repeats over the same list.
+        results_of: Returns the results of a step with `for_each` as a list, given its name. Skipped items have none.
         command_id: The ID that the agent and operators see.
         attempt: 1 for the first attempt.
         accepted_at_ms: When the proposal was accepted. Unlike the clock, it is the same on every attempt.
@@ -209,6 +219,8 @@ class Context(Generic[ArgsT, ClientT]):
     is_resend: bool = False
     sent_digests: tuple[str, ...] = ()
     artifacts: Artifacts | None = field(default=None, repr=False)
+    item: Any = None
+    results_of: Callable[[str], list[Result]] = field(default=_no_loops, repr=False)
 
 
 Function = Callable[[Context[Any, Any]], object]
@@ -300,6 +312,13 @@ class Step(Operation):
         effect: Inferred if omitted. The first step that has no compensation and is not harmless is the pivot.
         compensation: Offsets the step if the command fails before its pivot.
         when: Takes the arguments and returns whether the step runs.
+        run_if: Takes a `Context` when the step's turn comes, and returns True to run it or False to skip it. Use it
+            for a condition on `ctx.results`. The decision is journaled and never made again. If it raises, or reads a
+            result that is unknown, a review opens. The pivot cannot have one.
+        for_each: The name of a list argument. The step runs once for each item, in order, with the item as `ctx.item`.
+            Each item is a step with its own key and compensation, named `NAME_1`, `NAME_2` and so on. If the loop is
+            the pivot only because it comes last, its last item is the pivot and is named `NAME_last`.
+        max_items: The longest list that `for_each` takes, at most 200. A proposal with a longer one is refused.
         on_rejected: Whether a rejection fails the command or opens a review. After the pivot it always opens one.
         on_exhausted: The same, for when the attempts are used up.
         system: Steps that name the same system share a rate limit and circuit breaker. Defaults to the intent's name.
@@ -329,6 +348,9 @@ class Step(Operation):
     harmless: bool = False
     lookup_needs_result: bool = False
     lasting: bool = True
+    run_if: Function | None = None
+    for_each: str | None = None
+    max_items: int | None = None
 
     def __post_init__(self) -> None:
         if self.harmless:
@@ -337,6 +359,7 @@ class Step(Operation):
         where = f'Step "{self.name}"'
         _require_name("Step", self.name, 56)
         self._validate(where, self.action)
+        self._validate_flow(where)
         _require_valid_definition(self.effect in (None, *Effect), f"{where}: effect must be a member of remit.Effect.")
         _require_valid_definition(
             isinstance(self.compensation, Compensation | None),
@@ -360,6 +383,21 @@ class Step(Operation):
         )
         _require_valid_definition(
             re.fullmatch(r"[a-z0-9_-]{0,64}", self.system), f"{where}: system may contain a-z, 0-9, _ and -."
+        )
+
+    def _validate_flow(self, where: str) -> None:
+        _require_valid_definition(
+            self.run_if is None or callable(self.run_if), f"{where}: run_if must be a function of one Context."
+        )
+        if self.for_each is None:
+            _require_valid_definition(self.max_items is None, f"{where}: max_items needs for_each. Add or remove one.")
+            return
+        _require_valid_definition(
+            isinstance(self.for_each, str), f'{where}: for_each must name a list argument, as in for_each="lines".'
+        )
+        _require_valid_definition(
+            type(self.max_items) is int and 1 <= self.max_items <= _ITEMS_MAX,
+            f"{where}: for_each needs the length of the longest list. Set max_items to at most {_ITEMS_MAX}.",
         )
 
 
@@ -397,8 +435,8 @@ class Saga:
             f'{where}: on_failure must be "fail", "continue" or "ask".',
         )
 
-    def _validate_effects(self, effects: Mapping[str, Effect]) -> None:
-        for step in (part for part in _walk_steps(self.steps) if isinstance(part, Step)):
+    def _validate_effects(self, steps: Sequence[Step], effects: Mapping[str, Effect]) -> None:
+        for step in steps:
             problem = f'Saga "{self.name}": step "{step.name}" is {effects[step.name]}'
             _require_valid_definition(
                 self.on_failure == "fail" or effects[step.name] is Effect.COMPENSABLE,
@@ -428,7 +466,8 @@ class Check:
             it as `ctx.results[name]`, and the check fails if it later differs.
         message: Explains a failure to the agent and operators.
         on_failure: Whether a failure before the approval ends the command or opens a review.
-        until: The last step that it is tested for. Use it if that step itself makes the condition false.
+        until: The last step that it is tested for. Use it if that step itself makes the condition false. In a loop,
+            it is tested until the first item has run.
     """
 
     name: str
@@ -510,6 +549,7 @@ class Intent:
         _require_valid_definition(self.summary.strip(), f"{where} needs a summary.")
         _require_steps(where, self.steps)
         self._validate_arguments(where)
+        self._validate_loops(where)
         self._validate_steps(where)
         versions = [each.version for each in (self, *self.older)]
         _require_valid_definition(
@@ -522,8 +562,21 @@ class Intent:
 
     @property
     def all_steps(self) -> tuple[Step, ...]:
-        """Every step in order, including those of nested sagas."""
-        return tuple(part for part in _walk_steps(self.steps) if isinstance(part, Step))
+        """Every step in order, including those of nested sagas. A loop has one for each possible item."""
+        return self._all_steps
+
+    @cached_property
+    def _all_steps(self) -> tuple[Step, ...]:
+        return self._steps_in(self.steps)
+
+    def _steps_in(self, parts: Sequence[Step | Saga]) -> tuple[Step, ...]:
+        declared = [part for part in _walk_steps(self.steps) if isinstance(part, Step)]
+        if not any(step.for_each for step in declared):
+            return tuple(part for part in _walk_steps(parts) if isinstance(part, Step))
+        from execution.api._loops import expand_loops  # only intents with a loop load this
+
+        final_pivot = declared[-1] if all(map(_may_precede_pivot, declared)) else None
+        return tuple(expand_loops(parts, final_pivot))
 
     @property
     def is_harmless(self) -> bool:
@@ -533,6 +586,10 @@ class Intent:
     @property
     def effects(self) -> dict[str, Effect]:
         """Each step's effect class by name, as declared or inferred. Exactly one step is the pivot."""
+        return dict(self._effects)
+
+    @cached_property
+    def _effects(self) -> dict[str, Effect]:
         steps = self.all_steps
         pivot = next((index for index, step in enumerate(steps) if not _may_precede_pivot(step)), len(steps) - 1)
         effects = {step.name: Effect.RETRYABLE if step.harmless else Effect.COMPENSABLE for step in steps[:pivot]}
@@ -573,6 +630,13 @@ class Intent:
             self.object_version in (None, *fields), f"{where}: object_version must name an integer argument."
         )
 
+    def _validate_loops(self, where: str) -> None:
+        fields = self.arguments.model_fields
+        for part in _walk_steps(self.steps):
+            if isinstance(part, Step) and part.for_each is not None:
+                problem = f'{where}: step "{part.name}" repeats for "{part.for_each}", which is not an argument.'
+                _require_valid_definition(part.for_each in fields, f"{problem} Use one of: {', '.join(fields)}.")
+
     def _validate_steps(self, where: str) -> None:
         _require_valid_definition(
             all(isinstance(c, Check) for c in self.checks), f"{where}: checks must be a list of remit.Check."
@@ -580,7 +644,9 @@ class Intent:
         gates = [check.name for check in self.checks]
         names = [*gates, *(f"{self.name}_{gate}" for gate in (*gates, "approval"))]
         names += [part.name for part in _walk_steps(self.steps)]
-        names += [f"undo_{step.name}" for step in self.all_steps if step.compensation]
+        loops = [part for part in _walk_steps(self.steps) if isinstance(part, Step) and part.for_each]
+        names += [step.name for step in self.all_steps if step.for_each]
+        names += [f"undo_{step.name}" for step in (*self.all_steps, *loops) if step.compensation]
         for name in names:
             _require_valid_definition(
                 names.count(name) == 1, f'{where}: the name "{name}" is already used. Rename the step or check.'
@@ -600,13 +666,22 @@ class Intent:
                 effect is not Effect.PIVOT or step.when is None,
                 f'{where}: step "{step.name}" is the pivot and always runs. Remove its condition.',
             )
+            _require_valid_definition(
+                effect is not Effect.PIVOT or step.run_if is None,
+                f'{where}: step "{step.name}" is the pivot and always runs. Remove its condition, or give it a '
+                "compensation and put the pivot after it.",
+            )
             previous = effect
         for part in _walk_steps(self.steps):
             if isinstance(part, Saga):
-                part._validate_effects(effects)
+                part._validate_effects(self._steps_in(part.steps), effects)
+        ends = set(self.steps_up_to_pivot)
+        for loop in loops:
+            if self._steps_in([loop])[0].name in ends:
+                ends.add(loop.name)
         for check in self.checks:
             _require_valid_definition(
-                check.until is None or check.until in self.steps_up_to_pivot,
+                check.until is None or check.until in ends,
                 f'{where}: until of check "{check.name}" must name the pivot or a step before it.',
             )
 

@@ -37,6 +37,9 @@ def definition_version(intent: Intent) -> int:
     """
     steps = [[step.name, step.system] for step in intent.all_steps]
     layout = [intent.version, steps, intent.effects, [check.name for check in intent.checks]]
+    flow = [[step.name, step.for_each, bool(step.run_if)] for step in intent.all_steps if step.for_each or step.run_if]
+    if flow:  # other intents keep the version that earlier releases gave them
+        layout.append(flow)
     return int(_canonical_json_sha256(layout), 16) % VERSION_MAX + 1
 
 
@@ -155,9 +158,13 @@ def plan_intent(
     if media := media_of(intent):
         proposed = media.with_hashes(proposed)
     args = _reload_arguments(intent, proposed.arguments)
+    if any(step.for_each for step in intent.all_steps):
+        from execution.api._loops import require_valid_lists  # only intents with a loop load this
+
+        require_valid_lists(intent, args)
     with _refuse_on_user_error(intent):
         target = _target_id(intent, proposed.site, args)
-        steps, sagas = _planned_steps(intent.steps, args, places[proposed.site].settings)
+        steps, sagas = _planned_steps(intent, intent.steps, args, places[proposed.site].settings)
         params = {
             "intent": intent.name,
             "definition": definition_version(intent),
@@ -185,15 +192,20 @@ def _title(intent: Intent, args: BaseModel, proposed: Proposal) -> str:
 
 
 def _planned_steps(
-    parts: Sequence[Step | Saga], args: BaseModel, settings: BaseModel | None
+    intent: Intent, parts: Sequence[Step | Saga], args: BaseModel, settings: BaseModel | None
 ) -> tuple[list[str], list[dict[str, Any]]]:
     """Return the names of the steps that will run, and their nested sagas as `nested.nested_sagas` reads them."""
     steps, sagas = [], []
     for part in (part for part in parts if part.when is None or resolved(part.when(args))):
+        if isinstance(part, Step) and part.for_each:
+            from execution.api._loops import plan_loop  # only intents with a loop load this
+
+            steps += plan_loop(intent, part, args)
+            continue
         if isinstance(part, Step):
             steps.append(part.name)
             continue
-        own, inner = _planned_steps(part.steps, args, settings)
+        own, inner = _planned_steps(intent, part.steps, args, settings)
         on_failure = resolved(part.on_failure(settings)) if callable(part.on_failure) else part.on_failure
         policy = nested.OnFailure(on_failure)
         steps += own

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from itertools import takewhile, zip_longest
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from execution.core.events import canonical
 from execution.core.frozen import fast_init
@@ -32,6 +32,9 @@ from execution.core.states import (
     ReviewKind,
     State,
 )
+
+CONDITION_FALSE: Final = "condition_false"
+"""The code that marks a step as skipped."""
 
 
 @fast_init
@@ -129,6 +132,11 @@ class Command:
     def is_terminal(self) -> bool:
         """Whether the command has reached a final state."""
         return self.state in TERMINAL
+
+    @property
+    def is_skipped(self) -> bool:
+        """Whether the step's condition was false. It counts as finished, but has no effect and no receipt."""
+        return self.state is State.SUCCESS and self.error_code == CONDITION_FALSE
 
     @property
     def is_pending(self) -> bool:

@@ -165,6 +165,7 @@ class StepDefinition(Generic[P]):
     resource: what the step locks.
     finish_only: may complete after the pivot without new authority.
     when: whether a given proposal includes the step.
+    condition: whether an included step runs, decided when its turn comes. A hopeless CannotTell opens a review.
     evidence: what an operator should look for when Remit cannot determine the outcome.
     receipt_columns: receipt fields besides id, version and reference. This or `evidence` is required.
     manual: the manual recovery procedure.
@@ -186,6 +187,7 @@ class StepDefinition(Generic[P]):
     summary: str = ""
     manual: str = ""
     evidence: Callable[[StepContext], Mapping[str, str]] = _no_evidence
+    condition: Callable[[P, StepContext], Awaitable[bool | CannotTell]] | None = None
 
 
 AGENT_ADVICE: Final = "agent_advice"
@@ -380,6 +382,8 @@ def check_step(step: StepDefinition[Any], saga: SagaDefinition[Any]) -> None:
         )
     if step.compensation is not None and step.compensation.observe is None and not step.compensation.unverified:
         raise UnsafeDefinition(f"{step.name}: a compensation must be verified by read-back")
+    if step.effect is EffectClass.PIVOT and step.condition is not None:
+        raise UnsafeDefinition(f"{step.name}: a pivot always runs, so it cannot have a condition")
     if step.effect is EffectClass.PIVOT and step.action.observe is None and not step.action.unverified:
         raise UnsafeDefinition(f"{step.name}: a pivot must be observable")
 

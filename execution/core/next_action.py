@@ -304,6 +304,7 @@ def steps_to_compensate(saga: SagaState) -> tuple[Command, ...]:
         for row in forward_rows(saga)
         if row.effect_class is EffectClass.COMPENSABLE
         and row.state is State.SUCCESS
+        and not row.is_skipped
         and saga.attempts_of(row.command_id)
     ]
     return tuple(reversed(done))

@@ -15,6 +15,8 @@ from typing import Final
 
 NOT_RUN: Final = "NOT_RUN"
 """Shown for a step that sent nothing before the saga ended. The registry stores it as FAILED."""
+SKIPPED: Final = "SKIPPED"
+"""Shown for a step whose condition was false. The registry stores it as SUCCESS, without a receipt."""
 CANCELLED: Final = "CANCELLED"
 """Shown for a gate that was still waiting when the saga was cancelled."""
 

@@ -36,6 +36,7 @@ class Trigger(StrEnum):
     FENCE_REFUSED = "FENCE_REFUSED"
     LEASE_LOST = "LEASE_LOST"
     ADOPTED = "ADOPTED"
+    SKIPPED = "SKIPPED"
     FOUND_FOREIGN = "FOUND_FOREIGN"
     VERSION_DIFFERS = "VERSION_DIFFERS"
     NOT_APPLIED = "NOT_APPLIED"
@@ -81,6 +82,7 @@ TRANSITIONS: Final[Mapping[S, Mapping[Trigger, S]]] = MappingProxyType(
             T.FENCE_REFUSED: S.QUEUED,
             T.LEASE_LOST: S.QUEUED,
             T.ADOPTED: S.SUCCESS,
+            T.SKIPPED: S.SUCCESS,
             T.FOUND_FOREIGN: S.CONFLICT,
             T.VERSION_DIFFERS: S.CONFLICT,
             T.NOT_APPLIED: S.RETRY_PENDING,

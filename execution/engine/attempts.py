@@ -174,7 +174,24 @@ async def execute(drive: LeasedSaga, command_id: str) -> Next:
         next_action = await void_if_revised(drive, command_id)
         if next_action is not None:
             return next_action
+        next_action = await _decide_condition(drive, command_id)
+        if next_action is not None:
+            return next_action
         return await _prepare_and_send(drive, command_id)
+
+
+async def _decide_condition(leased: LeasedSaga, command_id: str) -> Next | None:
+    """Test the step's condition, if it has one. Return None if the step runs."""
+    row = leased.saga.member(command_id)
+    condition = step_of(leased.definition, leased.saga, row).condition
+    if condition is None or row.compensates is not None:
+        return None
+    from execution.engine._conditions import skip_unless_condition_holds  # few steps have one
+
+    not_running = await skip_unless_condition_holds(leased, command_id)
+    if isinstance(not_running, CannotTell):
+        return await _record_failed_read(leased, command_id, not_running)
+    return not_running
 
 
 async def _wait_for_send_permit(leased: LeasedSaga) -> None:
@@ -254,8 +271,13 @@ async def _renew_outdated_preview(leased: LeasedSaga, command_id: str, turn: Tur
         return await _record_unsent(leased, command_id, renewed, None)
     if not isinstance(renewed, CannotTell):
         return renewed
+    return await _record_failed_read(leased, command_id, renewed)
+
+
+async def _record_failed_read(leased: LeasedSaga, command_id: str, read: CannotTell) -> Next:
+    """Record that a read before the write has failed, so that the step is tried again."""
     failure = Refused(
-        failure=FailureClass.TRANSIENT, code=renewed.code, retry_after_s=renewed.retry_after_s, message=renewed.message
+        failure=FailureClass.TRANSIENT, code=read.code, retry_after_s=read.retry_after_s, message=read.message
     )
     if is_unavailable(failure.code):
         leased.report_to_throttle(command_id, failure)

@@ -29,6 +29,7 @@ def uncompensated_steps(saga: SagaState) -> tuple[str, ...]:
         if row.compensates is None
         and row.kind is CommandKind.STEP
         and row.state is State.SUCCESS
+        and not row.is_skipped
         and row.compensation_state is not CompensationState.DONE
     )
 

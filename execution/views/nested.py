@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from execution.core import nested
 from execution.core.command import SagaState
-from execution.core.states import IN_DOUBT, CompensationState, State
+from execution.core.states import IN_DOUBT, SKIPPED, CompensationState, State
 from execution.proposal import NestedSagaView
 from execution.text._phrases import StepName, join_phrases, phrase, step_names
 from execution.views.summary import NOT_RUN
@@ -40,7 +40,9 @@ def failure_sentences(saga: SagaState) -> list[str]:
 
 
 def _nested_saga_state(saga: SagaState, child: nested.NestedSaga) -> str:
-    rows = child.rows(saga)
+    rows = [row for row in child.rows(saga) if not row.is_skipped]
+    if not rows:
+        return SKIPPED
     own = {name for row in rows for name in (row.command_id, row.compensation_command)}
     done = {row.compensation_state for row in rows if row.state is State.SUCCESS}
     unfinished = not all(row.is_terminal for row in rows)

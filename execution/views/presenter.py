@@ -73,7 +73,7 @@ class Presenter:
         steps = json.loads(self.saga.approvals[-1].subject).get("steps", ()) if self.saga.approvals else ()
         names = {step["name"].upper() for step in steps if not step["verified"]}
         steps = [row for row in self.saga.members if row.command_type in names and row.state is State.SUCCESS]
-        return [row for row in steps if row.compensation_state is not CompensationState.DONE]
+        return [row for row in steps if row.compensation_state is not CompensationState.DONE and not row.is_skipped]
 
     def is_only_accepted(self) -> bool:
         """Whether the pivot succeeded but cannot be verified."""

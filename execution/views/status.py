@@ -595,7 +595,7 @@ def _error_code(saga: SagaState) -> str | None:
         if row.kind is CommandKind.GATE and row.state is State.SUCCESS:
             # A gate keeps the code of a finding that an operator accepted, but that is no error of the command.
             continue
-        if row.error_code and not row.is_pending:
+        if row.error_code and not (row.is_pending or row.is_skipped):
             return row.error_code
     return None
 
@@ -667,7 +667,7 @@ def _step_view(root: Command, row: Command) -> StepView:
         compensation_state=row.compensation_state,
         external_resource_id=row.external_resource_id,
         reference=row.result_reference,
-        error_code=None if row.is_pending else row.error_code,
+        error_code=None if row.is_pending or row.is_skipped else row.error_code,
         completed_at_ms=row.completed_at_ms,
         next_check_at_ms=row.next_check_at_ms or row.next_retry_at_ms,
         key_strategy=_key_strategy(row),

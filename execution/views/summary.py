@@ -16,6 +16,7 @@ from execution.core.definition import CheckGate, SagaDefinition
 from execution.core.states import CANCELLED as CANCELLED
 from execution.core.states import (
     IN_DOUBT,
+    SKIPPED,
     ApprovalState,
     Blocker,
     CommandKind,
@@ -127,7 +128,7 @@ def is_unconfirmed(saga: SagaState, row: Command) -> bool:
 
 def _has_run(row: Command) -> bool:
     """Whether the step succeeded, as opposed to being unnecessary like the upload of an image that the site has."""
-    if row.state is not State.SUCCESS:
+    if row.state is not State.SUCCESS or row.is_skipped:
         return False
     return bool(row.attempt_count) or not row.receipt or parse_receipt(row.receipt).data != {"status": "not_needed"}
 
@@ -149,6 +150,8 @@ def shown_state(root: Command, row: Command) -> str:
     """Return the state to show for a step or gate. One that never started is not shown as failed."""
     if row.is_pending:
         return State.RUNNING
+    if row.is_skipped:
+        return SKIPPED
     if row.state is not State.FAILED or row.error_code is not None or row.attempt_count:
         return row.state
     if row.kind is CommandKind.GATE and row.started_at_ms is not None:

@@ -774,7 +774,7 @@ class CustomApprovalScreen(RequestScreen):
             identity = {name: value for name, value in result.items() if value and value != shown.get(name)}
             found[check_heading(check)] = [*_exact_rows(identity), *_exact_rows(result["data"])]
         has_undo = self.can_be_undone or any(_is_undoable(result["data"]) for result in self.subject["facts"].values())
-        steps = [{**step, "summary": _filled_in(step["summary"], self.arguments)} for step in self.subject["steps"]]
+        steps = [{**step, "summary": _step_summary(step, self.arguments)} for step in self.subject["steps"]]
         found["Steps"] = [(step["name"], _step_text(step, has_undo=has_undo)) for step in steps]
         if note := _undo_on_request(self.subject["facts"]):
             found["Steps"] = [(step["name"], f"{step['summary']} ({step['system']}). {note}") for step in steps]
@@ -841,13 +841,25 @@ def _exact_rows(values: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
             yield label, collapse_whitespace(json.dumps(each, ensure_ascii=False))
 
 
-def _filled_in(summary: str, arguments: Mapping[str, Any]) -> str:
+def _step_summary(step: Mapping[str, Any], arguments: Mapping[str, Any]) -> str:
+    """Return what the step does, with its item if it is part of a loop."""
+    if "item" not in step:
+        return _filled_in(step["summary"], arguments)
+    name, index = step["item"]["argument"], step["item"]["index"]
+    items = arguments.get(name)
+    if not items:  # the arguments were erased
+        return f"{_filled_in(step['summary'], arguments)} for {name}[{index}]"
+    shown = collapse_whitespace(json.dumps(items[index], ensure_ascii=False))
+    return f"{_filled_in(step['summary'], arguments, items[index])} for {name}[{index}] = {shown}"
+
+
+def _filled_in(summary: str, arguments: Mapping[str, Any], item: object = None) -> str:
     """The signed summary of a declared step is a template. It is filled in only for display."""
     if "${" not in summary:
         return summary
     from server.intents.declared._previews.summaries import fill_in_summary  # only homes with such steps load this
 
-    return fill_in_summary(summary, arguments)
+    return fill_in_summary(summary, arguments, item)
 
 
 def _step_text(step: Mapping[str, Any], *, has_undo: bool) -> str:
@@ -855,7 +867,9 @@ def _step_text(step: Mapping[str, Any], *, has_undo: bool) -> str:
     if step.get("harmless"):
         effect = "harmless if it is repeated or stays"
     notes = [step["system"], effect, *([] if step["verified"] else ["cannot be verified"])]
-    known = ("name", "summary", "system", "effect", "verified", "harmless")
+    if step.get("may_be_skipped"):
+        notes.append("may be skipped, depending on earlier results")
+    known = ("name", "summary", "system", "effect", "verified", "harmless", "item", "may_be_skipped")
     notes += [f"{name}: {text}" for name, text in _fact_rows(dict(step), known)]
     return f"{step['summary']} ({'; '.join(notes)})"
 

@@ -16,7 +16,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from pydantic.json_schema import GenerateJsonSchema, SkipJsonSchema
 
 from execution.core._calls.tools import TOOL_ERROR
-from execution.core.states import CANCELLED, NOT_RUN, EffectClass
+from execution.core.states import CANCELLED, NOT_RUN, SKIPPED, EffectClass
 from execution.text.timestamps import format_timestamp
 from server.agent_api.errors import Refusal
 
@@ -33,7 +33,7 @@ _DESCRIBED: Final = frozenset({"next_action", "live", "verified", "deduplicated"
 """The fields that keep their description in `tools/list`, because a wrong guess would mislead the user."""
 _PREVIEW_STEP: Final = "_CURRENT_VALUE_CHANGED"
 """The step that makes a preview is named after its possible error, so listing it would suggest a conflict."""
-_SETTLED: Final = frozenset({"SUCCESS", "AUTHORIZED", NOT_RUN, CANCELLED})
+_SETTLED: Final = frozenset({"SUCCESS", "AUTHORIZED", NOT_RUN, SKIPPED, CANCELLED})
 
 
 class ResultModel(BaseModel):

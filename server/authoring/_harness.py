@@ -27,10 +27,10 @@ from execution.audit import Auditor
 from execution.audit.report import AuditScope
 from execution.catalog import Catalog, CatalogEntry, Place
 from execution.core._calls.attachments import unsealed_saga
-from execution.core.command import SagaState, parse_receipt
+from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.outcomes import LookupResult, WriteOutcome
 from execution.core.request import Prepared
-from execution.core.states import Blocker, CommandKind, EffectClass, Verdict
+from execution.core.states import SKIPPED, Blocker, CommandKind, EffectClass, Verdict
 from execution.engine.observer import Observer
 from execution.engine.orchestrator import run_saga
 from execution.policy import signed_acts
@@ -63,7 +63,7 @@ class Outcome:
         state: SUCCESS, FAILED, COMPENSATED, AWAITING_APPROVAL, NEEDS_REVIEW, or else RUNNING or COMPENSATING.
         verified: Whether a lookup confirmed the pivot. The status is `verified` only if no later step is missing.
         error: The code of the open review or of the failure.
-        steps: The state of each step and compensation, by name.
+        steps: The state of each step and compensation, by name. It is SKIPPED if `run_if` returned False.
         results: Their results.
         reviews: The kinds of the open reviews.
     """
@@ -281,10 +281,16 @@ def _outcome_of_saga(saga: SagaState) -> Outcome:
         state="NEEDS_REVIEW" if reviews and not root.is_terminal else state,
         verified=any(row.effect_class is EffectClass.PIVOT and row.verified_at_ms for row in rows.values()),
         error=reviews[0].cause if reviews else root.error_code,
-        steps={name: "RUNNING" if row.is_pending else row.state.value for name, row in rows.items()},
+        steps={name: _state_of_step(row) for name, row in rows.items()},
         results={name: Result.of(parse_receipt(row.receipt)) for name, row in rows.items() if row.receipt},
         reviews=tuple(review.kind.value for review in reviews),
     )
+
+
+def _state_of_step(row: Command) -> str:
+    if row.is_skipped:
+        return SKIPPED
+    return "RUNNING" if row.is_pending else row.state.value
 
 
 class _SkippingClock(SystemClock):

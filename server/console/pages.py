@@ -92,7 +92,16 @@ LISTED_MAX: Final = 50
 ACTS_MAX: Final = 100
 QUERY_CHARS_MAX: Final = 400
 _FOLLOWED_MAX: Final = 3
-_NOT_FILTERED: Final = ("RECEIVED", "VALIDATING", "AUTHORIZED", "DISPATCHING", "CONFLICT", "NOT_RUN", "CANCELLED")
+_NOT_FILTERED: Final = (
+    "RECEIVED",
+    "VALIDATING",
+    "AUTHORIZED",
+    "DISPATCHING",
+    "CONFLICT",
+    "NOT_RUN",
+    "SKIPPED",
+    "CANCELLED",
+)
 """States that only steps have, or that a command leaves at once."""
 _SOMETIMES: Final = (
     "customer",

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import takewhile
 from typing import Final
 
 from execution.api._objects.restored_calls import find_restored_write, has_only_placeholders, read_for_restore
@@ -106,7 +107,9 @@ class WatchedBinding(BoundIntent):
             return await super()._prepare_request(operation, ctx, context, ports)
         before = stored = None
         self._seen.discard(context.command_id)
-        if ctx.step == context.params["steps"][0] and not context.unproven:  # a lost write may have changed the object
+        earlier_steps = takewhile(lambda name: name != ctx.step, context.params["steps"])
+        is_first_write = not any(name.upper() in context.receipts for name in earlier_steps)  # some may be skipped
+        if is_first_write and not context.unproven:  # a lost write may have changed the object
             before = await self.read_approved_state(ctx, ports, context)
             stored = protected_readings(self.intent, before, ctx, ports)
         inner = await super()._prepare_request(operation, ctx, context, ports)

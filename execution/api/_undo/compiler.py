@@ -488,6 +488,6 @@ def _warning_of_final_call(saga: SagaState) -> str:
 def _steps_to_reverse(binding: UndoBinding, saga: SagaState) -> Sequence[str]:
     harmless = [step.name for step in binding.original.intent.all_steps if step.harmless]
     planned = set(unsealed_plan(saga)["steps"]).difference(steps_found_existing(saga), harmless)
-    stand = (row for row in saga.members if row.compensation_state is not CompensationState.DONE)
+    stand = (row for row in saga.members if row.compensation_state is not CompensationState.DONE and not row.is_skipped)
     done = [row.command_type.lower() for row in stand if row.state is State.SUCCESS and row.compensates is None]
     return [f"undo_{name}" for name in reversed(done) if name in planned]

@@ -39,7 +39,7 @@ def was_already_there(saga: SagaState) -> bool:
 
 def _successful_steps(saga: SagaState) -> list[Command]:
     steps = (row for row in saga.members if row.kind is CommandKind.STEP and row.compensates is None)
-    return [row for row in steps if row.state is State.SUCCESS]
+    return [row for row in steps if row.state is State.SUCCESS and not row.is_skipped]
 
 
 def _wrote_nothing(attempt: Attempt) -> bool:

@@ -88,7 +88,16 @@ def _with_existing(view: CommandView, saga: SagaState) -> CommandView:
 
 def with_notices(view: CommandView, saga: SagaState) -> CommandView:
     """Add what the steps of a finished command have said about their outcome."""
-    return view.with_failures(*notices_of(saga)) if view.done else view
+    return view.with_failures(*notices_of(saga), *_skipped_steps(saga)) if view.done else view
+
+
+def _skipped_steps(saga: SagaState) -> list[str]:
+    names = [row.command_type.lower() for row in saga.members if row.is_skipped]
+    if not names:
+        return []
+    if len(names) == 1:
+        return [f"The step {names[0]} was skipped, because its condition was false."]
+    return [f"The steps {', '.join(names)} were skipped, because their conditions were false."]
 
 
 def notices_of(saga: SagaState) -> list[str]:

@@ -58,6 +58,7 @@ STATES: Final[Mapping[str, tuple[str, str]]] = MappingProxyType(
         "AWAITING_TURN": ("waiting for an earlier call", "calm"),
         "SCHEDULED": ("scheduled", "calm"),
         "NOT_RUN": ("not run", "quiet"),
+        "SKIPPED": ("skipped", "quiet"),
         "CANCELLED": ("cancelled", "quiet"),
     }
 )

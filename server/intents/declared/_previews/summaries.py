@@ -11,24 +11,25 @@ from server.intents.declared.expressions import BadValue, Expression, as_text, s
 _VALUE_CHARS_MAX: Final = 200
 
 
-def fill_in_summary(template: str, arguments: Mapping[str, Any]) -> str:
-    """Insert the arguments. Other values are not known yet, so they are named, as in `<id from tree>`."""
+def fill_in_summary(template: str, arguments: Mapping[str, Any], item: object = None) -> str:
+    """Insert the arguments and a loop's item. Other values are not known yet, and are named: `<id from tree>`."""
     try:
         parts = split_template(template)
     except ValueError:  # the summary of a Python step is no template
         return template
-    return "".join(part if isinstance(part, str) else _shown_value(part, arguments) for part in parts)
+    scope = {"args": arguments, "each": item}
+    return "".join(part if isinstance(part, str) else _shown_value(part, scope) for part in parts)
 
 
-def _shown_value(expression: Expression, arguments: Mapping[str, Any]) -> str:
+def _shown_value(expression: Expression, scope: Mapping[str, Any]) -> str:
     try:
         references = expression.references()
     except ValueError:
         return f"<{expression.source}>"
-    others = [reference for reference in references if reference[0] != "args"]
+    others = [reference for reference in references if reference[0] not in scope]
     if not others:
         with suppress(BadValue):
-            value = expression.value({"args": arguments})
+            value = expression.value(scope)
             if isinstance(value, str | int | float):
                 return _on_one_line(as_text(value, expression.source))
     match others or references:
