@@ -868,7 +868,7 @@ def _step_text(step: Mapping[str, Any], *, has_undo: bool) -> str:
         effect = "harmless if it is repeated or stays"
     notes = [step["system"], effect, *([] if step["verified"] else ["cannot be verified"])]
     if step.get("may_be_skipped"):
-        notes.append("may be skipped, depending on earlier results")
+        notes.append("may be skipped, if its condition is false by then")
     known = ("name", "summary", "system", "effect", "verified", "harmless", "item", "may_be_skipped")
     notes += [f"{name}: {text}" for name, text in _fact_rows(dict(step), known)]
     return f"{step['summary']} ({'; '.join(notes)})"

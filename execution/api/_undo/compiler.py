@@ -401,7 +401,9 @@ def _is_guarded(binding: UndoBinding, params: Mapping[str, Any]) -> bool:
     """Without readings, the last step that this call runs needs a lookup."""
     steps = binding.original.intent.all_steps
     planned = [step for step in steps if step.name in params.get("steps", ())] or steps
-    return binding.watch is not None or planned[-1].lookup is not None
+    last_certain = max((index for index, step in enumerate(planned) if step.run_if is None), default=0)
+    # Any of the conditional steps after that one may be the last to run.
+    return binding.watch is not None or all(step.lookup is not None for step in planned[last_certain:])
 
 
 def is_unguarded(catalog: Catalog, original: SagaState) -> bool:

@@ -30,7 +30,7 @@ from server.intents.declared._previews.current import current_check
 from server.intents.declared.expressions import BadValue, condition_holds, render_text
 from server.intents.declared.messages import MESSAGES
 from server.intents.declared.models import arguments_model, arguments_scope, field_name, settings_model, settings_scope
-from server.intents.declared.operations import DeclaredOperation, check_tools_unchanged, run_check
+from server.intents.declared.operations import DeclaredContext, DeclaredOperation, check_tools_unchanged, run_check
 from server.intents.declared.runtime import IntentRuntime
 from server.intents.declared.schema import Declaration, InvalidDeclaration
 from server.intents.declared.systems import SCHEMA_CHANGED, SystemConnections
@@ -252,7 +252,8 @@ def _steps_for_pictures(table: schema.StepTable, step: Step) -> Iterator[Step]:
 
 
 def _build_step(declaration: Declaration, step: schema.StepTable) -> Step:
-    undo, when = step.compensation, step.when
+    undo = step.compensation
+    when = None if step.is_decided_late else step.when
     with _errors_at_key(f"steps.{step.name}"):
         return Step(
             step.name,
@@ -260,6 +261,9 @@ def _build_step(declaration: Declaration, step: schema.StepTable) -> Step:
             compensation=Compensation(**DeclaredOperation(declaration, step, undo).options()) if undo else None,
             effect=Effect(step.effect.upper()) if step.effect else None,
             when=(lambda args: condition_holds(when, arguments_scope(args))) if when else None,
+            run_if=partial(_step_runs, declaration, step) if step.is_decided_late else None,
+            for_each=field_name(step.for_each) if step.for_each else None,
+            max_items=declaration.arguments[step.for_each].max_items if step.for_each else None,
             on_rejected=step.on_rejected,
             on_exhausted=step.on_exhausted,
             system=declaration.system_of(step),
@@ -269,6 +273,12 @@ def _build_step(declaration: Declaration, step: schema.StepTable) -> Step:
             lasting=step.lookup is None or step.lookup.lasting,
             lookup_needs_result=bool(step.results_in_lookup),
         )
+
+
+def _step_runs(declaration: Declaration, step: schema.StepTable, ctx: DeclaredContext) -> object:
+    from server.intents.declared._flow import step_runs  # only such steps load this
+
+    return step_runs(declaration, step, ctx)
 
 
 def _schema_check(declaration: Declaration, until: str | None) -> Iterator[Check]:

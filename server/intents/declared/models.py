@@ -39,7 +39,6 @@ from server.intents.declared.expressions import (
     Reference,
     Scope,
     as_text,
-    condition_holds,
     nested_strings,
     root_names,
     split_template,
@@ -63,6 +62,8 @@ _NAME: Final = re.compile(r"[A-Za-z][A-Za-z0-9_]*")
 _RESERVED_SETTINGS: Final = ("file", "risk", "concurrent", "per_minute", "burst")
 _PICTURE_HINT: Final = "A picture: the reference that POST /uploads returns, an artifact:// name, or a data: URL."
 _SAMPLE_FILE: Final = {"filename": "picture.png", "content_type": "image/png", "base64": "AAAA"}
+_PROPOSED: Final = ({"args"}, {"each"}, {"args", "each"})
+"""The names that an expression reads if a proposal alone decides its value."""
 _OPTIONS: Final = {
     "string": {"choices", "pattern", "min", "max"},
     "integer": {"choices", "min", "max"},
@@ -105,11 +106,16 @@ def arguments_model(declaration: Declaration) -> type[BaseModel]:
 def try_requests(declaration: Declaration, scope: Scope) -> None:
     """Raise BadValue if an argument cannot be used where a call puts it."""
     for call, system, step in declaration.calls():
-        if step is None or step.when is None or condition_holds(step.when, scope):
-            known = _with_sample_files(declaration, scope) if isinstance(call, WriteTable) else scope
+        if step is not None and (step.is_decided_late or step.is_left_out(scope)):
+            continue  # its condition may be what keeps it from getting a value that it cannot use
+        known = _with_sample_files(declaration, scope) if isinstance(call, WriteTable) else scope
+        if step is not None and step.for_each is not None:
+            for item in scope["args"].get(step.for_each) or ():
+                _try_arguments(call, declaration.systems[system], {**known, "each": item})
+        else:
             _try_arguments(call, declaration.systems[system], known)
-            if call is step:
-                check_nothing_vanishes(call, declaration.arguments, scope)
+        if call is step:
+            check_nothing_vanishes(call, declaration.arguments, scope)
 
 
 def _with_sample_files(declaration: Declaration, scope: Scope) -> Scope:
@@ -123,6 +129,11 @@ def arguments_scope(args: BaseModel) -> Scope:
     if isinstance(args, ToolArguments):
         return {"args": args.arguments}
     return {"args": _to_json_values(args.model_dump(by_alias=True, exclude_none=True))}
+
+
+def item_value(item: object) -> Any:
+    """Return a loop's item as expressions see it."""
+    return _to_json_values(item.model_dump(by_alias=True, exclude_none=True) if isinstance(item, BaseModel) else item)
 
 
 def _to_json_values(value: Any) -> Any:
@@ -139,13 +150,13 @@ def _try_arguments(call: CallTable, system: SystemTable, scope: Scope) -> None:
         return  # they are passed on unchanged
     check_url_length(call, scope)
     check_body(call, scope)
-    render_headers({name: text for name, text in call.headers.items() if root_names(text) == {"args"}}, scope)
+    render_headers({name: text for name, text in call.headers.items() if root_names(text) in _PROPOSED}, scope)
     for key, template in nested_strings(call.templates()):
         in_path = key == ".request"
         for part in split_template(template):
             if not isinstance(part, Expression):
                 in_path = in_path and "?" not in part
-            elif {reference[0] for reference in part.references()} == {"args"}:
+            elif {reference[0] for reference in part.references()} in _PROPOSED:
                 value = part.value(scope)
                 text = as_text(value, part.source) if len(split_template(template)) > 1 else ""
                 if in_path and not names_top_folder(call, part, text):

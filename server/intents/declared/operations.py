@@ -63,12 +63,21 @@ def _expression_scope(declaration: Declaration, ctx: DeclaredContext) -> Scope:
         **settings_scope(declaration, ctx.settings),
         "key": ctx.key,
         "keys": {step.name: ctx.key_of(step.name) for step in declaration.steps},
-        "results": {name: dict(result.data) for name, result in ctx.results.items()},
+        **_results_scope(declaration, ctx),
         "command_id": ctx.command_id,
         "place": ctx.place,
         **({"before": declaration.state_value(ctx.before)} if isinstance(ctx, UndoContext) else {}),
         "accepted_at": f"{datetime.fromtimestamp(ctx.accepted_at_ms // 1000, UTC):%Y-%m-%dT%H:%M:%SZ}",
     }
+
+
+def _results_scope(declaration: Declaration, ctx: DeclaredContext) -> Scope:
+    results = {name: dict(result.data) for name, result in ctx.results.items()}
+    if not any(step.for_each for step in declaration.steps):
+        return {"results": results}
+    from server.intents.declared._flow import loop_scope  # only intents with a loop load this
+
+    return loop_scope(declaration, ctx, results)
 
 
 @dataclass(frozen=True)
@@ -182,11 +191,12 @@ class DeclaredOperation:
     ) -> list[Result] | CannotTell | Failed | None:
         """Return the effects among the items, or else the state of the work that should produce one."""
         known = ctx.results.get(ctx.step)
+        own_name = self.step.name if self.write is self.step else ctx.step  # an item's step has a name of its own
         by_others = template_references([step.templates() for step in self.declaration.steps])
         rules = JobRules(
             lookup,
             is_job=not lookup.gone and starts_job(self.write, known and known.data.get(ACCEPTED_FIELD)),
-            owns_key=not lookup.gone and self.write.sends_key and ("keys", ctx.step) not in by_others,
+            owns_key=not lookup.gone and self.write.sends_key and ("keys", own_name) not in by_others,
         )
         by_progress: dict[JobProgress, list[Scope]] = {progress: [] for progress in JobProgress}
         for item in items:
@@ -293,7 +303,7 @@ async def check_tools_unchanged(declaration: Declaration, ctx: DeclaredContext) 
     needed = [
         (call, system)
         for call, system, step in declaration.calls()
-        if call.tool and (step is None or step.when is None or condition_holds(step.when, scope))
+        if call.tool and (step is None or not step.is_left_out(scope))
     ]
     if isinstance(ctx, UndoContext):  # an undo does not make the original calls
         needed = [(call, system) for call, system in needed if not isinstance(call, StepTable)]

@@ -18,7 +18,7 @@ from pydantic import (
 )
 
 from execution.core._calls.readings import CURRENT, Readings
-from server.intents.declared.expressions import reads_any_name, root_names, template_references
+from server.intents.declared.expressions import Scope, condition_holds, reads_any_name, root_names, template_references
 
 FILE_KEYS: Final = frozenset({"filename", "text", "base64", "content_type"})
 _READING_KEYS: Final = frozenset(
@@ -591,7 +591,9 @@ class StepTable(WriteTable):
     compensation: WriteTable | None = None
     """The write that offsets the step if the command fails before its pivot."""
     when: str | None = None
-    """A condition on `args`. The step is skipped if it is false."""
+    """A condition on `args`, earlier `results`, and `each` in a loop. The step is skipped if it is false."""
+    for_each: str | None = None
+    """A list argument that has `max_items`, of at most 200. The step runs once for each item, which is `each`."""
     harmless: bool = False
     """Its effect may happen twice, and may stay if the command fails, as with a purge, a ping or an upload. It is
     resent after a lost response, gets 10 `attempts` by default, and needs no compensation. An intent with only such
@@ -611,6 +613,15 @@ class StepTable(WriteTable):
     """What the step does, for the approver. The default is its request. The page fills in `${args.NAME}`."""
     manual: str = ""
     """What an operator should check if the outcome is unknown."""
+
+    @property
+    def is_decided_late(self) -> bool:
+        """Whether `when` is tested when the step's turn comes, because the arguments alone do not decide it."""
+        return bool(self.when) and reads_any_name(str(self.when), "results", "each")
+
+    def is_left_out(self, scope: Scope) -> bool:
+        """Whether a proposal with these arguments does not have the step. Raises BadValue."""
+        return self.when is not None and not self.is_decided_late and not condition_holds(self.when, scope)
 
     @property
     def results_in_lookup(self) -> set[str]:

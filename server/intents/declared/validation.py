@@ -28,12 +28,14 @@ _SENT: Final = ("headers", "query")
 _WITHOUT_REQUEST: Final = {"match", "gone", "conflict", "pending", "failed", "failure_reason"}
 _MISTYPED_TEMPLATE: Final = re.compile(r"(?:\{\s*|\$\(?)((?:args|results|settings|secrets|keys)(?:\.\w+)+)")
 _SYNTAX: Final = "Correct the expression. Write strings as 'text', and numbers and booleans in backticks, as in `5`."
+_EACH_HINT: Final = "Only a step with for_each has it."
 _HINTS: Final = {
     "secrets": "Only [systems] can use secrets. Move the credential there.",
     "token": "Only a system's headers and query can use it, if the system has token or oauth.",
     "jwt": "Only a token request with token.jwt can use it.",
     "results": "Only earlier steps and checks have results, and a step's own for a lookup whose request uses it. A "
-    "field must be in the step's result and, if its lookup has items, be read from item or repeated in lookup.result.",
+    "field must be in the step's result and, if its lookup has items, be read from item or repeated in lookup.result. "
+    "Outside its loop, the result of a step with for_each is a list, as in results.STEP[*].id.",
     **dict.fromkeys(("true", "false", "null"), "Write it in backticks, as in `true`."),
 }
 
@@ -73,7 +75,8 @@ class DeclarationValidator:
             self.validate_system(name, system)
         results: dict[str, Any] = {}
         names: dict[str, Any] = dict.fromkeys(("settings", "key", "command_id", "place", "accepted_at"))
-        names |= {**arguments, "results": results, "keys": dict.fromkeys(step.name for step in declaration.steps)}
+        keys = dict.fromkeys(step.name for step in declaration.steps if step.for_each is None)
+        names |= {**arguments, "results": results, "keys": keys}
         for check in declaration.checks:
             key = f"checks.{check.name}"
             self.check_call(key, check, names)
@@ -90,11 +93,13 @@ class DeclarationValidator:
             self.check_read("current", declaration.current, names)
         for step in declaration.steps:
             key = f"steps.{step.name}"
-            self.check_expressions(key, step, ("when",), arguments)
-            self.check_write(key, step, step, {**names, "picture": None} if step.each_picture else names)
-            results[step.name] = dict.fromkeys(step.recoverable_fields)
+            own = self.names_in_step(step, names)
+            self.check_flow(key, step, own)
+            self.check_write(key, step, step, {**own, "picture": None} if step.each_picture else own)
+            # Outside its loop, the result of a repeated step is a list, which has no fields.
+            results[step.name] = {} if step.for_each else dict.fromkeys(step.recoverable_fields)
             if step.compensation:
-                self.check_write(f"{key}.compensation", step.compensation, step, names)
+                self.check_write(f"{key}.compensation", step.compensation, step, self.names_in_step(step, names))
         for name, read in declaration.watch.items():
             for field in sorted(read.model_fields_set & {"guard", "title", "dry_run"}):
                 raise InvalidDeclaration(f"watch.{name}.{field}", "applies only to current", "Remove it.")
@@ -105,6 +110,35 @@ class DeclarationValidator:
         self.check_limits()
         for number, entry in enumerate(declaration.undo or (), 1):
             self.check_undo(f"undo.{number}", entry, names | self.state_names("before"), arguments)
+
+    def names_in_step(self, step: schema.StepTable, names: Names) -> Names:
+        """In a loop, add the item, and the keys and results of the steps for the same item."""
+        if step.for_each is None:
+            return names
+        key, arguments = f"steps.{step.name}.for_each", self.declaration.arguments
+        lists = [name for name, argument in arguments.items() if "[]" in argument.type]
+        fix = suggest_spelling(step.for_each, lists) if lists else 'Declare one, with a type such as "object[]".'
+        require(step.for_each in lists, key, "is not the name of a list argument", fix)
+        fix = f"Set max_items in arguments.{step.for_each}."
+        require(arguments[step.for_each].max_items, key, "needs the length of the longest list", fix)
+        require(not step.each_picture, key, "cannot be combined with each_picture", "Remove one.")
+        results, keys = dict(names["results"]), dict(names["keys"])
+        for other in self.declaration.steps:
+            if other.for_each == step.for_each:
+                keys[other.name] = None
+                if other.name in results:
+                    results[other.name] = dict.fromkeys(other.recoverable_fields)
+        return {**names, "each": names["args"][step.for_each], "results": results, "keys": keys}
+
+    def check_flow(self, key: str, step: schema.StepTable, names: Names) -> None:
+        available = {name: names[name] for name in ("args", "results", "each") if name in names}
+        self.check_expressions(key, step, ("when",), available)
+        if step.when:
+            reads_all = ("results",) in Expression(step.when).references()
+            require(not reads_all, f"{key}.when", "results needs a name", "Write results.STEP.FIELD.")
+        if self.declaration.reads and step is self.declaration.steps[0]:
+            problem = "cannot repeat or depend on results, because current and watch are compared around it"
+            require(not (step.for_each or step.is_decided_late), key, problem, "Use a check instead of them.")
 
     def check_side_effects(self, names: Names) -> None:
         declaration = self.declaration
@@ -305,7 +339,7 @@ class DeclarationValidator:
             other = "args" if write is step else f"keys.{step.name}, which is the step's key"
             fix = f"Add ${{key}} to the write, or search by {other}."
             raise InvalidDeclaration(key, "searches by key, but the write does not send its key", fix)
-        if lookup.items and sent & {"args", "key"} and searched <= {"item", *RESPONSE, *_PAGING}:
+        if lookup.items and sent & {"args", "key", "each"} and searched <= {"item", *RESPONSE, *_PAGING}:
             fix = 'Compare with key or an argument, without quotes, as in match = "item.reference == key".'
             raise InvalidDeclaration(f"{key}.match", "gives the same result for every command", fix)
 
@@ -366,8 +400,9 @@ class DeclarationValidator:
             known, root, dotted = names, reference[0], ".".join(reference)
             for name in reference:
                 if name not in known:
+                    hint = _EACH_HINT if name == root == "each" else _HINTS.get(root)
                     raise InvalidDeclaration(
-                        key, f'"{dotted}" is not available here', _HINTS.get(root) or suggest_spelling(name, known)
+                        key, f'"{dotted}" is not available here', hint or suggest_spelling(name, known)
                     )
                 if known[name] is None:
                     break

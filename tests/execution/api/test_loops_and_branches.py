@@ -10,6 +10,7 @@ import remit
 from execution.api.planning import definition_version
 from remit.testing import Harness, IntakeRefused
 from server._approvals.request import _step_summary, _step_text
+from tests.support.intents.undoing_harness import UndoingHarness
 
 FIVE = ["a", "b", "c", "d", "e"]
 
@@ -279,3 +280,23 @@ def test_only_the_new_options_change_a_version():
     assert definition_version(as_in_0_11) == 1721739326  # as release 0.11.0 computes it
     assert definition_version(screened()) != definition_version(screened(None))
     assert definition_version(order(loop())) != definition_version(order(loop(for_each="tags")))
+
+
+@pytest.mark.parametrize("after", [[], [step("purge", compensation=None, harmless=True)]], ids=["last", "not last"])
+async def test_an_undo_reverses_each_item_but_no_skipped_step(after):
+    shop = Shop()
+    intent = order(step("rate"), step("hold", run_if=is_risky), loop(), *after)
+    async with UndoingHarness(intent, client=shop) as harness:
+        undo = await harness.propose_undo((await harness.run(lines=["a", "b"])).command_id)
+        shop.writes.clear()
+        assert (await harness.approve(undo)).state == "SUCCESS"
+    assert shop.writes == ["undo_reserve b", "undo_reserve a", "undo_rate"]
+
+
+async def test_an_undo_is_not_stopped_by_a_skipped_last_step():
+    shop = Shop()
+    intent = order(step("rate"), step("hold", run_if=is_risky), step("purge", compensation=None, harmless=True))
+    async with UndoingHarness(intent, client=shop) as harness:
+        undo = await harness.propose_undo((await harness.run()).command_id)
+        assert (await harness.approve(undo)).state == "SUCCESS"
+    assert shop.writes == ["rate", "purge", "undo_rate"]

@@ -1,0 +1,208 @@
+"""The manual's recipes for loops, branches and waits run as printed. So do loops and branches in TOML."""
+
+import json
+import re
+from types import SimpleNamespace
+
+import pytest
+from pydantic import ValidationError
+
+import remit
+from execution.admission import new_saga
+from remit.testing import Harness
+from server._approvals.request import _step_summary
+from server.configuration.loader import ConfigError
+from server.intents.declared.loader import parse_declared_intent
+from tests.repo.tree import ROOT
+from tests.support.intents.http import harness as declared_harness
+
+PAGE = (ROOT / "docs/guides/saga-recipes.md").read_text()
+[ORDER] = re.findall(r'(?s)```toml title="order.toml"\n(.*?)```', PAGE)
+DAY_S = 86_400
+
+
+def order_of(*skus):
+    return {"order_id": "o1", "lines": [{"sku": sku, "quantity": 1} for sku in skus]}
+
+
+class Shop:
+    def __init__(self, score=0):
+        self.rows, self.writes, self.score = {}, [], score
+
+    def create(self, kind, **fields):
+        if fields.get("sku") == "sold-out":
+            raise remit.Rejected("sold_out")
+        self.writes.append(kind)
+        row = self.rows[len(self.writes)] = {"id": len(self.writes), "kind": kind, **fields}
+        return row
+
+    def find(self, kind, reference):
+        return [row for row in self.rows.values() if (row["kind"], row["reference"]) == (kind, reference)]
+
+    def delete(self, kind, row_id):
+        self.writes.append(f"delete {self.rows.pop(int(row_id)).get('sku', kind)}")
+
+    def fraud_score(self, order_id):
+        return self.score
+
+
+@pytest.fixture
+def recipes():
+    names = {}
+    for block in re.findall(r"(?s)```python\n(.*?)```", PAGE):
+        exec(block, names)
+    return names
+
+
+async def test_the_loop_pays_once_for_all_lines(recipes):
+    shop = Shop()
+    async with Harness(recipes["with_lines"], client=shop) as harness:
+        harness.lose_response("reserve_2")
+        assert (await harness.run(**order_of("a", "b"))).verified
+    assert (shop.writes, shop.rows[3]["reservations"]) == (["reservations", "reservations", "payments"], ["1", "2"])
+
+
+async def test_the_loop_releases_its_lines_in_reverse(recipes):
+    shop = Shop()
+    async with Harness(recipes["with_lines"], client=shop) as harness:
+        assert (await harness.run(**order_of("a", "b", "c", "sold-out", "e"))).state == "COMPENSATED"
+    assert (shop.writes[3:], shop.rows) == (["delete c", "delete b", "delete a"], {})
+
+
+@pytest.mark.parametrize(("score", "held"), [(81, ["holds"]), (80, [])])
+async def test_the_branch_follows_the_score(recipes, score, held):
+    shop = Shop(score)
+    async with Harness(recipes["with_hold"], client=shop) as harness:
+        harness.lose_response("rate")
+        assert (await harness.run(**order_of("a"))).state == "SUCCESS"
+    assert shop.writes == ["reservations", *held, "payments"]
+
+
+@pytest.mark.parametrize(("cancels", "last"), [(False, "payments"), (True, "delete a")])
+async def test_the_wait_lasts_an_hour_and_can_be_cancelled(recipes, cancels, last):
+    shop = Shop()
+    async with Harness(recipes["with_wait"], client=shop) as harness:
+        recipes["time"] = SimpleNamespace(time=lambda: min(harness.clock.now_ms() / 1000, held_at_s))
+        held_at_s = harness.clock.now_ms() / 1000 + 3_500
+        waiting = await harness.run(**order_of("a"))
+        assert (waiting.state, shop.writes) == ("RUNNING", ["reservations"])
+        if cancels:
+            await harness.cancel(waiting.command_id)
+        harness.restart()
+        held_at_s += 1_000
+        await harness.settle(waiting.command_id)
+    assert shop.writes == ["reservations", last]
+
+
+@pytest.mark.parametrize(("status", "last"), [("passed", "payments"), ("refused", "delete a")])
+async def test_the_callback_decides_how_the_order_ends(recipes, status, last):
+    shop = Shop()
+    async with Harness(recipes["with_callback"], client=shop) as harness:
+        waiting = await harness.run(**order_of("a"))
+        assert waiting.state == "RUNNING"
+        shop.rows[2]["status"] = status
+        await harness.settle(waiting.command_id)
+    assert shop.writes == ["reservations", "inspections", last]
+
+
+async def test_a_long_wait_needs_a_new_approval_then_a_review_and_new_authority(recipes, monkeypatch):
+    monkeypatch.setattr(new_saga, "GRANT_S_DEFAULT", 4 * DAY_S)  # as under an agent's access
+    shop = Shop()
+    async with Harness(recipes["with_callback"], client=shop) as harness:
+        command_id = (await harness.run(**order_of("a"))).command_id
+        harness.clock.skip(3 * DAY_S)
+        shop.rows[2]["status"] = "passed"
+        assert (await harness.settle(command_id)).state == "AWAITING_APPROVAL"
+        assert (await harness.approve(command_id)).state == "SUCCESS"
+
+        command_id = (await harness.run(**order_of("b") | {"order_id": "o2"})).command_id
+        harness.clock.skip(7 * DAY_S)
+        assert (await harness.settle(command_id)).error == "deadline_passed"
+        assert (await harness.rule(command_id, "continue")).state == "RUNNING"
+        shop.rows[5]["status"] = "passed"
+        await harness.settle(command_id)
+        assert (await harness.status(command_id)).state == "AWAITING_AUTHORIZATION"
+    assert shop.writes == ["reservations", "inspections", "payments", "reservations", "inspections"]
+
+
+@pytest.fixture
+def store(api):
+    api.reservations, api.holds, api.payments = map(api.collection, ("/reservations", "/holds", "/payments"))
+    api.routes["GET /scores/o1"] = (200, {"score": 10})
+    return api
+
+
+def declared(api, *replacements):
+    text = ORDER
+    for old, new in replacements:
+        assert old in text
+        text = text.replace(old, new)
+    return declared_harness(api, parse_declared_intent(text))
+
+
+@pytest.mark.parametrize(("score", "holds", "shown"), [(81, 1, "SUCCESS"), (80, 0, "SKIPPED")])
+async def test_the_declared_order_loops_branches_and_pays_once(store, score, holds, shown):
+    store.routes["GET /scores/o1"] = (200, {"score": score})
+    async with declared(store) as harness:
+        harness.lose_response("reserve_2")
+        outcome = await harness.run(**order_of("a", "b"))
+        subject = json.loads((await harness.saga(outcome.command_id)).approvals[0].subject)
+    assert (outcome.verified, outcome.steps["hold"], len(store.holds)) == (True, shown, holds)
+    assert [row["sku"] for row in store.reservations] == ["a", "b"]
+    assert [row["reservations"] for row in store.payments] == [[row["id"] for row in store.reservations]]
+    assert '"sku": "b"' in _step_summary(subject["steps"][1], subject["arguments"])
+
+
+async def test_a_declared_loop_is_released_in_reverse_after_a_crash(store):
+    create = store.routes["POST /reservations"]
+    store.routes["POST /reservations"] = lambda request: (422, {}) if "sold-out" in request.body else create(request)
+    async with declared(store) as harness:
+        harness.crash_after("reserve_3")
+        harness.crash_after("undo_reserve_2")
+        outcome = await harness.run(**order_of("a", "b", "c", "sold-out", "e"))
+    deleted = [request.line.rpartition("/")[2] for request in store.requests if request.line.startswith("DELETE")]
+    assert (outcome.state, store.reservations) == ("COMPENSATED", [])
+    assert deleted == [outcome.results[f"reserve_{number}"].id for number in (3, 2, 1)]
+
+
+async def test_a_declared_condition_can_leave_out_items(store):
+    async with declared(store, ('for_each = "lines"', 'for_each = "lines"\nwhen = "each.sku != \'b\'"')) as harness:
+        assert (await harness.run(**order_of("a", "b", "c"))).state == "SUCCESS"
+    assert [row["sku"] for row in store.reservations] == ["a", "c"]
+
+
+@pytest.mark.parametrize(("prefix", "error"), [("", "condition_result_invalid"), ("args.note && ", None)])
+async def test_a_missing_score_opens_a_review_unless_the_arguments_decide(store, prefix, error):
+    store.routes["GET /scores/o1"] = (200, {})
+    note = ('order_id = "string"', 'order_id = "string"\nnote = "string?"')
+    async with declared(store, ('when = "', f'when = "{prefix}'), note) as harness:
+        outcome = await harness.run(**order_of("a"))
+    assert (outcome.error, store.holds, len(store.payments)) == (error, [], 0 if error else 1)
+
+
+@pytest.mark.parametrize("skus", [["a"] * 21, ["a", ".."]])
+async def test_a_declared_list_that_is_too_long_or_unusable_is_refused_at_once(store, skus):
+    async with declared(store, ("POST /reservations", "POST /reservations/${each.sku}")) as harness:
+        with pytest.raises(ValidationError):
+            await harness.propose(**order_of(*skus))
+    assert store.requests == []
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "problem"),
+    [
+        ("max_items = 20, ", "", "Set max_items in arguments.lines"),
+        ("max_items = 20", "max_items = 201", "at most 200"),
+        ('for_each = "lines"', 'for_each = "order_id"', "not the name of a list argument"),
+        ("each.sku", "each.skew", 'each.skew" is not available'),
+        ('order = "${args.order_id}"', 'order = "${each.sku}"', "Only a step with for_each"),
+        ("results.reserve[*].id", "results.reserve.id", "is a list"),
+        ("results.rate.score", "results.pay.id", "Only earlier steps"),
+        ('name = "pay"', 'name = "pay"\nwhen = "results.rate.score > `1`"', "is the pivot"),
+        ("[arguments]", 'current = { request = "GET /cart" }\n[arguments]', "cannot repeat"),
+    ],
+)
+def test_a_mistake_in_a_declared_loop_or_branch_is_named(old, new, problem):
+    with pytest.raises(ConfigError) as raised:
+        parse_declared_intent(ORDER.replace(old, new))
+    assert problem in f"{raised.value} {raised.value.fix}"
