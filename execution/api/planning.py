@@ -36,7 +36,7 @@ def definition_version(intent: Intent) -> int:
     It covers the step layout, so a command never runs on different steps even if the author forgot to change `version`.
     """
     steps = [[step.name, step.system] for step in intent.all_steps]
-    layout = [intent.version, steps, intent.effects, [check.name for check in intent.checks]]
+    layout: list[object] = [intent.version, steps, intent.effects, [check.name for check in intent.checks]]
     flow = [[step.name, step.for_each, bool(step.run_if)] for step in intent.all_steps if step.for_each or step.run_if]
     if flow:  # other intents keep the version that earlier releases gave them
         layout.append(flow)

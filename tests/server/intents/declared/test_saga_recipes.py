@@ -116,8 +116,8 @@ async def test_a_long_wait_needs_a_new_approval_then_a_review_and_new_authority(
         assert (await harness.approve(command_id)).state == "SUCCESS"
 
         command_id = (await harness.run(**order_of("b") | {"order_id": "o2"})).command_id
-        harness.clock.skip(7 * DAY_S)
-        assert (await harness.settle(command_id)).error == "deadline_passed"
+        harness.clock.skip(7 * DAY_S - 5_400)  # a worker must be running when the deadline passes
+        assert (await harness.settle(command_id, within_s=7_200)).error == "deadline_passed"
         assert (await harness.rule(command_id, "continue")).state == "RUNNING"
         shop.rows[5]["status"] = "passed"
         await harness.settle(command_id)
