@@ -1,4 +1,4 @@
-"""Turns a step with `for_each` into ordinary steps.
+"""Plans and runs a step with `for_each` as ordinary steps.
 
 A saga's steps are fixed, so it has one for each possible item, and a command plans those that its list needs. The
 engine, the approval and an undo see nothing but these steps.
@@ -6,64 +6,36 @@ engine, the approval and an undo see nothing but these steps.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, fields, replace
+from collections.abc import Mapping
+from dataclasses import replace
 from functools import partial
-from typing import Any, Final
+from typing import Any
 
 from pydantic import BaseModel
 
-from execution.api.model import Check, Context, Effect, Intent, Result, Saga, Step
+from execution.api.model import Check, Context, Intent, Result, Step
 from execution.proposal import IntakeRefused
-
-_LAST: Final = -1
-
-
-@dataclass(frozen=True, kw_only=True)
-class ItemStep(Step):
-    """The step for one item. `loop` is the name that the author gave, and `index` the item's place in the list."""
-
-    loop: str
-    index: int
-
-    def index_in(self, count: int) -> int | None:
-        """Return the index of its item in a list of that length, or None if such a list does not need this step."""
-        if self.index == _LAST:
-            return count - 1 if count else None
-        return self.index if self.index < count else None
 
 
 class UnknownResult(LookupError):
     """An operator ruled a step present without a lookup, so nobody knows its result."""
 
 
-def expand_loops(parts: Sequence[Step | Saga], final_pivot: Step | None) -> Iterator[Step]:
-    """Yield every step. `final_pivot` is the intent's last step if only its place makes it the pivot."""
-    for part in parts:
-        if isinstance(part, Saga):
-            yield from expand_loops(part.steps, final_pivot)
-        elif part.for_each is None:
-            yield part
-        else:
-            yield from _item_steps(part, ends_in_pivot=part is final_pivot)
+def loop_of(step: Step) -> str | None:
+    """Return the name that the author gave to the step's loop, or None if it is not part of one."""
+    return step.name.rpartition("_")[0] if step.for_each else None
 
 
-def _item_steps(loop: Step, *, ends_in_pivot: bool) -> Iterator[ItemStep]:
-    assert loop.max_items is not None, "a Step with for_each requires it"
-    options = {field.name: getattr(loop, field.name) for field in fields(Step)}
-    for index in range(loop.max_items):
-        own: dict[str, Any] = {"name": f"{loop.name}_{index + 1}", "index": index}
-        if ends_in_pivot and index == loop.max_items - 1:
-            # Every command must run the pivot, so this step takes the last item of a list of any length.
-            own = {"name": f"{loop.name}_last", "index": _LAST}
-        if index > 0 and loop.effect == Effect.PIVOT:
-            own["effect"] = None  # there is one pivot, and the other items follow it
-        yield ItemStep(**(options | own), loop=loop.name)
+def _index_in(step: Step, count: int) -> int | None:
+    """Return the index of the step's item in a list of that length, or None if such a list does not need the step."""
+    suffix = step.name.rpartition("_")[2]
+    number = count if suffix == "last" else int(suffix)
+    return number - 1 if 1 <= number <= count else None
 
 
-def steps_of_loop(intent: Intent, loop: str) -> list[ItemStep]:
+def steps_of_loop(intent: Intent, loop: str) -> list[Step]:
     """Return the steps for all possible items of a loop. The list is empty if the name is not a loop's."""
-    return [step for step in intent.all_steps if isinstance(step, ItemStep) and step.loop == loop]
+    return [step for step in intent.all_steps if loop_of(step) == loop]
 
 
 def argument_name(intent: Intent, step: Step) -> str:
@@ -74,22 +46,24 @@ def argument_name(intent: Intent, step: Step) -> str:
 
 def require_valid_lists(intent: Intent, args: BaseModel) -> None:
     """Raise IntakeRefused unless each loop can run for a proposal's list."""
-    loops = {step.loop: step for step in intent.all_steps if isinstance(step, ItemStep)}
+    loops = {loop_of(step): step for step in intent.all_steps if step.for_each}
     for step in loops.values():
         _require_valid_list(intent, step, args)
 
 
-def _require_valid_list(intent: Intent, loop: ItemStep, args: BaseModel) -> None:
+def _require_valid_list(intent: Intent, loop: Step, args: BaseModel) -> None:
     field = argument_name(intent, loop)
     items = _items(loop, args)
     if not isinstance(items, list | tuple):  # a set has no order, so two workers could disagree about its first item
-        detail = f"`{field}` is not a list, so {loop.loop} cannot run for each item. The intent's author must fix that."
+        detail = (
+            f"`{field}` is not a list, so no step can run for each of its items. The intent's author must fix that."
+        )
         raise IntakeRefused("invalid_arguments", field=field, detail=detail)
     if len(items) > (loop.max_items or 0):
         detail = f"`{field}` has {len(items)} items, and at most {loop.max_items} are allowed."
         raise IntakeRefused("invalid_arguments", field=field, detail=detail)
     pivot = intent.steps_up_to_pivot[-1]
-    if not items and any(step.name == pivot for step in steps_of_loop(intent, loop.loop)):
+    if not items and any(step.name == pivot for step in steps_of_loop(intent, str(loop_of(loop)))):
         raise IntakeRefused("invalid_arguments", field=field, detail=f"`{field}` needs at least one item.")
 
 
@@ -98,7 +72,7 @@ def plan_loop(intent: Intent, loop: Step, args: BaseModel) -> list[str]:
     count = len(_items(loop, args))
     planned = {}
     for step in steps_of_loop(intent, loop.name):
-        index = step.index_in(count)
+        index = _index_in(step, count)
         if index is not None:
             planned[index] = step.name  # the step for the last item comes last, and replaces the numbered one
     return list(planned.values())
@@ -106,9 +80,8 @@ def plan_loop(intent: Intent, loop: Step, args: BaseModel) -> list[str]:
 
 def signed_item(intent: Intent, step: Step, arguments: Mapping[str, Any]) -> dict[str, Any]:
     """Return where the approver finds the step's item. The value stays in the arguments, which can be erased."""
-    assert isinstance(step, ItemStep)
     name = argument_name(intent, step)
-    return {"argument": name, "index": step.index_in(len(arguments[name]))}
+    return {"argument": name, "index": _index_in(step, len(arguments[name]))}
 
 
 def _results_of_loop(intent: Intent, results: Mapping[str, Result], unknown: frozenset[str], loop: str) -> list[Result]:
@@ -122,11 +95,11 @@ def _results_of_loop(intent: Intent, results: Mapping[str, Result], unknown: fro
     return [results[name] for name in names if name in results]
 
 
-def item_step(intent: Intent, name: str) -> ItemStep | None:
+def item_step(intent: Intent, name: str) -> Step | None:
     """Return the item's step that has this name, or whose compensation has it."""
     compensated = name.removeprefix("undo_")
     for step in intent.all_steps:
-        if isinstance(step, ItemStep) and (step.name == name or (step.compensation and step.name == compensated)):
+        if step.for_each and (step.name == name or (step.compensation and step.name == compensated)):
             return step
     return None
 
@@ -134,23 +107,24 @@ def item_step(intent: Intent, name: str) -> ItemStep | None:
 def has_loop_ended_check(intent: Intent, check: Check, ctx: Context[Any, Any]) -> bool:
     """Whether the check lasts until the running loop, of which an earlier item has run and may have made it false."""
     step = item_step(intent, ctx.step)
-    if step is None or step.loop != check.until:
+    if step is None or loop_of(step) != check.until:
         return False
     try:
-        return bool(ctx.results_of(step.loop))
+        return bool(ctx.results_of(str(check.until)))
     except UnknownResult:
         return True
 
 
-def names_for_item(intent: Intent, step: ItemStep, args: BaseModel) -> dict[str, str]:
+def names_for_item(intent: Intent, step: Step, args: BaseModel) -> dict[str, str]:
     """Map the name of each loop over the same list, and of its compensation, to its step for the same item."""
     count = len(_items(step, args))
-    index = step.index_in(count)
+    index = _index_in(step, count)
     names = {}
     for other in intent.all_steps:
-        if isinstance(other, ItemStep) and other.for_each == step.for_each and other.index_in(count) == index:
-            names[other.loop] = other.name
-            names[f"undo_{other.loop}"] = f"undo_{other.name}"
+        if other.for_each == step.for_each and _index_in(other, count) == index:
+            loop = str(loop_of(other))
+            names[loop] = other.name
+            names[f"undo_{loop}"] = f"undo_{other.name}"
     return names
 
 
@@ -164,7 +138,7 @@ def with_loops(intent: Intent, ctx: Context[Any, Any], unknown: frozenset[str]) 
     if step is None:
         return ctx
     items = _items(step, ctx.args)
-    index = step.index_in(len(items))
+    index = _index_in(step, len(items))
     assert index is not None, "only planned steps run"
     names = names_for_item(intent, step, ctx.args)
     own_results = {loop: ctx.results[name] for loop, name in names.items() if name in ctx.results}

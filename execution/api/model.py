@@ -7,7 +7,7 @@ import math
 import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from copy import deepcopy
-from dataclasses import KW_ONLY, dataclass, field
+from dataclasses import KW_ONLY, dataclass, field, replace
 from enum import StrEnum
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar, get_args
@@ -166,7 +166,7 @@ class Result:
     @classmethod
     def of(cls, receipt: Receipt) -> Result:
         """Convert from the engine's form."""
-        data = deepcopy(dict(receipt.data))
+        data = deepcopy(dict(receipt.data)) if receipt.data else {}  # each step converts every earlier result
         return cls(
             receipt.resource_id, url=receipt.reference, version=receipt.version, data=data, output=receipt.output
         )
@@ -571,12 +571,12 @@ class Intent:
 
     def _steps_in(self, parts: Sequence[Step | Saga]) -> tuple[Step, ...]:
         declared = [part for part in _walk_steps(self.steps) if isinstance(part, Step)]
-        if not any(step.for_each for step in declared):
-            return tuple(part for part in _walk_steps(parts) if isinstance(part, Step))
-        from execution.api._loops import expand_loops  # only intents with a loop load this
-
         final_pivot = declared[-1] if all(map(_may_precede_pivot, declared)) else None
-        return tuple(expand_loops(parts, final_pivot))
+        steps: list[Step] = []
+        for part in _walk_steps(parts):
+            if isinstance(part, Step):
+                steps += _item_steps(part, ends_in_pivot=part is final_pivot) if part.for_each else [part]
+        return tuple(steps)
 
     @property
     def is_harmless(self) -> bool:
@@ -684,6 +684,17 @@ class Intent:
                 check.until is None or check.until in ends,
                 f'{where}: until of check "{check.name}" must name the pivot or a step before it.',
             )
+
+
+def _item_steps(loop: Step, *, ends_in_pivot: bool) -> Iterator[Step]:
+    """Yield a step for each possible item. The end of its name says which item it takes; see `_loops`."""
+    assert loop.max_items is not None, "a Step with for_each requires it"
+    for number in range(1, loop.max_items + 1):
+        # Every command must run the pivot, so that step takes the last item of a list of any length.
+        suffix = "last" if ends_in_pivot and number == loop.max_items else number
+        # There is one pivot, and the other items follow it.
+        effect = None if number > 1 and loop.effect == Effect.PIVOT else loop.effect
+        yield replace(loop, name=f"{loop.name}_{suffix}", effect=effect)
 
 
 def _may_precede_pivot(step: Step) -> bool:

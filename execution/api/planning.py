@@ -221,6 +221,8 @@ def frozen_arguments(intent: Intent, values: Mapping[str, Any]) -> BaseModel | N
         args = intent.arguments.model_validate_json(ordered_json(given), by_name=True)
     except ValueError:
         return None
+    if args.model_dump(mode="json", by_alias=True, round_trip=True, fallback=repr) == values:
+        return args  # there is no set to sort, and each step of a long list comes here several times
     loaded = _dump_arguments(args, set(intent.arguments.model_fields))
     return args if all(name in loaded and loaded[name] == value for name, value in values.items()) else None
 

@@ -1,7 +1,9 @@
 """The manual's recipes for loops, branches and waits run as printed. So do loops and branches in TOML."""
 
+import contextlib
 import json
 import re
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -11,9 +13,12 @@ import remit
 from execution.admission import new_saga
 from remit.testing import Harness
 from server._approvals.request import _step_summary
+from server.authoring.fault_test import FaultTest, select_scenarios
+from server.authoring.fixtures import Fixtures
 from server.configuration.loader import ConfigError
 from server.intents.declared.loader import parse_declared_intent
 from tests.repo.tree import ROOT
+from tests.support.examples import Deployment
 from tests.support.intents.http import harness as declared_harness
 
 PAGE = (ROOT / "docs/guides/saga-recipes.md").read_text()
@@ -206,3 +211,48 @@ def test_a_mistake_in_a_declared_loop_or_branch_is_named(old, new, problem):
     with pytest.raises(ConfigError) as raised:
         parse_declared_intent(ORDER.replace(old, new))
     assert problem in f"{raised.value} {raised.value.fix}"
+
+
+async def test_a_fault_test_covers_the_items_and_steps_that_its_arguments_reach(store):
+    intent = parse_declared_intent(ORDER.replace("systems.shop.url", "systems.shop.lag_s = 0\nsystems.shop.url"))
+    fixtures = Fixtures(template=order_of("a", "b"), setup=None, count=None)
+    test = FaultTest(intent, "test", intent.settings(url=store.url), fixtures)
+    chosen = select_scenarios(intent, ["*reserve_[23]:lost-response", "hold:lost-response"])
+    results = {report.scenario: report.result async for report in test.run(chosen)}
+    tested = {"no-fault", "pay:rejected", "reserve_2:lost-response", "undo_reserve_2:lost-response"}
+    assert results == dict.fromkeys(tested, "passed")
+
+
+@pytest.mark.slow
+async def test_an_order_is_released_in_reverse_although_its_worker_is_killed(store, tmp_path):
+    create, released = store.routes["POST /reservations"], []
+
+    def reserve(request):
+        sku = json.loads(request.body)["sku"]
+        if sku == "sold-out":
+            return 422, {}
+        status, row = create(request)
+        route = f"DELETE /reservations/{row['id']}"
+        store.routes[route] = partial(release, sku, store.routes[route])
+        if sku == "b":
+            deployment.kill()
+        return status, row
+
+    def release(sku, delete, request):
+        released.append(sku)
+        response = delete(request)
+        if sku == "b":
+            deployment.kill()
+        return response
+
+    store.routes["POST /reservations"] = reserve
+    file = tmp_path / "order.toml"
+    file.write_text(ORDER.replace("systems.shop.url", "systems.shop.lag_s = 0\nsystems.shop.url"))
+    (tmp_path / "home").mkdir()
+    with contextlib.ExitStack() as stack:
+        deployment = Deployment(tmp_path / "home", stack)
+        deployment.enable(file, url=store.url)
+        async with deployment.serving("order"):
+            status = await deployment.run("order", **order_of("a", "b", "c", "sold-out", "e"))
+    assert (status["state"], deployment.kills, released) == ("COMPENSATED", 2, ["c", "b", "a"])
+    assert (len(store.sent("POST /reservations")), store.reservations, store.payments) == (4, [], [])
