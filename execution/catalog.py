@@ -172,6 +172,8 @@ class GroupSupport:
         values. An upgrade can change that.
     name_of: `name_of(params)` is what people call the object, for a plan's title.
     settled_at_turn: the parameters that follow from the plan's earlier calls, and that its signature does not cover.
+    compare: `compare(proposal, params)` gives an edit's `fields`, `content`, `replaced_fields` and `replaced_content`,
+        or None if it edits no post.
     """
 
     obstacle: Callable[[Mapping[str, Any]], str]
@@ -181,6 +183,7 @@ class GroupSupport:
     is_reproducible: Callable[[Proposal, Mapping[str, Any]], bool] | None = None
     name_of: Callable[[Mapping[str, Any]], str] | None = None
     settled_at_turn: tuple[str, ...] = ()
+    compare: Callable[[Proposal, Mapping[str, Any]], Mapping[str, Any] | None] | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from html import unescape
-from typing import Any, Final
+from typing import Final
 
 from capabilities.details import GrantAction
 from execution.admission._groups import StoredCall
@@ -12,11 +11,6 @@ from execution.core._calls.risk_kinds import Risk, RiskKind, risks_of_kind
 from execution.core._plans.groups import calls_of_steps
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE, workflow_id
-from execution.ports._live_post import LivePost
-from execution.sagas.publishing._content.pictures import library_label
-from execution.sagas.publishing._edits.calls import frozen_text
-from execution.sagas.publishing._edits.parts import is_part_edit
-from execution.sagas.publishing.params import PublishParams
 from execution.store._commands.groups import load_documents
 from execution.store.connection import Connection
 from server._approvals.request import ApprovalScreen, LiveArticle, RequestScreen
@@ -48,16 +42,12 @@ def risks_of_edits(at: Installation, conn: Connection, plan: RequestScreen) -> l
 def _own_screen(at: Installation, plan: RequestScreen, call: StoredCall) -> ApprovalScreen | None:
     """Return the screen that the edit would have alone, without what only its draft can tell. It is never shown."""
     intent = at.catalog.intents.get(call.proposal.intent)
-    if intent is None or is_part_edit(call.params):
+    if intent is None or intent.in_group is None or intent.in_group.compare is None:
         return None
-    content = frozen_text(call.proposal, call.params)
-    if content is None:  # the plan cannot run, and its notes say so
+    edit = intent.in_group.compare(call.proposal, call.params)
+    if edit is None:
         return None
-    params = PublishParams.of(call.params)
-    base = LivePost.from_json(call.proposal.base or {})
-    written = {name.replace("featured_media", "featured_image") for name in params.named}
-    replaced = {name: value for name, value in _fields_of_post(base).items() if name in written}
-    subject = {**_fields_of_edit(params), "edits": list(params.named), "replaces": replaced}
+    subject = {**edit["fields"], "replaces": edit["replaced_fields"]}
 
     site, object_id = call.proposal.site, call.proposal.object_id
     root = replace(
@@ -70,28 +60,6 @@ def _own_screen(at: Installation, plan: RequestScreen, call: StoredCall) -> Appr
         definition_version=intent.definition.version,
         params=canonical({"plan": call.params}),
     )
-    live = LiveArticle(fields=replaced, content=base.content)
+    live = LiveArticle(fields=edit["replaced_fields"], content=edit["replaced_content"])
     saga = replace(plan.saga, root=root)
-    return ApprovalScreen(approval=plan.approval, subject=subject, proposed=content, live=live, saga=saga)
-
-
-def _fields_of_post(post: LivePost) -> dict[str, Any]:
-    return {
-        "title": unescape(post.title),
-        "excerpt": unescape(post.excerpt),
-        "meta_description": post.meta_description,
-        "categories": list(post.categories),
-        "tags": list(post.tags),
-        "featured_image": library_label(post.featured_media),
-    }
-
-
-def _fields_of_edit(params: PublishParams) -> dict[str, Any]:
-    return {
-        "title": params.title,
-        "excerpt": params.excerpt,
-        "meta_description": params.meta_description,
-        "categories": list(params.categories),
-        "tags": list(params.tags),
-        "featured_image": params.featured_image,
-    }
+    return ApprovalScreen(approval=plan.approval, subject=subject, proposed=edit["content"], live=live, saga=saga)

@@ -31,6 +31,7 @@ from execution.proposal import IntakeRefused, Proposal
 from execution.sagas.publishing._content.content import plain_text
 from execution.sagas.publishing._edits.alt_text import alt_text_fields
 from execution.sagas.publishing._edits.categories import preview_categories
+from execution.sagas.publishing._edits.comparison import compared_sides
 from execution.sagas.publishing._edits.parts import is_part_edit, part_findings
 from execution.sagas.publishing._edits.site_notices import preview_links_and_tags
 from execution.sagas.publishing._edits.undone_posts import (
@@ -85,7 +86,7 @@ async def _read_ahead(ports: Ports, calls: Sequence[Mapping[str, Any]]) -> None:
         await site.read_ahead([each["post_id"] for each in alike if str(each.get("post_id")).isdecimal()])
 
 
-def frozen_text(proposal: Proposal, frozen: Mapping[str, Any]) -> str | None:
+def _frozen_text(proposal: Proposal, frozen: Mapping[str, Any]) -> str | None:
     """Return the edit's text, or None if it is not the one that was frozen.
 
     Plans of 0.11.0 and earlier kept only its hash, so their text is rendered again and can differ.
@@ -105,7 +106,7 @@ async def _preview(
     ports: Ports, proposal: Proposal, frozen: Mapping[str, Any], now_ms: int
 ) -> CallPreview | CannotTell:
     params, base = PublishParams.of(frozen), LivePost.from_json(proposal.base or {})
-    content = await asyncio.to_thread(frozen_text, proposal, frozen)
+    content = await asyncio.to_thread(_frozen_text, proposal, frozen)
     if content is None:
         finding = CheckFinding(code=NOT_REPRODUCIBLE, where="content", detail=NOT_REPRODUCIBLE_MESSAGE)
         return CallPreview(findings=(finding,))
@@ -225,6 +226,13 @@ async def _post_findings(
     return tuple(CheckFinding(code=MARKUP_STRIPPED, where=name) for name in removed)
 
 
+def _compare(proposal: Proposal, frozen: Mapping[str, Any]) -> Mapping[str, Any] | None:
+    content = None if is_part_edit(frozen) else _frozen_text(proposal, frozen)
+    if content is None:
+        return None
+    return compared_sides(PublishParams.of(frozen), LivePost.from_json(proposal.base or {}), content)
+
+
 def _needs_person(subject: Mapping[str, Any]) -> str | None:
     if part_kind(subject["target"]["post_id"]) == MEDIA:  # it has no draft, and the plan has shown its picture
         return None
@@ -247,7 +255,8 @@ EDITS_IN_GROUPS: Final = GroupSupport(
     needs_person=_needs_person,
     read_ahead=_read_ahead,
     name_of=_post_name,
+    compare=_compare,
     # These follow from the content, which is compared. A plan that was signed with fewer still covers its calls.
     settled_at_turn=("text_notes", "warnings", "hidden", "site_links"),
-    is_reproducible=lambda proposal, frozen: frozen_text(proposal, frozen) is not None,
+    is_reproducible=lambda proposal, frozen: _frozen_text(proposal, frozen) is not None,
 )
