@@ -13,7 +13,7 @@ from typing import Final
 
 from execution.text.timestamps import format_timestamp
 
-_NAMES: Final = {"wordpress": "WordPress", "cloudflare": "Cloudflare", "github": "GitHub"}
+_NAMES: Final = {"wordpress": "WordPress", "cloudflare": "Cloudflare", "github": "GitHub", "wechat": "WeChat"}
 
 
 class Phrase(str):
@@ -24,6 +24,10 @@ class Phrase(str):
 
 class StepName(str):
     """The stored name of a step or a check, such as `PUBLISH_WORDPRESS_POST`."""
+
+
+class AddedStepName(str):
+    """The name that remit.toml gives a step after an article, such as `wechat_draft`."""
 
 
 class Timestamp(str):
@@ -115,6 +119,11 @@ def step_label(name: str) -> str:
     """Format a step name: `PUBLISH_WORDPRESS_POST` becomes "Publish WordPress post"."""
     words = name.lower().split("_")
     return " ".join([_NAMES.get(words[0], words[0].capitalize()), *(_NAMES.get(word, word) for word in words[1:])])
+
+
+def added_step_label(name: str) -> str:
+    """Format the name of a step after an article: `wechat_draft` becomes "WeChat draft"."""
+    return step_label(name.replace("-", "_"))
 
 
 def in_plain_words(text: str) -> str:

@@ -37,7 +37,7 @@ from execution.text._phrases import (
     with_review_hint,
 )
 from execution.text.timestamps import format_timestamp
-from execution.views.articles import CORRECTABLE, ArticlePresenter
+from execution.views.articles import CACHE_UNKNOWN, CORRECTABLE, ArticlePresenter
 from execution.views.follow_ups import uncompensated_steps
 from execution.views.presenter import Presenter
 from execution.views.summary import is_partly_done, is_unconfirmed, missing_steps, standing_steps
@@ -281,8 +281,10 @@ def _finished_message(presenter: Presenter, told: MessageFacts, finding: str) ->
         return _accepted_message(told).with_failures(*notes)
     if told.proven and told.later is None:
         caveat = presenter.caveat()
+        # Readers may get an old copy from a cache, so the article does not count as verified.
+        verdict = "" if CACHE_UNKNOWN in presenter.gaps() else " and verified"
         return StatusMessage(
-            outcome=f"is {told.past}{caveat or ' and verified'}",
+            outcome=f"is {told.past}{caveat or verdict}",
             reservations=presenter.gaps(),
             notes=(*notes, _verification_time_clause(saga, told)),
             failures=tuple(filter(None, notes)),

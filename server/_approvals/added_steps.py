@@ -11,7 +11,8 @@ from typing import Any, Final
 from execution.core._calls.risk_kinds import Risk, RiskKind, risks_of_kind
 from execution.core._plans.added_steps import Occasion, ShownStep, StepsPreview
 from execution.core._plans.step_copies import StepCopy
-from server._approvals.stored_wording import reworded_for_people
+from execution.text._phrases import AddedStepName, phrase
+from server._approvals.stored_wording import reworded_for_people, with_marked_step
 
 _HEADINGS: Final[Mapping[str, str]] = {
     Occasion.PUBLICATION: "Sent after the publication",
@@ -53,10 +54,14 @@ def steps_view(signed: Mapping[str, Any], *, is_run: bool = False) -> StepsView 
     if not preview.steps and not preview.left_out:
         return None
     heading = "Sent after your approval" if is_run else _HEADINGS.get(preview.occasion, "Sent afterwards")
-    left_out = [reworded_for_people(f"{name} is not sent, because {why}.") for name, why in preview.left_out.items()]
+    left_out = [
+        phrase("{name} is not sent, because {why}", name=AddedStepName(name), why=reworded_for_people(f"{why}."))
+        for name, why in preview.left_out.items()
+    ]
     risks = risks_of_kind(RiskKind.STEP_PROBLEM, left_out)
     for step in preview.steps:
-        risks += [replace(risk, text=f"{step.name}: {risk.text}") for risk in _risks_of(step)]
+        for risk in _risks_of(step):
+            risks.append(replace(risk, text=phrase("{name}: {text}", name=AddedStepName(step.name), text=risk.text)))
     return StepsView(
         heading=heading if preview.steps else _NOTHING_SENT,
         steps=[_step_view(step) for step in preview.steps],
@@ -107,9 +112,10 @@ def _step_view(step: ShownStep) -> StepView:
         note = f"Goes to: {', '.join(f'{name} {value}' for name, value in sorted(step.destination.items()))}. {note}"
     target = intent if step.place == "default" else f"{intent} on {step.place}"
     copy = StepCopy(**step.copy)
-    sends = {**step.sends, **copy.texts, **dict.fromkeys(copy.html, "(a copy of the article, adapted for this system)")}
+    signed = {name: with_marked_step(value) for name, value in step.sends.items()}
+    sends = {**signed, **copy.texts, **dict.fromkeys(copy.html, "(a copy of the article, adapted for this system)")}
     return StepView(
-        name=step.name,
+        name=AddedStepName(step.name),
         summary=_SENTENCE_END.split(step.summary)[0],  # the rest of a description instructs agents
         target="" if target == step.name else target,
         sends=[row for name, value in sends.items() for row in _rows(name, value)],

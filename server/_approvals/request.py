@@ -53,6 +53,7 @@ SHOWN_SEPARATELY: Final = frozenset(
         *SIGNED_IN_ARTICLES,
         "replaces",
         "revision",
+        "revised_names",
         "search",
         "unchanged",
         *REQUEST_FIELDS,
@@ -129,6 +130,9 @@ FOR_MACHINES: Final = frozenset(
     }
 )
 """Digests and IDs, shown only with `--full`. Any field not listed here is shown by default."""
+_REFERENCES: Final = frozenset({"baseline.preview", "edits", "featured_image", "image", "image_type", "target.mode"})
+"""Fields that name something by Remit's own reference to it, and that pages show in another way."""
+_STORED_FILE: Final = re.compile(r'"artifact://sha256/[0-9a-f]{64}"')
 _NAMES: Final = {
     "title": "title",
     "edits": "changes only",
@@ -318,6 +322,18 @@ class RequestScreen:
     def facts(self, without: Collection[str] = ()) -> list[tuple[str, str]]:
         """Return a labelled row for each signed field not in `without`. Unknown fields are included too."""
         return _fact_rows(self.subject, without)
+
+    def plain_facts(self, without: Collection[str] = ()) -> list[tuple[str, str]]:
+        """Like `facts`, for a page that must not show IDs and hashes. A list's values share one row."""
+        hidden = {*FOR_MACHINES, *SHOWN_SEPARATELY, *_REFERENCES, *without}
+        rows: dict[str, list[str]] = {}
+        for name, value in self.facts(hidden):
+            rows.setdefault(name, []).append(value)
+        return [(name, ", ".join(values)) for name, values in rows.items()]
+
+    def readable_text(self) -> list[str]:
+        """Return the lines of the content as text, with each stored picture named in place of its hash."""
+        return readable_lines(_STORED_FILE.sub('"stored picture"', self.proposed))
 
     def sections(self) -> dict[str, list[tuple[str, str]]]:
         """Return the rows, by heading, of signed fields that `facts` leaves out."""
@@ -518,7 +534,7 @@ class ApprovalScreen(RequestScreen):
             risks.append(Risk(RiskKind.NOTIFICATION, f"Notifies {', '.join(recipients)}. That cannot be recalled."))
         for webhook in subject.get("webhooks") or ():
             risks.append(Risk(RiskKind.NOTIFICATION, f"Calls the webhook {webhook}. That cannot be recalled."))
-        return [replace(risk, text=collapse_whitespace(risk.text)) for risk in risks]
+        return [replace(risk, text=_collapsed(risk.text)) for risk in risks]
 
     def _signed_risks(self) -> Iterator[Risk]:
         for name, kind in SIGNED_IN_ARTICLES.items():
@@ -815,6 +831,12 @@ def by_heading(risks: Iterable[Risk]) -> dict[str, list[str]]:
             text = risk.text if risk.call is None else f"Call {risk.call}: {risk.text}"
             grouped.setdefault(risk.heading, []).append(text)
     return grouped
+
+
+def _collapsed(text: str) -> str:
+    """Collapse long runs of whitespace. A text without any keeps the parts that it was joined from."""
+    collapsed = collapse_whitespace(text)
+    return text if collapsed == text else collapsed
 
 
 def missing_diff_note(arguments: Mapping[str, Any]) -> str:

@@ -6,8 +6,12 @@ them: store a new fact as a field, and mark the facts of an unstored message wit
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
+from execution.text._phrases import AddedStepName, join_phrases
+
+_FROM_STEP: Final = re.compile(r"(\(the [\w.]+ from the step )([\w-]+)(\))")
 _WAS: Final = " (was: "
 _FOR_PEOPLE: Final = {
     ". If the task gives no value for it, ask the user instead of inventing one": "",
@@ -23,6 +27,12 @@ def reworded_for_people(text: str) -> str:
     for signed, shown in _FOR_PEOPLE.items():
         text = text.replace(signed, shown)
     return text
+
+
+def with_marked_step(value: object) -> object:
+    """Mark the step's name, if a step's signed value stands for the result of an earlier step."""
+    found = _FROM_STEP.fullmatch(value) if isinstance(value, str) else None
+    return join_phrases((found[1], AddedStepName(found[2]), found[3]), "") if found else value
 
 
 def is_claim_warning(warning: str) -> bool:

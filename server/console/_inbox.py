@@ -20,6 +20,7 @@ from execution.store._commands import registry
 from execution.store.connection import Connection
 from server._approvals import approvals
 from server._approvals.call_summary import counts_if_deleting
+from server.console._approvals.article import replaced_picture_url
 from server.console._approvals.correcting import draft_editing
 from server.console._approvals.overlap import earlier_conflicts
 from server.console._approvals.pending import Attention, cleared_cookie_name, load_attention
@@ -63,6 +64,7 @@ async def inbox_page(visit: OperatorRequest) -> Response:
         needs=needs,
         items=items,
         draft_editing=draft_editing,
+        replaced_picture_url=replaced_picture_url,
         counts_if_deleting=counts_if_deleting,
         conflicts=earlier_conflicts([item.shown for item in items if item.change and not item.excluded]),
         selection_results=_selection_results(visit.session.selection, views, needs),

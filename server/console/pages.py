@@ -62,6 +62,7 @@ from server.console._agents import report
 from server.console._approvals.article import article_layout
 from server.console._approvals.correcting import CHECK_DRAFT, draft_editing
 from server.console._approvals.corrections import read_corrections
+from server.console._approvals.differences import diffs_against_live
 from server.console._approvals.emergency import list_emergencies
 from server.console._approvals.overlap import overtaken
 from server.console._approvals.own_proposals import is_own, obstacle_to_withdrawal
@@ -71,7 +72,6 @@ from server.console._approvals.risks import notes_of, risks_of
 from server.console._erasure import stored_values
 from server.console._history import history_page, parse_cursor
 from server.console._inbox import inbox_page, load_views
-from server.console._layout.content_diff import content_diffs
 from server.console._layout.word_diff import DiffPassage, word_diff
 from server.console._layout.wording import STATES
 from server.console._observations import observed_changes
@@ -247,7 +247,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
     if not visit.active:
         return render_page("approval_news.html", visit, **news)
     calls = await calls_shown(shown)
-    changes = await asyncio.to_thread(_diffs_against_live, shown)
+    changes = await asyncio.to_thread(diffs_against_live, shown)
     statement, revision = (
         approvals.statement_to_sign(shown, visit.operator, run_at_ms=shown.kept_run_time_ms),
         await compare_with_rejected(visit.at, shown),
@@ -355,32 +355,6 @@ def _revision_diffs(shown: approvals.RequestScreen, revision: RevisionComparison
     return {name: word_diff(*texts, html=name == html) for name, texts in (revision.changes or {}).items()}
 
 
-def _diffs_against_live(shown: approvals.RequestScreen) -> dict[str, list[DiffPassage]]:
-    """Compare the content and each changed field with the live article."""
-    if shown.live is None:
-        return {}
-    fields = {}
-    for name in shown.changes():
-        old, new = shown.live.fields.get(name), shown.subject.get(name)
-        if isinstance(old, list) and isinstance(new, list):
-            texts = json.dumps(old, ensure_ascii=False)[1:-1], json.dumps(new, ensure_ascii=False)[1:-1]
-        else:
-            texts = shown.live_and_proposed_text(name)
-        fields[approvals.field_label(name)] = word_diff(*texts)
-    others = {label: diff for label, diff in fields.items() if not label.startswith("structured data")}
-    is_corrected = "content_ref" in shown.subject.get("revision", ())
-    return others | content_diffs(shown.live.content, _with_picture_names(shown), is_corrected=is_corrected)
-
-
-def _with_picture_names(shown: approvals.RequestScreen) -> str:
-    """Return the content with the number under which the page shows each stored picture, instead of its hash."""
-    html = shown.proposed
-    for number, picture in enumerate(shown.changed_pictures(), start=1):
-        if picture.source.startswith("artifact://"):
-            html = html.replace(f'"{picture.source}"', f'"new picture {number}"')
-    return html
-
-
 async def _diffs_of_edit(visit: OperatorRequest, shown: approvals.RequestScreen) -> dict[str, list[DiffPassage]]:
     """Compare an edit with the texts that it replaced, as its approver saw them, unless they were erased."""
     if "edits" not in shown.subject or not shown.subject.get("replaces"):
@@ -388,7 +362,7 @@ async def _diffs_of_edit(visit: OperatorRequest, shown: approvals.RequestScreen)
     before = await live_article(visit.at, shown.saga, shown.subject)
     if before is None or GONE in (before.content, shown.proposed):
         return {}
-    return await asyncio.to_thread(_diffs_against_live, replace(shown, live=before))
+    return await asyncio.to_thread(diffs_against_live, replace(shown, live=before))
 
 
 async def review_page(visit: OperatorRequest) -> Response:

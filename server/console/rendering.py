@@ -20,7 +20,7 @@ from execution.core._person import agent_with_person, person_of, requester_of, u
 from execution.core._plans.step_runs import kind_label
 from execution.core.command import Command
 from execution.policy._permissions import Action
-from execution.text._phrases import Remark
+from execution.text._phrases import Remark, added_step_label
 from execution.text.invisible_chars import escape_invisible
 from execution.views._kept_drafts import was_left_in_place
 from execution.views._stops.change_requests import NO_REASON
@@ -140,6 +140,7 @@ _TEMPLATES.filters |= {
     "said": wording.state_label,
     "tone": wording.state_css_class,
     "step": wording.step_label,
+    "added_step": added_step_label,
     "told": times.render_message,
     "notice": times.render_notice,
     "clock": times.render_timestamp,

@@ -74,7 +74,7 @@ async def test_one_approval_covers_the_steps_of_each_occasion(chain):
     visitor = Visitor(console_app(chain.room.at))
     await visitor.logs_in()
     step_id = done["nested_sagas"][1]["resource_id"]
-    assert f"Steps after the change 1 indexnow done 2 mastodon {chain.social.url}/@blog/1 done" in text(
+    assert f"Steps after the change 1 Indexnow done 2 Mastodon {chain.social.url}/@blog/1 done" in text(
         await visitor.get(f"/commands/{done['command_id']}")
     )
     assert "a step after a change of an article" in text(await visitor.get(f"/commands/{step_id}"))
@@ -119,7 +119,7 @@ async def test_an_agent_can_leave_a_step_out_and_cannot_add_one(chain):
     assert preview["steps"][-1]["name"] == "indexnow"
     proposed = await chain.article("figs", skip_steps=["mastodon"])
     for screen in await chain.screens(proposed):
-        assert "mastodon is not sent, because the agent left it out." in screen
+        assert "mastodon is not sent, because the agent left it out." in screen.lower()
     done = await chain.run(proposed)
     assert (done["state"], states(done)) == ("SUCCESS", {"indexnow": "SUCCESS", "mastodon": "NOT_RUN"})
     assert (len(chain.engines.announced), chain.social.posted) == (1, [])
@@ -292,7 +292,7 @@ async def test_a_service_can_have_its_token_in_the_path_and_its_errors_in_the_bo
     proposed = await chain.article("fair")
     page, terminal = await chain.screens(proposed)
     assert "telegram: Post to the channel. Goes to: channel @blog, host 127.0.0.1." in terminal
-    assert ("<h3>telegram</h3>" in page, "channel @blog" in page, TOKEN in page) == (True, True, False)
+    assert ("<h3>Telegram</h3>" in page, "channel @blog" in page, TOKEN in page) == (True, True, False)
     assert states(await chain.run(proposed)) == {"telegram": "NEEDS_REVIEW"}
     assert states(await chain.rule(proposed, "continue")) == {"telegram": "SUCCESS"}
     assert chain.social.posted == [("/sendMessage", {"chat_id": "@blog", "text": "Fair"})]

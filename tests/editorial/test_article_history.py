@@ -68,11 +68,11 @@ async def test_a_step_remains_then_is_missing_and_has_succeeded_after_a_new_run(
     article = await chain.run(await chain.article("price"))
     assert article["answers"]["remaining"] == ["news"]
     assert "PUBLISH_WORDPRESS_POST" in article["answers"]["succeeded"]
-    assert "Not sent yet: news" in text(await page(chain, "/history"))
+    assert "Not sent yet: News" in text(await page(chain, "/history"))
 
     abandoned = await chain.rule(article, "abandon")
     assert (abandoned["answers"]["remaining"], "news" in abandoned["answers"]["succeeded"]) == ([], False)
-    assert "Missing: news" in text(await page(chain, "/history"))
+    assert "Missing: News" in text(await page(chain, "/history"))
     assert await rows(chain, "/history?result=failed") == [article["nested_sagas"][0]["resource_id"]]
 
     await finish(chain, await new_run(chain, article))

@@ -279,6 +279,7 @@ async def test_the_agent_and_the_console_say_that_the_article_is_published_and_i
     await visitor.submit(await visitor.get(path), path)
     await chain.until(following, lambda view: view.reviews)
     page = text(await visitor.get(f"/approvals/{(await chain.article('pears'))['command_id']}"))
+    failure = failure.replace("wechat_draft", "WeChat draft")
     assert ("is published" in page, failure in page, "did not succeed" in page) == (True, True, False), page
 
 

@@ -66,7 +66,7 @@ async def test_steps_that_are_left_out_or_lose_something_are_in_the_risks_the_st
     )
     article = await chain.article("price", title="A rather long title", content="See the table.", tags=["Oolong"])
     shown = await risks(chain, article)
-    for sentence in ("drafts: Tables are removed", "short is not sent", "later is not sent"):
+    for sentence in ("Drafts: Tables are removed", "Short is not sent", "Later is not sent"):
         assert sentence in shown
     page = (await chain.screens(article))[0].partition("All signed fields")[0]
     before, _, rest = page.partition('id="correcting"')

@@ -47,7 +47,7 @@ async def test_permanent_purge_failure_keeps_the_article_live_with_cache_state_u
         assert [row.status for row in outside.rows] == ["published"]  # what does not depend on it goes on
         view, saga = await ruled(scene, saga, Verdict.ABANDON)
         assert (view.state, view.live, view.done) == ("SUCCESS", True, True)
-        assert "published and verified, cache state unknown. An administrator skipped" in view.say_to_user
+        assert "is published, cache state unknown. An administrator skipped" in view.say_to_user
         outside = scene.sandbox.outside()
         assert (len(outside.live), outside.purges, len(outside.mails)) == (1, (), 1)
         assert scene.lies == []
@@ -91,7 +91,7 @@ async def test_unverified_purge_succeeds_with_cache_state_unknown(tmp_path: Path
     async with staged(tmp_path / "home", changes={"verify = true": "verify = false"}) as scene, scene.working():
         view, saga = await scene.until(await scene.propose(), is_quiet)
         assert (view.state, view.live, view.done) == ("SUCCESS", True, True)
-        assert "published and verified, cache state unknown." in view.say_to_user
+        assert "is published, cache state unknown." in view.say_to_user
         purge = saga.find_part("PURGE_CLOUDFLARE_CACHE")
         assert purge is not None
         assert (purge.state, purge.verified_at_ms) == ("SUCCESS", None)

@@ -22,7 +22,7 @@ from execution.proposal import CommandView, NestedSagaView
 from execution.store._commands import journal, registry
 from execution.store._commands.added_steps import load_listed_steps, replacing_runs
 from execution.store.connection import Connection
-from execution.text._phrases import join_phrases
+from execution.text._phrases import AddedStepName, join_phrases, phrase
 from execution.text._plurals import list_first, plural
 from execution.views.objects import ArticleState
 from execution.views.outages import POST_WAITS
@@ -199,7 +199,8 @@ def _with_problems(step: _Step, shown: ShownStep | None, run_id: str) -> _Step:
 
 def _problem_warnings(steps: Sequence[_Step]) -> Iterator[str]:
     for step in steps:
-        yield from (f"Step {step.name}: {sentence}" for sentence in (*step.losses, *step.doubts))
+        for sentence in (*step.losses, *step.doubts):
+            yield phrase("Step {name}: {sentence}", name=AddedStepName(step.name), sentence=sentence)
         if step.outcome == _SENT_LATER:
             yield f"The step {step.name} was sent by the later run {step.replaced_by}."
         elif step.replaced_by:
@@ -317,7 +318,10 @@ def _sentences(steps: Sequence[_Step], outcomes: Sequence[str]) -> list[str]:
     for outcome in outcomes:
         names = [step.name for step in steps if step.outcome == outcome or (outcome == _LOSSY and step.losses)]
         if names:
-            sentences.append(f"{plural('Step', len(names))} {outcome}: {list_first(names, _NAMED_MAX)}.")
+            listed = list_first(names, _NAMED_MAX)
+            if len(names) <= _NAMED_MAX:
+                listed = join_phrases(map(AddedStepName, names), ", ")
+            sentences.append(join_phrases((f"{plural('Step', len(names))} {outcome}: ", listed, "."), ""))
     return sentences
 
 
@@ -325,7 +329,10 @@ def _warning(step: _Step) -> str:
     if step.command is None and step.outcome == _UNKNOWN:
         return f"Remit does not start the step {step.name} now, but {MAY_HAVE_RUN}. Check its destination."
     if step.command is None:
-        return f"The step {step.name} does not run, because {step.reason}." if step.reason not in ("", SKIPPED) else ""
+        left_out = phrase(
+            "The step {name} does not run, because {why}.", name=AddedStepName(step.name), why=step.reason
+        )
+        return left_out if step.reason not in ("", SKIPPED) else ""
     is_on_its_way = step.outcome == _UNFINISHED and step.command.waiting_for is None
     if is_on_its_way or step.outcome in (_VERIFIED, _ACCEPTED, _SENT_LATER):
         return ""

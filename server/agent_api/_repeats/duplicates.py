@@ -14,6 +14,7 @@ RETRY_MS: Final = 300_000
 """For this long after an article or service was verified, a duplicate gets the response that its first call missed."""
 
 _EARLIER_RESULT: Final = "That request ran, and the result shown is from that run."
+_NOT_CHECKED_AGAIN: Final = "This is the earlier result, and Remit has not checked again."
 _OTHER_REQUEST: Final = (
     "This command has the same key, but was not proposed with your `request_id`. Query it by its `command_id`."
 )
@@ -59,6 +60,8 @@ def as_duplicate(
             changes["say_to_user"] = f"{opening} {_EARLIER_RESULT} {caveat}"
     elif view.done and view.live:  # "nothing was done" could be taken to deny the effect that the status confirms
         changes["say_to_user"] = f"Nothing changed now. {answer.say_to_user}"
+    elif view.done and view.ending == "failed" and view.answers.executed == "no":
+        changes |= _earlier_failure(answer, view, opening)
     if known is not None and known.earlier.command_id == view.command_id:
         changes |= _after_reading(known, view, opening)
     changes["say_to_user"] = keep_failures(changes["say_to_user"], answer.failures)
@@ -69,6 +72,16 @@ def as_duplicate(
         note = f"{answer.untrusted['note']} It is from the earlier call and may be out of date."
         changes["untrusted"] = {**answer.untrusted, "note": note}
     return answer.model_copy(update=changes)
+
+
+def _earlier_failure(answer: CommandStatus, view: CommandView, opening: str) -> dict[str, Any]:
+    """The cause may have been removed since, such as a missing category, so it must not read as a new finding."""
+    changes: dict[str, Any] = {"say_to_user": f"{opening} {_NOT_CHECKED_AGAIN} {answer.say_to_user}"}
+    if answer.problems:
+        changes["problems"] = [f"Earlier result: {problem}" for problem in answer.problems]
+    if answer.problems and answer.fix and view.next_version:
+        changes["fix"] = f"{answer.fix} If the cause has been removed since, send the same values as that version."
+    return changes
 
 
 def _how_to_repeat(answer: CommandStatus, view: CommandView, accepted: AcceptedProposal) -> str | None:

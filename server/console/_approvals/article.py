@@ -90,11 +90,12 @@ def article_layout(
         changes_first=size <= SHORT_DIFF_CHARS_MAX or ("edits" in shown.subject and not shown.makes_public),
         on_site=len(with_site) - len(copies),
         shows_site_pictures=SITE_PICTURES in visit.request.query_params,
-        replaced_url=_replaced_picture_url(visit, shown),
+        replaced_url=replaced_picture_url(visit, shown),
     )
 
 
-def _replaced_picture_url(visit: OperatorRequest, shown: RequestScreen) -> str:
+def replaced_picture_url(visit: OperatorRequest, shown: RequestScreen) -> str:
+    """Return where the site shows the live post's featured image, if only its ID is known."""
     site = visit.at.config.settings.site.get(shown.saga.root.site)
     before, _ = shown.live_and_proposed_text("featured_image")
     item = _LIBRARY_ITEM.fullmatch(before)

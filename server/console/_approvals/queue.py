@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from _remit.error_codes import ErrorCode
@@ -29,9 +29,11 @@ from server._approvals.notes import is_too_outdated_to_run
 from server._approvals.plan_screen import PlanApprovalScreen
 from server._approvals.request import missing_diff_note
 from server._approvals.revisions import RevisionComparison, read_comparison
+from server.console._approvals.differences import diffs_against_live
 from server.console._approvals.pending import load_attention
 from server.console._approvals.risks import RiskEntry, warning_entries
 from server.console._layout.change import Change, change_of
+from server.console._layout.word_diff import DiffPassage
 from server.console._visibility import each_without_hidden_commands, visible_commands
 from server.console.rendering import OperatorRequest
 from server.exits import CommandFailed, ExitCode
@@ -50,6 +52,8 @@ class QueueItem:
     is_outdated: bool
     change: Change | None = None
     all_risks: Sequence[Risk] = ()
+    differences: Mapping[str, list[DiffPassage]] = field(default_factory=dict)
+    """How an article differs from the live post, if its row can be opened."""
 
     @property
     def sequence(self) -> str:
@@ -196,6 +200,7 @@ def _queue_item(visit: OperatorRequest, request: _ListedRequest) -> QueueItem:
         shown=shown,
         message=base64url.encode(APPROVAL_DOMAIN + approvals.statement_to_sign(shown, visit.operator)),
         excluded=excluded if visit.can_sign_approvals else "Only your passkey can approve it.",
+        differences={} if excluded or change else diffs_against_live(shown),
         is_outdated=request.is_outdated,
         change=change,
         all_risks=risks,

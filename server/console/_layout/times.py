@@ -9,7 +9,17 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
-from execution.text._phrases import Link, OffPage, StepName, Timestamp, for_people, join_phrases, parts_of
+from execution.text._phrases import (
+    AddedStepName,
+    Link,
+    OffPage,
+    StepName,
+    Timestamp,
+    added_step_label,
+    for_people,
+    join_phrases,
+    parts_of,
+)
 from server._approvals.stored_wording import reworded_for_people
 from server.console._layout import wording
 
@@ -48,7 +58,7 @@ def render_warning(text: str) -> Markup:
 
 
 def _render_part_with_code(part: str) -> Markup:
-    if isinstance(part, (Link, OffPage, StepName, Timestamp)):
+    if isinstance(part, (AddedStepName, Link, OffPage, StepName, Timestamp)):
         return _render_part(part)
     return wording.render_with_code(reworded_for_people(part))
 
@@ -59,6 +69,8 @@ def _render_part(part: str) -> Markup:
             return Markup()
         case Link():
             return wording.render_link(part)
+        case AddedStepName():
+            return wording.render_untrusted(added_step_label(part))
         case StepName():
             return wording.render_untrusted(f"“{wording.step_label(part)}”")
         case Timestamp():

@@ -4,6 +4,7 @@ import re
 
 from tests.e2e.real import fresh_name
 from tests.reads.conftest import real_room as real_room
+from tests.reads.conftest import room as room
 from tests.support.console.browsing import BROWSER_MARKS, browsing, check_page
 from tests.support.pictures import data_url, png
 from tests.support.sampling import sampled
@@ -54,3 +55,29 @@ async def test_articles_with_new_tags_and_pictures_take_one_touch(real_room, wor
     assert states == ["SUCCESS"] * ARTICLES + ["AWAITING_APPROVAL"]
     tags = wordpress.sql(f"SELECT count FROM wp_terms JOIN wp_term_taxonomy USING (term_id) WHERE name LIKE '{tag}%'")
     assert sorted(int(count) for (count,) in tags) == [1] * ARTICLES + [ARTICLES]
+
+
+WHOLE_ROWS = """
+const bottom = document.querySelector('.decide').getBoundingClientRect().top;
+const rows = [...document.querySelectorAll('.proposals > li')];
+return rows.filter((row) => row.getBoundingClientRect().bottom <= bottom).length;
+"""
+CLIPPED_LINKS = """
+const right = document.querySelector('.bar nav').getBoundingClientRect().right + 0.5;
+const links = [...document.querySelectorAll('.bar nav a')];
+return links.filter((a) => a.getBoundingClientRect().right > right).map((a) => a.text);
+"""
+
+
+async def test_a_phone_shows_four_articles_and_every_link_of_the_bar(room, window, authenticator):
+    site = Site(room)
+    for number in range(4):
+        fields = {"excerpt": ANSWER * 3, "featured_image": data_url(png(number, 240, 120))}
+        await site.article(f"jam-{number}", title=f"Plum jam without pectin, part {number + 1}", **fields)
+    async with browsing(room.desk, window) as url:
+        await window.resize(390, 664)
+        await window.open(url)
+        assert await window.run(WHOLE_ROWS) == 4
+        await window.resize(320, 568)
+        await window.run("document.getElementById('count').textContent = '120'")
+        assert await window.run(CLIPPED_LINKS) == []

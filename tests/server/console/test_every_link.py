@@ -2,6 +2,7 @@
 
 import asyncio
 import html
+import json
 import re
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
@@ -211,3 +212,53 @@ async def test_a_plan_on_two_systems_with_a_call_in_review(tmp_path):
                 assert dead == []
                 assert any("call 1 of a plan (outside your access)" in text(page) for page in pages.values())
                 assert [(await approver.get(path)).status_code for path in (plan_path, review_path)] == [404, 404]
+
+
+AWKWARD = """Zed's "Q&A" <b"""
+_ESCAPED_TWICE = re.compile(r"&amp;(?:amp|lt|gt|quot|#\d+|#x[0-9a-f]+);")
+_SOURCE = re.compile(r"<pre\b.*?</pre>|<summary>All signed fields.*?</dl>", re.DOTALL)
+
+
+async def fill_with_awkward_texts(home):
+    """Leave proposals of each kind waiting, done and rejected, with such a text wherever one can be given."""
+    article = {"site": "blog", "version": 1, "title": AWKWARD, "content": "Beans.", "excerpt": AWKWARD}
+    statement = {"sql": "UPDATE customer SET credit = 5 WHERE id = 1", "rows": 1}
+    reason = ("--reason", AWKWARD, "--operator", "olivia")
+    async with home.agent() as agent:
+        articles = []
+        for name in ("waits", "done", "rejected"):
+            sent = await agent.send("propose_publish", {**article, "article_id": name, "slug": name, "tags": [AWKWARD]})
+            articles.append(await agent.settled(sent))
+        await home.desk.approve(articles[1])
+        await agent.ended(articles[1])
+        rejected = await home.desk.asks("reject", articles[2]["command_id"], "--because", "other", *reason)
+        assert rejected.code == 0, rejected.stdout
+        await agent.ended(articles[2])
+        await agent.run("files_move_file", {"source": f"{AWKWARD}.md", "error": AWKWARD})
+        await agent.propose("shop_sql", {"statements": [statement], "title": AWKWARD}, reason=AWKWARD)
+        await agent.plan(call("shop_sql", statements=[statement], title=AWKWARD), title=AWKWARD)
+    frozen = await home.desk.asks("freeze", "on", "--scope", "site:blog", *reason)
+    assert frozen.code == 0, frozen.stdout
+
+
+async def test_titles_and_names_read_as_written(tmp_path):
+    async with busy_home(tmp_path) as home:
+        await fill_with_awkward_texts(home)
+        async with home.console() as administrator:
+            pages, dead = await follow_every_link(administrator)
+    assert dead == []
+    garbled, showing = [], set()
+    for path, page in pages.items():
+        if not page.headers.get("content-type", "").startswith("text/html"):
+            continue
+        markup = _SOURCE.sub("", page.text)  # source and JSON show their own escapes
+        garbled += [(path, markup[max(each.start() - 60, 0) : each.end()]) for each in _ESCAPED_TWICE.finditer(markup)]
+        assert AWKWARD not in page.text, f"{path} does not escape it"
+        # A status quotes a title within its sentence, and so gives the title's own quotes as single ones.
+        markup = re.sub(r'<p class="lead">.*?</p>', lambda lead: lead[0].replace("&#39;Q&amp;A&#39;", '"Q&A"'), markup)
+        for found in re.findall("Zed.{0,14}", html.unescape(markup)):
+            showing.add(path.split("/")[1].partition("?")[0])
+            if not found.startswith((AWKWARD, json.dumps(AWKWARD)[1:-1])):  # a call's arguments are shown as JSON
+                garbled.append((path, found))
+    assert garbled == []
+    assert showing >= {"", "approvals", "commands", "history", "objects", "freezes", "acts", "agents", "previews"}

@@ -26,6 +26,7 @@ from execution.sagas.publishing._gates.edit_checks import check_base, findings_c
 from execution.sagas.publishing._gates.fields import check_draft_language, shown_settings
 from execution.sagas.publishing._gates.picture_notes import picture_notes
 from execution.sagas.publishing._gates.pictures import pictures_to_approve
+from execution.sagas.publishing._gates.revised_names import revised_names
 from execution.sagas.publishing._gates.search_preview import with_search_preview
 from execution.sagas.publishing._gates.unchanged import unchanged_parts, with_corrected_cover
 from execution.sagas.publishing._site.altered_fields import unstored_finding
@@ -273,6 +274,7 @@ async def approval_subject(ports: Ports, context: StepContext) -> Mapping[str, A
             return more
         shown |= {"site_warnings": [*more, *shown.get("site_warnings", ())]} if more else {}
         shown |= await with_corrected_cover(ports, context, shown)
+        shown |= await revised_names(ports, context)
         shown |= await unchanged_parts(ports, context, post, shown.get("pictures", ()))
         shown |= await with_corrected_pictures(ports, context, shown)
         shown |= await picture_notes(ports, context, shown)

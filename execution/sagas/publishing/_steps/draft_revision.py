@@ -137,7 +137,7 @@ def approved_params(context: StepContext) -> PublishParams:
 def revised_subject(subject: Mapping[str, Any]) -> dict[str, Any]:
     """Return an approval's subject with the editor's values in place of the proposed ones, for display."""
     revision = subject.get("revision") or {}
-    values = dict(revision.get("values", {}))
+    values = {**revision.get("values", {}), **subject.get("revised_names", {})}
     shown = {name: revision[name] for name in ("content_ref", "categories", "tags") if name in revision}
     shown |= {name: unescape(values.pop(name)) for name in ("title", "excerpt") if name in values}
     if PRIMARY_CATEGORY in revision:
