@@ -189,6 +189,11 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "execution.views.articles": ("execution.sagas.publishing._site.take_over:check_take_over",),
     "execution.views.deadline": ("execution.policy.signed_acts:REAUTHORIZE", "execution.store._commands.acts:"),
     "execution.views.outages": ("execution.text.timestamps:format_timestamp",),
+    "execution.views.presenter": (
+        "execution.core._decisions.restored_steps:INCONCLUSIVE_READINGS",
+        "execution.core.states:ReviewKind",
+        "execution.core.states:Verdict",
+    ),
     "execution.views.review_case": (
         "execution.core._calls.readings:STATE_UNCLEAR",
         "execution.text.timestamps:format_timestamp",
