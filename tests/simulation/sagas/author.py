@@ -7,7 +7,7 @@ import httpx
 from pydantic import BaseModel
 
 import remit
-from tests.simulation.sagas.shapes import NestedShape
+from tests.simulation.sagas.shapes import ITEMS_MAX, SKIPPED_ITEM, NestedShape
 
 JOB_POLLS = 3
 
@@ -16,6 +16,7 @@ class Arguments(BaseModel):
     order_id: str = "o1"
     yes: bool = True
     no: bool = False
+    lines: list[int]
 
 
 @dataclass
@@ -75,6 +76,9 @@ def _write_part(part):
         max_run_s=max_run_s,
         on_rejected=part.on_rejected,
         when=_write_condition(part),
+        run_if=None if part.run_if is None else code.should_run,
+        for_each="lines" if part.is_loop else None,
+        max_items=ITEMS_MAX if part.is_loop else None,
     )
 
 
@@ -93,6 +97,12 @@ def _write_condition(part):
 class _StepCode:
     def __init__(self, shape):
         self._shape = shape
+
+    async def should_run(self, ctx):
+        shape = self._shape
+        if shape.reads is not None and not ctx.results[shape.reads].id:
+            raise ValueError("a result always has an ID")
+        return shape.run_if or (shape.is_loop and ctx.item != SKIPPED_ITEM)
 
     async def create(self, ctx):
         shape, system = self._shape, ctx.client
@@ -131,7 +141,7 @@ class _StepCode:
         return not self._standing_targets(ctx)
 
     def _standing_targets(self, ctx):
-        name = self._shape.name
+        name = ctx.step.removeprefix("undo_")
         standing = [record for record in ctx.client.records if not record.is_cancelled]
         if self._shape.undoes_by == "id":
             return [record for record in standing if record.id == ctx.results[name].id]

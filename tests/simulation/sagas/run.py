@@ -14,7 +14,7 @@ from server._repair.review_answers import answers_of
 from tests.simulation.sagas import invariants
 from tests.simulation.sagas.author import System, write_intent
 from tests.simulation.sagas.invariants import Promise, Violation, require
-from tests.simulation.sagas.shapes import draw_shape
+from tests.simulation.sagas.shapes import draw_shape, walk
 from tests.support.intents.undoing_harness import UndoingHarness
 
 RULINGS_MAX = 60
@@ -57,7 +57,9 @@ class _Run:
         self.system = System()
         self.report = Report(seed, log=[str(self.shape)])
         self._rng = random.Random(f"operator {seed}")
-        self._harness = UndoingHarness(write_intent(self.shape), client=self.system, on_wait=self._pause, seed=seed)
+        self._harness = UndoingHarness(
+            write_intent(self.shape), client=self.system, on_wait=self._pause, seed=seed, print_tracebacks=False
+        )
         self._command_id = ""
         self._is_undoing = False
         self._pauses = 0
@@ -65,7 +67,7 @@ class _Run:
     async def run(self):
         async with self._harness as harness:
             self._inject(self.shape.faults)
-            self._command_id = await harness.propose()
+            self._command_id = await harness.propose(lines=list(range(1, self.shape.items + 1)))
             await harness.settle(self._command_id, within_s=0)
             await self._pause()
             view = await self._finish()
@@ -82,7 +84,7 @@ class _Run:
         try:
             self._command_id = await self._harness.propose_undo(self._command_id)
         except IntakeRefused as error:
-            has_undo = all(step.has_compensation or step.is_harmless for step in self.shape.steps)
+            has_undo = all(step.has_compensation or step.is_harmless for step in walk(self.shape.parts))
             has_work = any(self.shape.step_of(name).has_compensation for name in standing)
             is_plain = not self.shape.faults
             require("what has compensations can be undone", not (has_undo and has_work and is_plain), error.detail)
@@ -121,6 +123,8 @@ class _Run:
         kept = {step.name.lower() for step in view.steps if step.compensation_state == "FAILED"}
         for promise in promises:
             invariants.check_promise(promise, self.system, view, kept=kept)
+        if any(step.state == "SKIPPED" for step in view.steps):
+            self.report.seen.add("skipped")
         self.report.seen.add(f"{'undo ' * self._is_undoing}{view.state}")
         return view
 

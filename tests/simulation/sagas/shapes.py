@@ -1,8 +1,10 @@
 """Draws a saga, and what goes wrong in its run, from a seed."""
 
 import random
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
+ITEMS_MAX = 3
+SKIPPED_ITEM = 2
 FAULTS = ("lose_request", "lose_response", "lose_response", "crash_before", "crash_after", "refuse", "refuse", "busy")
 
 
@@ -30,6 +32,11 @@ class StepShape:
     when: str | None = None
     """The argument that decides whether it runs."""
     is_when_async: bool = False
+    is_loop: bool = False
+    run_if: bool | None = None
+    """What its condition on results decides. In a loop, False skips only the second item."""
+    reads: str | None = None
+    """The earlier step whose result that condition reads."""
 
 
 @dataclass
@@ -53,13 +60,15 @@ class Shape:
     """`cancel_at` counts the waits and reviews before the cancellation."""
 
     parts: list
+    items: int = 1
     faults: list[Fault] = field(default_factory=list)
     undo_faults: list[Fault] = field(default_factory=list)
     cancel_at: int | None = None
 
     @property
     def steps(self):
-        return list(walk(self.parts))
+        """Every step, with one for each item of a loop."""
+        return [item for step in walk(self.parts) for item in self._items_of(step)]
 
     @property
     def pivot(self):
@@ -68,8 +77,21 @@ class Shape:
 
     @property
     def planned(self):
-        """The steps whose conditions on the arguments hold."""
-        return list(walk(self.parts, only_planned=True))
+        """The steps whose conditions hold."""
+        steps = [item for step in walk(self.parts, only_planned=True) for item in self._items_of(step)]
+        return [step for step in steps if step.run_if is not False]
+
+    def _items_of(self, step):
+        if not step.is_loop:
+            return [step]
+        items = []
+        for number in range(1, self.items + 1):
+            run_if = step.run_if if number == SKIPPED_ITEM else None
+            items.append(replace(step, name=f"{step.name}_{number}", run_if=run_if))
+        is_final_pivot = step is self.parts[-1] and all(s.has_compensation or s.is_harmless for s in walk(self.parts))
+        if is_final_pivot:
+            items[-1].name = f"{step.name}_last"
+        return items
 
     def step_of(self, write):
         return next(step for step in self.steps if step.name == write.removeprefix("undo_"))
@@ -94,7 +116,8 @@ def draw_shape(seed):
     parts.append(pivot)
     if ending == "final":
         parts += [_with_condition(rng, _draw_step(rng, next(names))) for _ in range(rng.randint(0, 2))]
-    shape = Shape(parts)
+    _draw_flow(rng, parts, pivot)
+    shape = Shape(parts, items=rng.randint(1 if pivot.is_loop else 0, ITEMS_MAX))
     shape.faults = _draw_faults(rng, shape)
     undoable = [f"undo_{step.name}" for step in shape.planned if step.has_compensation]
     if undoable and rng.random() < 0.5:
@@ -102,6 +125,19 @@ def draw_shape(seed):
     if rng.random() < 0.2:
         shape.cancel_at = rng.randint(0, 3)
     return shape
+
+
+def _draw_flow(rng, parts, pivot):
+    """Make some steps loops, and let some depend on the result of an earlier step that always runs."""
+    earlier = None
+    for step in walk(parts):
+        step.is_loop = rng.random() < 0.15
+        if step is not pivot and rng.random() < 0.25:
+            step.run_if = rng.random() < 0.5
+            step.reads = earlier
+        always_runs = step in parts and step.when is None and step.run_if is None and not step.is_loop
+        if always_runs:
+            earlier = step.name
 
 
 def _draw_preparation(rng, names, depth):

@@ -9,6 +9,7 @@ MUST_REACH = {
     "COMPENSATED",
     "undo SUCCESS",
     "cancelled",
+    "skipped",
     "It happened",
     "It did not happen: send it again",
     "It did not happen: roll back",
