@@ -352,7 +352,10 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.core.request:Prepared",
         "server.intents.declared.runtime:DeclaredRequest",
     ),
-    "server.intents.declared.models": ("server.intents.declared.expressions:render_text",),
+    "server.intents.declared.models": (
+        "server.intents.declared.expressions:condition_holds",
+        "server.intents.declared.expressions:render_text",
+    ),
     "server.intents.declared.outcomes": (
         "adapters.transport.responses:Reply",
         "adapters.transport.responses:rate_limit_reset_s",
