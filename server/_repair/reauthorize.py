@@ -60,7 +60,7 @@ async def _reauthorize_steps(who: ActingOperator, saga: SagaState, terms: Mappin
     root, catalog = saga.root, who.at.catalog
     if (definition := catalog.find(root.command_type, root.definition_version)) is None:
         what = f"This version of Remit does not support the workflow of {root.command_id}."
-        raise CommandFailed("definition_unknown", what, "Use the Remit version that accepted the command.")
+        raise CommandFailed("definition_unknown", what, "Enable the version of the intent that accepted the command.")
     steps = steps_left(saga, definition)
     texts = authorization_texts(root, steps, policy_hash=catalog.policy_hash(root), **terms)
     await _sign_and_store(who, saga, texts, terms)

@@ -241,8 +241,8 @@ def _check_backlog(
         yield Symptom(code="work_overdue", severity=Severity.WARNING, detail=detail, fix=fix)
     if unknown:
         fix = (
-            "Run a worker of the release that accepted these commands until they finish, unless you have changed "
-            f"their intent. {KEEP_OLDER_VERSION}"
+            f"If you have changed their intent: {KEEP_OLDER_VERSION} Otherwise cancel them, and have them proposed "
+            "again. A worker of an earlier release cannot use this journal."
         )
         detail = f"{format_counts(unknown)}: this release cannot finish them"
         yield Symptom(code="definition_missing", severity=Severity.PROBLEM, detail=detail, fix=fix)

@@ -55,7 +55,7 @@ def undo(
 ) -> None:
     """Reverse a finished command or plan, after approval.
 
-    The undo is a new command. It fails with changed_since, and writes nothing, if the object has been changed since.
+    The undo is a new command. It fails with changed_since, and writes nothing, if a value that it compares has changed.
     It also runs if the agent is revoked. An article that is still waiting for its scheduled time is cancelled at once.
 
     With --agent, one approval undoes what that agent wrote in a period. Its page first lists what has to stay.
