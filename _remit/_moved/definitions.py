@@ -1153,7 +1153,6 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
     "execution.views.event_tail": {"Follower": "JournalFollower", "JournalFollower.take": "next_entries"},
     "execution.views.follow_ups": {"left_behind": "uncompensated_steps"},
     "execution.views.messages": {
-        "CACHE_UNKNOWN": "execution.views.articles:CACHE_UNKNOWN",
         "PUBLIC": "execution.views.articles:PUBLIC",
         "Told": "MessageFacts",
         "gaps": "execution.views.articles:step_caveats",

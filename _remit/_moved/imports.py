@@ -64,6 +64,10 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.views.outages:outage_advice",
         "server.jobs.outages:current_outages",
     ),
+    "server.intents.declared.operations": (
+        "server.intents.declared._probes:is_up",
+        "server.intents.declared._requests.undo_nulls:with_earlier_nulls",
+    ),
     "server.jobs.outages": (
         "dataclasses:dataclass",
         "execution.store._commands.registry: as registry",
@@ -430,4 +434,13 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     "server.cli._run.up": ("remit._compat.serving:check_rule_options",),
     "server.transport.stdio_proxy": ("contextlib:suppress", "server.agent_api.tools:QUERY"),
     "server.doctor.support_bundle": ("execution.core._calls.check_fields:DIFF_FIELD as DIFF",),
+    "execution.core._reviews.verdicts": ("execution.core.states:Phase",),
+    "execution.sagas.publishing._gates.gates": ("execution.sagas.publishing._site.verification:rendering_changes",),
+    "execution.sagas.publishing._steps.wordpress": ("execution.sagas.publishing._steps.kept_drafts:keep_if_edited",),
+    "server._access.freezes": ("execution.policy.fence:command_scopes",),
+    "server.cli._approvals.bulk": ("execution.policy.approvers:approvers_needed",),
+    "server.cli._repair.review": (
+        "collections.abc:AsyncIterator",
+        "contextlib:asynccontextmanager",
+    ),
 }

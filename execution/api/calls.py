@@ -23,7 +23,6 @@ from uuid import UUID
 from _remit.error_codes import ErrorCode
 from _remit.progress import filtering_notes
 from execution.api._excerpts import excerpt, safe_code, truncate_outcome
-from execution.api._returned_errors import returned_error
 from execution.api.model import Check, Compensation, Context, Function, Intent, Result, Step
 from execution.api.planning import frozen_arguments
 from execution.api.redaction import REDACTED, contains_secret, redact, secrets_of
@@ -150,6 +149,8 @@ class _ActionCall:
         return _sanitize_outcome(outcome, secrets, self.ctx.key)
 
     async def _run_action(self) -> WriteOutcome:
+        from execution.api._returned_errors import returned_error  # only workers get here
+
         try:
             value = await self.run()
             if isinstance(value, WriteOutcome):

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Final
 
 from _remit.error_codes import ErrorCode
-from execution.core._draft_state import UNSAVED
 from execution.core._editor_changes import latest_revision
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.identity import ARTICLE
@@ -21,6 +20,8 @@ _EARLIER_MAX: Final = 10
 
 def kept_draft_note(saga: SagaState) -> str:
     """Return a sentence about the draft that the saga left in WordPress, or an empty string."""
+    from execution.core._draft_state import UNSAVED  # a home without a site does not need it
+
     for row in saga.members:
         if row.command_type.startswith("TRASH_") and row.receipt and was_left_in_place(row):
             receipt = parse_receipt(row.receipt)

@@ -26,7 +26,6 @@ from execution.store.connection import Connection
 from execution.text._articles.advice import NOT_A_DRAFT
 from execution.text._phrases import ForAgent, Remark, join_phrases, phrase, with_agent_advice, with_review_hint
 from execution.text._plurals import list_first
-from execution.views._draft_states import scheduled_draft_message, scheduled_draft_note
 from execution.views._kept_drafts import (
     kept_draft_note,
     kept_pictures_note,
@@ -217,6 +216,8 @@ class ArticlePresenter(Presenter):
         return " ".join(notes)
 
     def special_message(self, past: str) -> StatusMessage | None:
+        from execution.views._draft_states import scheduled_draft_message  # a home without a site does not need it
+
         root = self.saga.root
         rows = self.saga.members
         if scheduled := scheduled_draft_message(self.saga, self.now_ms):
@@ -252,6 +253,8 @@ class ArticlePresenter(Presenter):
         return correctable_problems(self.saga, ending)
 
     def warnings(self) -> tuple[str, ...]:
+        from execution.views._draft_states import scheduled_draft_note  # a home without a site does not need it
+
         # After the pivot, the status is about the change itself, and does not speak of the draft.
         is_written = self.saga.root.phase is not Phase.PRE_PIVOT and self.saga.root.ending is None
         scheduled = scheduled_draft_note(self.saga, self.now_ms) if is_written else ""

@@ -10,7 +10,6 @@ from execution.policy.restrictions import COPIED_OR_RESTORED
 from execution.store._access import authority
 from execution.store._access.authority import FROZEN_ALL, Restriction, RestrictionKind
 from execution.text.timestamps import format_timestamp
-from server._access.freeze_scopes import blocking_scopes
 
 if TYPE_CHECKING:
     from execution.core.command import SagaState
@@ -32,6 +31,8 @@ def freezes_widest_first(found: Iterable[Restriction]) -> tuple[Restriction, ...
 
 async def restrictions_blocking(at: Installation, saga: SagaState) -> tuple[Restriction, ...]:
     """Return the holds and freezes that block any step of this command."""
+    from server._access.freeze_scopes import blocking_scopes  # a list of commands does not need it
+
     if saga.root.is_terminal:
         return ()
     scopes = blocking_scopes(at, saga)

@@ -18,7 +18,6 @@ from execution.core._decisions.restored_steps import INCONCLUSIVE_READINGS, STAT
 from execution.core._left_unknown import rules_out_and_rolls_back
 from execution.core._plans.groups import RESTORED
 from execution.core._principals import PERSON
-from execution.core._reviews.abandonment import Abandonment, abandonment_of
 from execution.core.command import Command, Review, SagaState
 from execution.core.follow_up import STEP_FAILED
 from execution.core.next_action import steps_to_compensate
@@ -388,6 +387,8 @@ def _describe_absence_and_rollback(saga: SagaState, row: Command) -> str:
 
 
 def _describe_abandon(saga: SagaState, review: Review) -> str:
+    from execution.core._reviews.abandonment import Abandonment, abandonment_of  # most commands have no review
+
     row = saga.member(review.command_id)
     if row.removes:
         return _about(row, "Skip {step} and keep the duplicate.")

@@ -12,9 +12,10 @@ from typing import Any, Final
 
 from adapters.upstream.responses import parse_json
 from execution.core._calls.readings import Reading
+from server.intents._deletions import names_deletion
 from server.intents._pairs.table import PairTable, Tool
 from server.intents._pairs.terms import Terms
-from server.intents.declared._fields.references import is_empty, plain_name, snake_case
+from server.intents.declared._fields.references import is_empty, plain_name
 from server.intents.declared._schemas.fields import FieldPath, SchemaField, schema_fields
 from server.intents.declared.expressions import (
     BadValue,
@@ -27,7 +28,6 @@ from server.intents.declared.expressions import (
 BODY: Final = "body"
 """The argument that holds the body of an HTTP request."""
 LEFT_OUT: Final = object()
-DELETING_VERBS: Final = frozenset({"del", "delete", "destroy", "drop", "erase", "purge", "remove", "rm", "trash"})
 _VERSIONS: Final = re.compile(r"sha|etag|rev|ifmatch|(lock|content|expected|resource)version")
 _DRY_RUNS: Final = ("dry_run", "dryRun", "validate_only", "validateOnly")
 
@@ -227,8 +227,3 @@ def _unless_dry_run(call: PairedCall) -> PairedCall:
     if not any(call.given.get(name) is True for name in flags):
         return call
     return PairedCall(call.tool, call.pair.model_copy(update={"action": "parent"}), call.arguments, call.terms)
-
-
-def names_deletion(*names: str) -> bool:
-    """Whether one of these names of tools, methods or actions has a verb for deleting."""
-    return not DELETING_VERBS.isdisjoint(re.findall("[a-z]+", snake_case(" ".join(names))))

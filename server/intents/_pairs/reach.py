@@ -12,7 +12,8 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from server.intents._pairs.call import BODY, DELETING_VERBS, PairedCall, is_listed
+from server.intents._deletions import DELETING_VERBS
+from server.intents._pairs.call import BODY, PairedCall, is_listed
 from server.intents._pairs.lists import matching_members, members_of
 from server.intents._pairs.nouns import SELECTIONS, names_several, singular
 from server.intents._pairs.state import ObjectState

@@ -28,11 +28,9 @@ from execution.core._calls.order import WriteOrder
 from execution.core.events import canonical
 from execution.core.outcomes import Unprepared
 from execution.proposal import IntakeRefused, Proposal
-from server.intents._pairs.call import names_deletion
+from server.intents._deletions import names_deletion
 from server.intents._wrapped.file import STEP, WrappedFile, WrappedTool, locate_errors
 from server.intents._wrapped.health import SECRET_UNREADABLE, ServerFinding, examine, mcp_tools_by_system
-from server.intents._wrapped.reads import read_operation
-from server.intents._wrapped.refusals import check_call
 from server.intents._wrapped.repeats import with_repeats
 from server.intents._wrapped.session_guard import has_left_context, prepare_on_same_session, session_state
 from server.intents._wrapped.undeclared import split_undeclared
@@ -167,11 +165,17 @@ class WrappedServer:
             earlier = next((each for each in intent.older if definition_version(each) == version), None)
             return None if earlier is None else tool_entry(name, earlier)
 
+        reads = []
+        for tool in file.tools:
+            if tool.is_read:
+                from server.intents._wrapped.reads import read_operation  # a server without reads does not need it
+
+                reads.append(read_operation(tool, allowed[tool.name]))
         return ToolServer(
             grant=self.name,
             systems=tuple(file.base.systems),
             intents=tuple(tool_entry(name, intent) for name, intent in self.intents(retired=True).items()),
-            reads=tuple(read_operation(tool, allowed[tool.name]) for tool in file.tools if tool.is_read),
+            reads=tuple(reads),
             tools={tool.name: _server_tool(tool, allowed[tool.name]) for tool in file.tools if allowed[tool.name]},
             ports=partial(_SharedClients, connectors, file.tools, places),
             write_order=_write_order(file),
@@ -355,6 +359,8 @@ def _name_after_tool(
     has_key = tool is not None and bool(tool.declaration.key)
 
     def plan_with_tool_name(proposal: Proposal, sha256: str, previous: PreviousVersion) -> Plan:
+        from server.intents._wrapped.refusals import check_call  # only a proposal needs it
+
         if tool is None or proposal.site not in places:
             raise IntakeRefused("unknown_intent", detail=_TURNED_OFF_MESSAGE)
         planned = compiled.plan(proposal, sha256, previous)

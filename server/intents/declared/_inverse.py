@@ -16,7 +16,6 @@ from execution.core._calls.readings import CURRENT, Reading, Readings, is_same_s
 from server.intents.declared._objects.changes import named_changes, value_change, watched_changes
 from server.intents.declared._objects.renames import RENAMED, has_left_path
 from server.intents.declared._objects.watch import DeclaredWatch, missing_value
-from server.intents.declared._requests.undo_nulls import with_earlier_nulls
 from server.intents.declared.expressions import (
     BadValue,
     Scope,
@@ -141,6 +140,8 @@ class DeclaredInverse:
         return Footprint(objects=objects, always_stays=stays, has_conditions=has_conditions)
 
     def describe(self, index: int, ctx: DeclaredContext) -> tuple[str, Any]:
+        from server.intents.declared._requests.undo_nulls import with_earlier_nulls  # only workers get here
+
         scope = _expression_scope(self.declaration, ctx)
         table = with_earlier_nulls(self.tables[index], self.declaration.steps[0], scope)
         if table.tool:

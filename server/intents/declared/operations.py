@@ -29,9 +29,7 @@ from execution.core.outcomes import (
 from execution.core.quiescence import SEND_BUDGET_S, Bounds
 from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
-from server.intents.declared._probes import is_up
 from server.intents.declared._requests.bodies import ASCII_JSON
-from server.intents.declared._requests.undo_nulls import with_earlier_nulls
 from server.intents.declared._responses.jobs import JobProgress, JobRules, starts_job
 from server.intents.declared.expressions import (
     UNORDERED,
@@ -120,6 +118,8 @@ class DeclaredOperation:
             headers[write.idempotency_header] = "${key}"
         if write.expected_version and "expected_version" not in root_names(write.templates()):
             headers["If-Match"] = "${expected_version}"
+        from server.intents.declared._requests.undo_nulls import with_earlier_nulls  # only workers get here
+
         call = with_earlier_nulls(write, self.step, scope).model_copy(update={"headers": headers})
         classify = partial(
             classify_write_response,
@@ -147,6 +147,8 @@ class DeclaredOperation:
         return request
 
     async def probe(self, ctx: DeclaredContext) -> bool:
+        from server.intents.declared._probes import is_up  # only workers get here
+
         return await is_up(
             ctx.client[self.declaration.system_of(self.write, self.step)], self.write, self._template_variables(ctx)
         )

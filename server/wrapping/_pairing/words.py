@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
-from server.intents._pairs.call import DELETING_VERBS
+from server.intents._deletions import DELETING_VERBS
 from server.intents._pairs.nouns import singular
 from server.intents._pairs.verbs import ADDING_VERBS, UPDATING_VERBS, USING_VERBS
 from server.wrapping._suggestions import split_words
