@@ -1,4 +1,4 @@
-"""Asks the external systems about a review now, for the terminal and the console. This needs their credentials."""
+"""Asks the external systems about a review now, for the terminal. This needs their credentials."""
 
 from __future__ import annotations
 

@@ -54,8 +54,8 @@ from server._repair.apply_act import freeze_scopes
 from server._repair.blocked_undo import find_blocked_undo
 from server._repair.review_answers import Answer
 from server._repair.step_runs import offered_steps
+from server._repair.worker_lookups import look_up_again
 from server._rules.similar_calls import similar_calls
-from server.configuration.loader import ConfigError
 from server.configuration.roles import OperatorRole, OperatorVerb
 from server.console import signing
 from server.console._agents import report
@@ -420,15 +420,11 @@ async def review_page(visit: OperatorRequest) -> Response:
 
 async def _load_case(visit: OperatorRequest, review: Review) -> tuple[ReviewCase, str]:
     """Also return a note if new lookups were asked for. The page's own refreshes make none."""
-    at, note = visit.at, ""
+    at = visit.at
+    case = await load_review_case(at.store, at.catalog, at.clock, review)
     if "look" in visit.request.query_params and visit.active and OperatorVerb.REVIEW_RULE in visit.verbs:
-        from server._repair.fresh_lookups import load_case_with_lookups  # it loads the adapters
-
-        try:
-            return await load_case_with_lookups(at, review), "Remit has just looked these up."
-        except ConfigError:
-            note = "This process lacks the systems' credentials. On a worker's host, run remit review show --look."
-    return await load_review_case(at.store, at.catalog, at.clock, review), note
+        return await look_up_again(at, case, PERSON + visit.operator)
+    return case, ""
 
 
 def _facts_for_people(facts: Mapping[str, Any]) -> dict[str, Any]:

@@ -152,7 +152,7 @@ async def test_rows(chain, tmp_path):
     found = await warnings(chain, lossy)
     assert (found["irreversible"].partition(":")[0], "body: " in found["lost_value"]) == ("queue", True)
     for screen in await chain.screens(lossy):
-        assert "queue: Cannot be undone." in screen
+        assert "queue: cannot be undone." in screen.lower()
     assert set(states(await chain.run(lossy)).values()) == {"SUCCESS"}
     assert (db.sql("SELECT * FROM queue"), db.sql("SELECT body FROM banner")) == ([], [("",)])
 

@@ -27,8 +27,11 @@ from execution.ports import Ports
 from execution.store._commands import registry
 from execution.store._reads.reads import ReadRecord
 from execution.store._reads.rechecks import CHANGED, UNCHANGED, changed_call, rechecked_command
+from execution.store._reads.review_lookups import review_to_look_up
 from execution.store._reads.write_checks import commands_to_check
 from execution.store.errors import Stale
+from execution.views._review_verdicts import encode_verdicts
+from execution.views.review_case import load_review_case
 
 _UNKNOWN = {"error_code": "read_failed", "result": "{}"}
 _DRAFT_TRIES = 3
@@ -39,6 +42,8 @@ async def run_recheck(env: WorkerContext, request: ReadRecord) -> dict[str, str]
     """Run the checks that made the diffs again, and return the request's outcome."""
     if commands_to_check(request):
         return await run_write_check(env, request)
+    if review_id := review_to_look_up(request):
+        return await _look_up_review(env, review_id)
     command_id = rechecked_command(request)
     saga = await env.store.read(lambda conn: registry.find(conn, command_id) and registry.load_saga(conn, command_id))
     if not isinstance(saga, SagaState) or saga.root.is_terminal or saga.root.ending is not None:
@@ -57,6 +62,21 @@ async def run_recheck(env: WorkerContext, request: ReadRecord) -> dict[str, str]
     except SystemPaused:
         return _UNKNOWN
     return {"result": CHANGED} if any(results) else _UNKNOWN if None in results else {"result": UNCHANGED}
+
+
+async def _look_up_review(env: WorkerContext, review_id: str) -> dict[str, str]:
+    """Look up the started steps of a review's saga. Without its definition, the verdicts would be the old ones."""
+    review = await env.store.read(lambda conn: registry.find_review(conn, review_id))
+    if review is None:
+        return _UNKNOWN
+    observer = Observer(performer=env.performer, clock=env.clock, pace=env.pace, installation=env.installation)
+    try:
+        case = await load_review_case(env.store, env.catalog, env.clock, review, observer)
+    except SystemPaused:
+        return _UNKNOWN
+    if (case.saga.root.command_type, case.saga.root.definition_version) not in env.catalog.known_definitions:
+        return _UNKNOWN
+    return {"result": encode_verdicts(case)}
 
 
 async def _recheck_draft(env: WorkerContext, definition: SagaDefinition[Ports], root_id: str) -> dict[str, str]:

@@ -53,8 +53,7 @@ class ReadRunner:
         self._env = env
         self._idle = idle or IdlePoll((), env.clock.now_ms)
         self._ports = ports
-        has_checks = any(intent.tool or (intent.in_group and intent.reads) for intent in env.catalog.intents.values())
-        self._known = {*env.catalog.reads, *([reads.RECHECK] if has_checks else [])}
+        self._known = {*env.catalog.reads, reads.RECHECK}  # any saga can have a review to look up
         self._running: set[asyncio.Task[None]] = set()
         self._turns = defaultdict[str, asyncio.Semaphore](lambda: asyncio.Semaphore(PER_SYSTEM_MAX))
 
@@ -75,8 +74,6 @@ class ReadRunner:
 
     def _poll_interval_s(self) -> float:
         env = self._env
-        if not self._known:
-            return PURGE_S
         return env.settings.sweep_s if env.signals.is_connected() else min(env.settings.relay_s, FAST_POLL_S)
 
     def _forget_finished_task(self, task: asyncio.Task[None]) -> None:
@@ -104,7 +101,7 @@ class ReadRunner:
         """A poll usually finds nothing, so it looks first and does not take the write lock."""
         env, limit = self._env, RUNNING_MAX - len(self._running)
         now_ms, known = env.clock.now_ms(), self._known
-        if not known or not limit:
+        if not limit:
             return []
         if not signalled:
             if self._idle.can_skip():

@@ -1,8 +1,12 @@
 """What the terminal and the console tell an operator about a saga that its author has written."""
 
+import asyncio
 import re
 
+from execution.api._reads.runner import ReadRunner
+from server._repair import fresh_lookups, worker_lookups
 from server.console.app import console_app
+from server.intents import ports
 from tests.server.console.visitor import Visitor, text
 from tests.support.intents.wallet import shop as shop
 
@@ -52,7 +56,7 @@ async def test_a_refused_cancellation_gives_no_advice_on_articles(shop):
     assert "article" not in refused.stdout
 
 
-async def test_the_page_of_a_failed_rollback_has_its_keys_and_looks_up_again(shop):
+async def test_the_page_of_a_failed_rollback_has_its_keys_and_looks_up_again(shop, monkeypatch):
     await edit_intent(shop, 'ctx.args.fault if ctx.step == "pay"', 'ctx.args.fault if ctx.step != "hold"')
     command = (await shop.refund("a", 5, fault="refused")).command_id
     await shop.approve(command)
@@ -60,6 +64,9 @@ async def test_the_page_of_a_failed_rollback_has_its_keys_and_looks_up_again(sho
         view = await shop.run(command, after_s=120)
     (review,) = view.reviews
     shown = await shop.remit(f"review show {review.review_id}")
+    built = []
+    for module in (ports, fresh_lookups):
+        monkeypatch.setattr(module, "build_adapters", lambda *given, **_: built.append(given))
     visitor = Visitor(console_app(shop.at))
     await visitor.logs_in()
     page = await visitor.get(f"/reviews/{review.review_id}")
@@ -69,6 +76,20 @@ async def test_the_page_of_a_failed_rollback_has_its_keys_and_looks_up_again(sho
     assert "rollback not done" in text(page)
     assert f"/reviews/{review.review_id}?look=1" in page.text
     (shop.desk.home / "ledger").write_text("")
-    for query, result in (("", "present"), ("?look=1", "absent")):
-        page = await visitor.get(f"/reviews/{review.review_id}{query}")
-        assert re.search(rf"Checked at Hold \S+ {result} ", text(page))
+    page = await visitor.get(f"/reviews/{review.review_id}?look=1")
+    assert not built, "the console loaded the systems' credentials"
+    assert "No worker answered" in text(page)
+    assert re.search(r"Checked at Hold \S+ present ", text(page))
+    monkeypatch.setattr(worker_lookups, "is_worker_running", lambda *_: True)  # this runner sends no heartbeat
+    monkeypatch.setattr(worker_lookups, "_CLAIM_WAIT_S", 30)
+    monkeypatch.setattr(worker_lookups, "_RESULT_WAIT_S", 30)
+    worker = asyncio.create_task(ReadRunner(shop.env, shop.env.performer.ports).run())
+    try:
+        for query, result in (("", "present"), ("?look=1", "absent")):
+            page = await visitor.get(f"/reviews/{review.review_id}{query}")
+            assert re.search(rf"Checked at Hold \S+ {result} ", text(page))
+    finally:
+        worker.cancel()
+        await asyncio.wait([worker])
+    assert "just looked these up" in text(page)
+    assert not built, "the console loaded the systems' credentials"
