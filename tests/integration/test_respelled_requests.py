@@ -70,7 +70,7 @@ async def test_the_calls_of_a_plan_are_compared_before_and_after_they_run(shop):
 
         await agent.approve(plan)
         second_plan = await agent.plan(call("shop_sql", **change(SQL.lower())), request_id="T-3")
-        assert "Call 1 runs again" in await agent.page(second_plan)
+        assert "Call 1: It runs again" in await agent.page(second_plan)
         await agent.send("propose_undo", {"command_id": second_plan["command_id"], "wait_seconds": 20})
         assert waits_because_of(await agent.propose("shop_sql", change(f"{SQL};"), request_id="T-4"), "--request-ids")
     assert shop.credit() == 5

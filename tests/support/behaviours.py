@@ -235,7 +235,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "store.not-ready": Behaviour(
             sentence="A gateway whose journal cannot be written is not ready, until it can be again.",
-            source="docs/guides/operations.md#health-checks",
+            source="docs/guides/monitoring.md",
         ),
         "law.incarnation": Behaviour(
             sentence="A copied or restored journal asks people and sends nothing.",
@@ -559,7 +559,7 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         ),
         "metrics.true": Behaviour(
             sentence="What Prometheus is told agrees with what happened, and names nobody.",
-            source="docs/guides/operations.md#metrics-and-traces; threat.52",
+            source="docs/guides/monitoring.md; threat.52",
         ),
         "mcp.conformance": Behaviour(
             sentence="What the MCP conformance suite demands of such a server passes; the rest has a written reason.",

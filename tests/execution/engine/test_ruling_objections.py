@@ -33,8 +33,11 @@ ACKNOWLEDGED = changed(IN_REVIEW, DRAFT, receipt=canonical(receipt_json(OURS)))
 DONE = changed(saga(draft=State.SUCCESS), DRAFT, external_resource_id=OURS.resource_id)
 
 
-def objection(state, verdict, seen, *, kind=ReviewKind.OUTCOME_UNKNOWN, quiet_in_s=0.0, on="cmd_1", at_ms=10**6):
+def objection(state, verdict, seen, *, kind=None, quiet_in_s=0.0, on="cmd_1", at_ms=10**6):
     """`seen` is the result of the lookup, or None if the step has none."""
+    if kind is None:
+        is_removal = state is DONE and verdict == "compensate"
+        kind = ReviewKind.DUPLICATE if is_removal else ReviewKind.OUTCOME_UNKNOWN
     ruling = review(on, kind, verdict=Verdict(verdict), answered_at_ms=at_ms)
     draft = UnitOfWork(state, actor="worker", now_ms=at_ms)
     return ruling_objection(draft, ruling, seen, quiet_in_s, observable=seen is not None)
@@ -55,6 +58,9 @@ def objection(state, verdict, seen, *, kind=ReviewKind.OUTCOME_UNKNOWN, quiet_in
         (IN_DOUBT, "abandon", EDITED, None),
         (PIVOT_IN_DOUBT, "abandon", EDITED, "still_in_the_way"),
         (PIVOT_IN_DOUBT, "absent", NOT_ASKED, "cannot_be_read"),
+        (PIVOT_IN_DOUBT, "compensate", None, None),
+        (PIVOT_IN_DOUBT, "compensate", THERE, "seen_there"),
+        (ACKNOWLEDGED, "compensate", None, "receipt_on_record"),
         (ACKNOWLEDGED, "absent", Absent(), "receipt_on_record"),
         (ACKNOWLEDGED, "continue", None, "seen_there"),
         (IN_REVIEW, "abandon", THERE, None),
@@ -76,7 +82,12 @@ def test_a_ruling_must_agree_with_the_lookup(state, verdict, seen, code):
 
 @pytest.mark.parametrize(
     ("state", "verdict", "seen"),
-    [(IN_DOUBT, "absent", Absent()), (IN_DOUBT, "rebase", EDITED), (DONE, "compensate", TWICE)],
+    [
+        (IN_DOUBT, "absent", Absent()),
+        (IN_DOUBT, "rebase", EDITED),
+        (DONE, "compensate", TWICE),
+        (PIVOT_IN_DOUBT, "compensate", None),
+    ],
 )
 def test_a_ruling_that_leads_to_a_write_waits_for_quiescence(state, verdict, seen):
     assert objection(state, verdict, seen) is None
