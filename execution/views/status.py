@@ -237,7 +237,7 @@ class StatusReader:
             return tuple(views)
         from execution.views._waits.no_worker import with_worker_absence  # finished commands do not need it
 
-        return with_worker_absence(conn, views, roots, self._clock.now_ms())
+        return with_worker_absence(conn, views, roots, self._catalog, self._clock.now_ms())
 
     def _load_status_view(self, conn: Connection, root_id: str, *, with_contents: bool = False) -> CommandView:
         """Build a saga's status, and add what the rest of the journal knows about it.

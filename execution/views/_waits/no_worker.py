@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
+from execution.catalog import Catalog
 from execution.core.command import Command
 from execution.core.states import Blocker
 from execution.proposal import CommandView, WaitingFor
@@ -20,17 +21,25 @@ _POLL_S: Final = 60
 
 
 def with_worker_absence(
-    conn: Connection, views: Sequence[CommandView], roots: Sequence[Command], now_ms: int
+    conn: Connection, views: Sequence[CommandView], roots: Sequence[Command], catalog: Catalog, now_ms: int
 ) -> tuple[CommandView, ...]:
     """Return the statuses of these roots, which say so if they need a worker and none is running."""
-    dependent = set()
+    dependent = {}
     for view, root in zip(views, roots, strict=True):
         if _depends_on_worker(view, root, now_ms):
-            dependent.add(view.command_id)
+            dependent[view.command_id] = root
     absence = find_absence(conn, now_ms) if dependent else None
     if absence is None:
         return tuple(views)
-    return tuple(_with_absence(view, absence) if view.command_id in dependent else view for view in views)
+    marked = []
+    for view in views:
+        waiting_root = dependent.get(view.command_id)
+        if waiting_root is None:
+            marked.append(view)
+            continue
+        is_known = (waiting_root.command_type, waiting_root.definition_version) in catalog.known_definitions
+        marked.append(_with_absence(view, absence, can_any_worker_run=is_known))
+    return tuple(marked)
 
 
 def _depends_on_worker(view: CommandView, root: Command, now_ms: int) -> bool:
@@ -45,7 +54,7 @@ def _depends_on_worker(view: CommandView, root: Command, now_ms: int) -> bool:
     return True
 
 
-def _with_absence(view: CommandView, absence: WorkerAbsence) -> CommandView:
+def _with_absence(view: CommandView, absence: WorkerAbsence, *, can_any_worker_run: bool) -> CommandView:
     """Name the cause, and ask for a person once the absence has lasted."""
     waiting = view.waiting_for
     assert waiting is not None, "`_depends_on_worker` checks this"
@@ -55,11 +64,12 @@ def _with_absence(view: CommandView, absence: WorkerAbsence) -> CommandView:
     if waiting.system and waiting.needs_person:  # the person has to correct both causes
         waiting = replace(waiting, advice=f"{waiting.advice} {_ALSO}")
         return replace(view.with_notes(_ALSO), waiting_for=waiting)
-    view = view.with_message(replace(view.message_parts, activity=_NOTICE, outage=""))
+    notice = _NOTICE if can_any_worker_run else f"{_NOTICE} This command needs {waiting.what}."
+    view = view.with_message(replace(view.message_parts, activity=notice, outage=""))
     if not absence.is_lasting:
-        return replace(view, waiting_for=replace(waiting, advice=_NOTICE))
+        return replace(view, waiting_for=replace(waiting, advice=notice))
     since_ms = max(waiting.since_ms, absence.last_seen_ms or 0)
-    waiting = WaitingFor(what="a running worker", who="an operator", since_ms=since_ms, advice=_NOTICE)
+    waiting = WaitingFor(what="a running worker", who="an operator", since_ms=since_ms, advice=notice)
     return replace(
         view,
         waiting_for=waiting,
