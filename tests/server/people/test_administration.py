@@ -4,7 +4,6 @@ import contextlib
 import re
 import sqlite3
 from datetime import UTC, datetime, timedelta
-from types import SimpleNamespace
 
 import pytest
 
@@ -68,7 +67,7 @@ def in_days(days):
 @pytest.fixture
 async def admin(team, monkeypatch):
     # The team's worker sends no heartbeats.
-    monkeypatch.setattr("server._previews.dry_runs.workers", SimpleNamespace(live_workers=lambda *_, **__: ["worker"]))
+    monkeypatch.setattr("server._previews.dry_runs.is_worker_running", lambda *_, **__: True)
     device = Administrator(console_app(team.at), address=URL)
     await device.joins((await team.run("people", "invite", "olivia", "--add-device")).document["url"])
     await team.run("people", "confirm", "olivia", device.code)
