@@ -1,7 +1,10 @@
 """A command finishes on the definition that it started with, so a released definition must not change."""
 
+import json
+
 import pytest
 
+from tests.compat import pinned_publishing
 from tests.compat.conftest import releases_since
 from tests.repo.tree import ROOT
 from tests.support.releases import ReleasedHome, add_documented_refund, changes, definitions_of, wrap_with
@@ -14,6 +17,11 @@ def test_released_sagas_keep_their_steps_and_step_settings(release):
     released, current = definitions_of(release), definitions_of(ROOT)
     assert "ARTICLE_WITHDRAW v1" in released
     assert changes(released, current) == {}
+
+
+def test_no_version_of_the_publishing_saga_changes():
+    """The versions share their steps, so a change that is meant for the newest can reach the others."""
+    assert pinned_publishing.digests() == json.loads(pinned_publishing.PINNED.read_text())
 
 
 @pytest.mark.parametrize("release", releases_since("edee107"), indirect=True)
