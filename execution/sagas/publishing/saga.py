@@ -5,10 +5,7 @@ archive branch are deleted. The pivot publishes the approved content. After it, 
 cache, register monitoring, complete the record, trash the staged draft, and last send the notifications, which cannot
 be recalled. A step is left out if its system is not configured or the proposal does not need it.
 
-Version 3 adds edits and drafts. Version 4 adds footnotes, undo and the parts of a site that are not posts. New
-proposals use version 5, which archives and announces an editor's corrections, and gives the draft of an edit the post's
-terms and featured image. Earlier versions finish the commands that started on them. The shared steps tell them apart
-by `PublishParams.exact` (from version 2) and `PublishParams.shared` (from version 3).
+New proposals use the version below. Those in `_earlier_versions.py` finish the commands that started on them.
 """
 
 from __future__ import annotations
@@ -18,18 +15,24 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from _remit.error_codes import ErrorCode
 from execution.catalog import CatalogEntry
-from execution.core.definition import Part, SagaDefinition, StepDefinition
-from execution.core.outcomes import BASE_CHANGED
+from execution.core.definition import SagaDefinition
 from execution.ports import Ports
 from execution.sagas.follow_ups import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
+from execution.sagas.publishing._earlier_versions import SEO_ARTICLE_PUBLISH_V1 as SEO_ARTICLE_PUBLISH_V1
+from execution.sagas.publishing._earlier_versions import SEO_ARTICLE_PUBLISH_V2 as SEO_ARTICLE_PUBLISH_V2
+from execution.sagas.publishing._earlier_versions import SEO_ARTICLE_PUBLISH_V3 as SEO_ARTICLE_PUBLISH_V3
+from execution.sagas.publishing._earlier_versions import SEO_ARTICLE_PUBLISH_V4 as SEO_ARTICLE_PUBLISH_V4
 from execution.sagas.publishing._edits.calls import EDITS_IN_GROUPS
-from execution.sagas.publishing._edits.editable_draft import prepare_editable_draft
-from execution.sagas.publishing._edits.steps import for_version_4
-from execution.sagas.publishing._gates.edit_checks import MARKUP_STRIPPED, NOTHING_TO_CHANGE
-from execution.sagas.publishing._gates.fields import CHECK_POST_FIELDS, FIELD_REFUSED
-from execution.sagas.publishing._gates.gates import HUMAN_APPROVAL, VALIDATE_PUBLICATION
+from execution.sagas.publishing._edits.steps import (
+    APPROVE_POST_OR_PART,
+    CREATE_EDITABLE_DRAFT_OF_POST,
+    FIND_POST_OR_PART,
+    PUBLISH_POST_OR_PART,
+    TRASH_DRAFT_OF_POST,
+    VALIDATE_POST_OR_PART,
+)
+from execution.sagas.publishing._gates.fields import CHECK_POST_FIELDS
 from execution.sagas.publishing._gates.pictures import PICTURE_GATES
 from execution.sagas.publishing._planning.plan import (
     PublishSettings,
@@ -41,10 +44,8 @@ from execution.sagas.publishing._site.draft_state import read_draft_state
 from execution.sagas.publishing._site.links import CHECK_SITE_LINKS
 from execution.sagas.publishing._site.search.field_effects import warnings_for_plans
 from execution.sagas.publishing._site.take_over import check_take_over
-from execution.sagas.publishing._site.target import FIND_EXISTING_POST
 from execution.sagas.publishing._steps.cache_purge import PURGE_STEPS
 from execution.sagas.publishing._steps.corrected_archive import ARCHIVE_CORRECTED_VERSION, OPEN_CORRECTION_PULL_REQUEST
-from execution.sagas.publishing._steps.draft_revision import draft_revision
 from execution.sagas.publishing._steps.featured_image import UPLOAD_FEATURED_IMAGE
 from execution.sagas.publishing._steps.git_archive import ARCHIVE_CONTENT_VERSION, OPEN_ARCHIVE_PULL_REQUEST
 from execution.sagas.publishing._steps.image_uploads import INLINE_IMAGE_STEPS
@@ -52,18 +53,13 @@ from execution.sagas.publishing._steps.mail import SEND_NOTIFICATION
 from execution.sagas.publishing._steps.monitoring import REGISTER_MONITORING
 from execution.sagas.publishing._steps.records import RECORD_PUBLICATION, STAGE_PUBLICATION_RECORD
 from execution.sagas.publishing._steps.terms import CHECK_TERMS, TAG_STEPS
-from execution.sagas.publishing._steps.webhook import SEND_WEBHOOK, SEND_WEBHOOK_WITH_CORRECTIONS
-from execution.sagas.publishing._steps.wordpress import (
-    CREATE_WORDPRESS_DRAFT,
-    PUBLISH_WORDPRESS_POST,
-    TRASH_STAGED_DRAFT,
-)
+from execution.sagas.publishing._steps.webhook import SEND_WEBHOOK_WITH_CORRECTIONS
 from execution.sagas.publishing._undo.proposals import ArticleUndo
 from execution.sagas.publishing._undo.written_values import read_article_values
 
-SEO_ARTICLE_PUBLISH_V1: Final[SagaDefinition[Ports]] = SagaDefinition(
+SEO_ARTICLE_PUBLISH_V5: Final[SagaDefinition[Ports]] = SagaDefinition(
     name="SEO_ARTICLE_PUBLISH",
-    version=1,
+    version=5,
     intent="propose_publish",
     operation="publish",
     past="published",
@@ -71,98 +67,36 @@ SEO_ARTICLE_PUBLISH_V1: Final[SagaDefinition[Ports]] = SagaDefinition(
     target="site/{site}/{article_id}",
     follow_ups=(FINISH_BY_HAND, TAKE_AWAY_BY_HAND),
     parts=(
-        ARCHIVE_CONTENT_VERSION,
-        OPEN_ARCHIVE_PULL_REQUEST,
-        UPLOAD_FEATURED_IMAGE,
-        CREATE_WORDPRESS_DRAFT,
-        STAGE_PUBLICATION_RECORD,
-        VALIDATE_PUBLICATION,
-        HUMAN_APPROVAL,
-        PUBLISH_WORDPRESS_POST,
-        *PURGE_STEPS,
-        REGISTER_MONITORING,
-        RECORD_PUBLICATION,
-        TRASH_STAGED_DRAFT,
-        SEND_NOTIFICATION,
-        SEND_WEBHOOK,
-    ),
-)
-
-SEO_ARTICLE_PUBLISH_V2: Final[SagaDefinition[Ports]] = replace(
-    SEO_ARTICLE_PUBLISH_V1,
-    version=2,
-    parts=(
-        FIND_EXISTING_POST,
-        CHECK_TERMS,
-        ARCHIVE_CONTENT_VERSION,
-        OPEN_ARCHIVE_PULL_REQUEST,
-        UPLOAD_FEATURED_IMAGE,
-        *INLINE_IMAGE_STEPS,
-        CREATE_WORDPRESS_DRAFT,
-        STAGE_PUBLICATION_RECORD,
-        replace(VALIDATE_PUBLICATION, ends=frozenset({ErrorCode.SLUG_TAKEN})),
-        HUMAN_APPROVAL,
-        PUBLISH_WORDPRESS_POST,
-        *TAG_STEPS,
-        *PURGE_STEPS,
-        REGISTER_MONITORING,
-        RECORD_PUBLICATION,
-        TRASH_STAGED_DRAFT,
-        SEND_NOTIFICATION,
-        SEND_WEBHOOK,
-    ),
-)
-
-SEO_ARTICLE_PUBLISH_V3: Final[SagaDefinition[Ports]] = replace(
-    SEO_ARTICLE_PUBLISH_V1,
-    version=3,
-    parts=(
-        FIND_EXISTING_POST,
+        # Check the proposal against the site. Nothing is written yet.
+        FIND_POST_OR_PART,
         CHECK_POST_FIELDS,
         CHECK_TERMS,
         *PICTURE_GATES,
         CHECK_SITE_LINKS,
+        # Prepare the publication. Each of these steps has a compensation.
         ARCHIVE_CONTENT_VERSION,
         OPEN_ARCHIVE_PULL_REQUEST,
         UPLOAD_FEATURED_IMAGE,
         *INLINE_IMAGE_STEPS,
-        CREATE_WORDPRESS_DRAFT,
+        CREATE_EDITABLE_DRAFT_OF_POST,
         STAGE_PUBLICATION_RECORD,
-        replace(
-            VALIDATE_PUBLICATION,
-            ends=frozenset({ErrorCode.SLUG_TAKEN, BASE_CHANGED, MARKUP_STRIPPED, FIELD_REFUSED, NOTHING_TO_CHANGE}),
-        ),
-        replace(HUMAN_APPROVAL, revision=draft_revision),
-        PUBLISH_WORDPRESS_POST,
+        # Check what was prepared, and wait for its approval.
+        VALIDATE_POST_OR_PART,
+        APPROVE_POST_OR_PART,
+        # The pivot.
+        PUBLISH_POST_OR_PART,
+        # From here on, recovery only goes forward.
         *TAG_STEPS,
         *PURGE_STEPS,
         REGISTER_MONITORING,
         RECORD_PUBLICATION,
-        TRASH_STAGED_DRAFT,
+        TRASH_DRAFT_OF_POST,
+        ARCHIVE_CORRECTED_VERSION,
+        OPEN_CORRECTION_PULL_REQUEST,
+        # These cannot be recalled, so they come last.
         SEND_NOTIFICATION,
-        SEND_WEBHOOK,
+        SEND_WEBHOOK_WITH_CORRECTIONS,
     ),
-)
-
-SEO_ARTICLE_PUBLISH_V4: Final[SagaDefinition[Ports]] = replace(
-    SEO_ARTICLE_PUBLISH_V3, version=4, parts=tuple(map(for_version_4, SEO_ARTICLE_PUBLISH_V3.parts))
-)
-
-
-def _for_version_5(part: Part[Ports]) -> tuple[Part[Ports], ...]:
-    if isinstance(part, StepDefinition) and part.name == CREATE_WORDPRESS_DRAFT.name:
-        return (replace(part, action=replace(part.action, forward=prepare_editable_draft)),)
-    if part is SEND_NOTIFICATION:
-        return (ARCHIVE_CORRECTED_VERSION, OPEN_CORRECTION_PULL_REQUEST, part)
-    if part is SEND_WEBHOOK:
-        return (SEND_WEBHOOK_WITH_CORRECTIONS,)
-    return (part,)
-
-
-SEO_ARTICLE_PUBLISH_V5: Final[SagaDefinition[Ports]] = replace(
-    SEO_ARTICLE_PUBLISH_V4,
-    version=5,
-    parts=tuple(part for earlier in SEO_ARTICLE_PUBLISH_V4.parts for part in _for_version_5(earlier)),
 )
 
 

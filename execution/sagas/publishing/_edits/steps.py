@@ -1,53 +1,41 @@
-"""What saga version 4 changes in the steps of version 3. An edit of a site's part has no draft."""
+"""The steps and gates that serve both a post and another part of a site. An edit of such a part has no draft."""
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
+from _remit.error_codes import ErrorCode
 from execution.core._calls.undo import CHANGED_SINCE
 from execution.core.command import StepContext
-from execution.core.definition import ApprovalGate, CheckFinding, CheckGate, Part, StepDefinition
-from execution.core.outcomes import CannotTell, Receipt
+from execution.core.definition import ApprovalGate, CheckFinding, CheckGate, StepDefinition
+from execution.core.outcomes import BASE_CHANGED, CannotTell, Receipt
 from execution.ports import Ports
 from execution.ports._post_fields import TEXTS, changed_fields
 from execution.sagas.publishing._edits import parts as part_edits
-from execution.sagas.publishing._gates.edit_checks import changed_finding, unrestorable_references
+from execution.sagas.publishing._edits.editable_draft import prepare_editable_draft
+from execution.sagas.publishing._gates.edit_checks import (
+    MARKUP_STRIPPED,
+    NOTHING_TO_CHANGE,
+    changed_finding,
+    unrestorable_references,
+)
 from execution.sagas.publishing._gates.fields import FIELD_REFUSED
-from execution.sagas.publishing._gates.gates import VALIDATE
+from execution.sagas.publishing._gates.gates import HUMAN_APPROVAL, VALIDATE_PUBLICATION
 from execution.sagas.publishing._site.former_address import former_url_entry
-from execution.sagas.publishing._site.target import FIND_EXISTING_POST, PUBLISH, site_of
+from execution.sagas.publishing._site.target import FIND_EXISTING_POST, site_of
 from execution.sagas.publishing._site.visibility import utc_text
-from execution.sagas.publishing._steps.wordpress import TRASH_STAGED
-from execution.sagas.publishing.params import DRAFT, FIND_POST, SAVE_REVISION, PublishParams, guarded_stamps
+from execution.sagas.publishing._steps.draft_revision import draft_revision
+from execution.sagas.publishing._steps.wordpress import (
+    CREATE_WORDPRESS_DRAFT,
+    PUBLISH_WORDPRESS_POST,
+    TRASH_STAGED_DRAFT,
+)
+from execution.sagas.publishing.params import SAVE_REVISION, PublishParams, guarded_stamps
 
 T = TypeVar("T")
 _Function = Callable[[Ports, StepContext], Awaitable[T]]
-
-
-def for_version_4(part: Part[Ports]) -> Part[Ports]:
-    """Return a step or gate of version 3 as version 4 has it."""
-    if isinstance(part, ApprovalGate):
-        return replace(part, subject=_either(part_edits.part_subject, part.subject))
-    if isinstance(part, CheckGate) and part.name == FIND_POST:
-        check = _either(part_edits.check_part, _find_post_and_address)
-        return replace(part, check=check, ends=part.ends | {CHANGED_SINCE, FIELD_REFUSED})
-    if isinstance(part, CheckGate) and part.name == VALIDATE:
-        return replace(part, check=_either(part_edits.validate_part, part.check), ends=part.ends | {CHANGED_SINCE})
-    if isinstance(part, StepDefinition) and part.name == PUBLISH:
-        action = part.action
-        assert action.observe and action.compare, "the pivot has a lookup and a comparison"
-        either = replace(
-            action,
-            forward=_either(part_edits.prepare_part_write, action.forward),
-            observe=_either(part_edits.find_part_write, action.observe),
-            compare=_either(part_edits.compare_part, action.compare),
-        )
-        return replace(part, action=either)
-    if part.name in (DRAFT, TRASH_STAGED):
-        return replace(part, when=_only_for_posts(part.when))
-    return part
 
 
 def _either(for_part: _Function[T], for_post: _Function[T]) -> _Function[T]:
@@ -100,3 +88,42 @@ async def _find_edited_post(ports: Ports, context: StepContext) -> Receipt | tup
         more |= {SAVE_REVISION: True} if revisions == "can_be_added" else {}
     known = found if isinstance(found, Receipt) else Receipt(resource_id=params.post_id, data={"planned": True})
     return replace(known, data={**known.data, **more}) if more else found
+
+
+def _also_for_parts(pivot: StepDefinition[Ports]) -> StepDefinition[Ports]:
+    action = pivot.action
+    assert action.observe and action.compare, "the pivot has a lookup and a comparison"
+    either = replace(
+        action,
+        forward=_either(part_edits.prepare_part_write, action.forward),
+        observe=_either(part_edits.find_part_write, action.observe),
+        compare=_either(part_edits.compare_part, action.compare),
+    )
+    return replace(pivot, action=either)
+
+
+FIND_POST_OR_PART: Final[CheckGate[Ports]] = replace(
+    FIND_EXISTING_POST,
+    check=_either(part_edits.check_part, _find_post_and_address),
+    ends=FIND_EXISTING_POST.ends | {CHANGED_SINCE, FIELD_REFUSED},
+)
+CREATE_DRAFT_OF_POST: Final[StepDefinition[Ports]] = replace(
+    CREATE_WORDPRESS_DRAFT, when=_only_for_posts(CREATE_WORDPRESS_DRAFT.when)
+)
+CREATE_EDITABLE_DRAFT_OF_POST: Final[StepDefinition[Ports]] = replace(
+    CREATE_DRAFT_OF_POST, action=replace(CREATE_DRAFT_OF_POST.action, forward=prepare_editable_draft)
+)
+VALIDATE_POST_OR_PART: Final[CheckGate[Ports]] = replace(
+    VALIDATE_PUBLICATION,
+    check=_either(part_edits.validate_part, VALIDATE_PUBLICATION.check),
+    ends=frozenset(
+        {ErrorCode.SLUG_TAKEN, BASE_CHANGED, MARKUP_STRIPPED, FIELD_REFUSED, NOTHING_TO_CHANGE, CHANGED_SINCE}
+    ),
+)
+APPROVE_POST_OR_PART: Final[ApprovalGate[Ports]] = replace(
+    HUMAN_APPROVAL, subject=_either(part_edits.part_subject, HUMAN_APPROVAL.subject), revision=draft_revision
+)
+PUBLISH_POST_OR_PART: Final[StepDefinition[Ports]] = _also_for_parts(PUBLISH_WORDPRESS_POST)
+TRASH_DRAFT_OF_POST: Final[StepDefinition[Ports]] = replace(
+    TRASH_STAGED_DRAFT, when=_only_for_posts(TRASH_STAGED_DRAFT.when)
+)
