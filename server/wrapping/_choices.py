@@ -28,6 +28,7 @@ PARTS: Final = ("description", "input_schema", "call")
 class ToolChoice:
     """The mode of one table of the file.
 
+    has_usual_note: whether the note is too common for an overview to show it.
     tool: the server's current definition, if it is new or has changed. The operator is asked only about those.
     suggested: the mode to offer then. `mode` applies if nobody is asked.
     each_time: whether a new table gets `run_each_time`.
@@ -42,6 +43,7 @@ class ToolChoice:
     upstream_name: str = ""
     each_time: bool = False
     unchecked_body: bool = False
+    has_usual_note: bool = False
 
     def input_schema(self, mode: str) -> Mapping[str, Any]:
         """Return the schema to write. An MCP tool that may run without approval cannot be told to write a file."""
@@ -91,6 +93,7 @@ def tool_choices(server: str, tools: Sequence[SourceTool] | None, tables: Mappin
             suggested=suggestion.mode,
             upstream_name=tool.name,
             each_time=suggestion.each_time,
+            has_usual_note=suggestion.is_usual and not tables,
         )
     return list(found.values())
 

@@ -72,11 +72,15 @@ _SAVES: Final = re.compile(
 
 @dataclass(frozen=True)
 class Suggestion:
-    """A mode and the reason for it. `each_time` means that repeating a call is harmless or expected."""
+    """A mode and the reason for it.
+
+    each_time: repeating a call is harmless or expected. is_usual: the reason holds for most tools of that mode.
+    """
 
     mode: str
     why: str = ""
     each_time: bool = False
+    is_usual: bool = False
 
 
 def suggest(tool: SourceTool, *, in_browser: bool = False) -> Suggestion:
@@ -187,10 +191,10 @@ def _for_unmarked_tool(tool: SourceTool, inputs: set[str], *, takes_query: bool,
         if inputs & _ADDRESS and _FETCHING.intersection(words):
             return Suggestion("ask", "takes a URL, so it could send data out", each_time=True)
         if looks_like_search(tool):
-            return Suggestion("ask", "not marked as read-only, but named like a search", each_time=True)
+            return Suggestion("ask", "not marked as read-only, but named like a search", each_time=True, is_usual=True)
         if _LISTING.intersection(words[:1]) and not inputs & _CODE:
-            return Suggestion("ask", "not marked as read-only, but named like a read", each_time=True)
-    return Suggestion("ask", "not marked as read-only")
+            return Suggestion("ask", "not marked as read-only, but named like a read", each_time=True, is_usual=True)
+    return Suggestion("ask", "not marked as read-only", is_usual=True)
 
 
 def controls_browser(tools: Iterable[SourceTool]) -> bool:

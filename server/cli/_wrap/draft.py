@@ -105,6 +105,7 @@ class ServerDraft:
                 choice.each_time |= choice.mode == "read"  # a repeated read must not return its earlier result
                 choice.mode = limit.mode
                 choice.note = f"as in {limit.source}"
+                choice.has_usual_note = False
             if limit:
                 choice.suggested = ""
                 self.given_modes.add(choice.name)

@@ -25,7 +25,6 @@ from server.wrapping._source import RoutineNote, name_list
 _LEGEND: Final = "read: runs without approval. ask: runs after your approval. off: hidden from agents."
 _NAMES_MAX: Final = 20
 _EXCERPT_CHARS: Final = 80
-_USUAL_REASONS: Final = ("not marked as read-only", "suggested by the ")
 
 
 @dataclass
@@ -123,7 +122,7 @@ def _tool_notes(draft: ServerDraft, *, names_all: bool) -> Iterator[str]:
     for choice in draft.found:
         if choice.tool is None and not choice.note:
             continue
-        is_usual = choice.mode != "off" and choice.note.startswith(_USUAL_REASONS)
+        is_usual = choice.mode != "off" and choice.has_usual_note
         reason = "" if is_usual else choice.note
         is_limited = choice.upstream_name in draft.limits and choice.mode == draft.limits[choice.upstream_name].mode
         if (reason or names_all) and not is_limited:
@@ -135,8 +134,7 @@ def _tool_notes(draft: ServerDraft, *, names_all: bool) -> Iterator[str]:
 def _short_notes(notes: Iterable[str]) -> Iterator[str]:
     for note in notes:
         if isinstance(note, InstructionsNote):
-            text = note.partition("\n")[2]
-            yield f'Agents get its instructions, which "details" shows in full: "{excerpt(text)}"'
+            yield f'Agents get its instructions, which "details" shows in full: "{excerpt(note.instructions)}"'
         elif not isinstance(note, RoutineNote):
             yield note
 

@@ -73,6 +73,7 @@ class ProfileChoice:
             if self.is_new:
                 choice.mode = choice.suggested = mode
                 choice.note = f"suggested by the {profile.name} profile"
+                choice.has_usual_note = True
             else:
                 choice.suggested = max(choice.suggested, mode, key=MODES.index)
 

@@ -15,9 +15,9 @@ from server.wrapping._choices import ToolChoice
 
 
 class InstructionsNote(str):
-    """A note that quotes the server's instructions after its first line."""
+    """A note that quotes the server's instructions."""
 
-    __slots__ = ()
+    instructions: str = ""
 
 
 def ask_for_modes(found: Sequence[ToolChoice]) -> bool:
@@ -57,7 +57,9 @@ def review_instructions(
     notes = [f"Only the first {len(saved):,} characters of the server's instructions were kept."] * (saved != text)
     if yes:
         heading = "Agents get the server's instructions, which you can edit in its file:"
-        notes.append(InstructionsNote(f"{heading}\n{shown}"))
+        note = InstructionsNote(f"{heading}\n{shown}")
+        note.instructions = shown
+        notes.append(note)
     else:
         print(f"\nThe server has these instructions for agents:\n{shown}", file=sys.stderr)
         if _prompt("Pass them on? yes or no", ("yes", "no"), "yes") == "no":
