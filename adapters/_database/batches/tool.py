@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from adapters._database.batches import page, undo_page
-from adapters._database.batches.advice import with_checked_advice
+from adapters._database.batches.advice import is_divisible, with_checked_advice
 from adapters._database.batches.undo import UndoJob
 from adapters._database.batches.write import WriteJob
 from adapters._database.connection.client import Database
@@ -15,7 +15,7 @@ from adapters._database.following.follower import with_current_schema
 from adapters._database.tools import SqlArguments
 from adapters._database.undo.written_values import written_values
 from adapters._database.write import repeats
-from adapters._database.write.tool import SQL_WRITE
+from adapters._database.write.tool import write_advising_batches
 from remit import Call, Write
 
 _Function = Callable[[Any], Awaitable[Any]]
@@ -56,4 +56,4 @@ def _with_batches(write: Write) -> Write:
     )
 
 
-SQL_TOOL: Final = _with_batches(SQL_WRITE)
+SQL_TOOL: Final = _with_batches(write_advising_batches(is_divisible))

@@ -40,7 +40,7 @@ _DELETIONS_ARE_CHECKED: Final = (
 )
 _WORD: Final = re.compile(r"'[^']*'|([^\W\d]\w*)")
 """Calls with the same words outside their strings usually need the same parts of the catalog."""
-UNDO_IN_BATCHES: Final = "If it is proposed by itself with `in_batches: true`, Remit keeps the rows for an undo."
+_UNDO_IN_BATCHES: Final = "If it is proposed by itself with `in_batches: true`, Remit keeps the rows for an undo."
 _PAST: Final = {"insert": "inserted", "update": "changed", "delete": "deleted"}
 
 
@@ -183,7 +183,7 @@ def _shown_rows(effects: Sequence[Effect]) -> list[RowChange]:
     return rows + [change for effect in effects if effect.patterns for change in effect.patterns.examples()]
 
 
-def describe(found: Forecast, earlier: Overlay, *, is_brief: bool = False) -> Preview:
+def describe(found: Forecast, earlier: Overlay, *, is_brief: bool = False, advises_batches: bool = False) -> Preview:
     """Return what the approver sees. `earlier` has the changes of a plan's earlier calls.
 
     A brief description has one row for each table and action. It serves a check whose result nobody reads.
@@ -198,7 +198,8 @@ def describe(found: Forecast, earlier: Overlay, *, is_brief: bool = False) -> Pr
     warnings = []
     notes = display.trigger_notes(found.scope.others)
     for index, effect in enumerate(found.effects):
-        warnings += _warnings(effect, f"Statement {index + 1}" if len(parts) > 1 else "The statement")
+        subject = f"Statement {index + 1}" if len(parts) > 1 else "The statement"
+        warnings += _warnings(effect, subject, advises_batches=advises_batches)
         notes += effect.notes
         notes += [
             f"Row security may hide rows of {table.label}. If the write reaches a hidden row, it is rolled back."
@@ -262,7 +263,7 @@ def _reached_tables(effect: Effect) -> list[tuple[str, str]]:
     return sorted({(link.child.label, link.action) for link in (*effect.links, *effect.cascade.blind)})
 
 
-def _warnings(effect: Effect, subject: str) -> list[str]:
+def _warnings(effect: Effect, subject: str, *, advises_batches: bool) -> list[str]:
     reached = ", ".join(f"{_PAST[action]} in {label}" for label, action in _reached_tables(effect))
     warnings = list(effect.warnings)
     if effect.mode is Mode.UNKNOWN:
@@ -272,8 +273,8 @@ def _warnings(effect: Effect, subject: str) -> list[str]:
         )
     elif effect.mode is Mode.COUNTED:
         warnings.append(f"{subject} changes too much to list, so only a sample is shown.")
-        if effect.table.key:
-            warnings.append(UNDO_IN_BATCHES)
+        if advises_batches and effect.table.key:
+            warnings.append(_UNDO_IN_BATCHES)
     if reached and (effect.mode is not Mode.COUNTED or not effect.has_exact_counts):
         warnings.append(f"Through foreign keys, rows that Remit cannot count may also be {reached}.")
     return warnings

@@ -30,11 +30,6 @@ _UNLOCKED_ROUND_TRIPS: Final = 30
 _SHOWN_SECONDS_MAX: Final = 90
 _ALLOWED_PREVIEWS: Final = 10
 _ALLOWED_ROUND_TRIPS: Final = 100
-IN_BATCHES_OR_RANGES: Final = (
-    "If it is one statement, propose it with `in_batches: true`. "
-    "Otherwise split it by ranges of the primary key, and propose each range as a call of its own"
-)
-IN_PARTS: Final = "Narrow its conditions to a part of the rows, and propose each part as a call of its own"
 _Previewer = Callable[[Call[Any, Database]], Awaitable[Preview]]
 
 
@@ -69,7 +64,7 @@ def report_row(read: int, rows: int) -> None:
         return
     if rows > COUNTED_ROWS_MAX:
         problem = f"The change is too large: it has {rows:,} rows, and one statement may have {COUNTED_ROWS_MAX:,}."
-        raise Rejected(TOO_LARGE, f"{problem} {IN_BATCHES_OR_RANGES}.")
+        raise Rejected(TOO_LARGE, problem)
     report_progress(f"Read {read:,} of {rows:,} rows")
 
 
@@ -84,7 +79,7 @@ def explaining_timeout() -> Iterator[None]:
         raise Rejected(
             TOO_LARGE,
             f"The change is too large, or its rows take too long to find. {error.message} "
-            f"{IN_BATCHES_OR_RANGES}. If it changes few rows, select them by their keys or by indexed columns.",
+            "If it changes few rows, select them by their keys or by indexed columns.",
         ) from None
 
 

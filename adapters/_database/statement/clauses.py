@@ -33,6 +33,10 @@ ADVICE: Final = {
 _LOCK_STRENGTHS: Final = ("update", "no", "share", "key")
 
 
+class WritingQuery(Rejected):
+    """A statement has a WITH query that writes, which only a change in batches can run."""
+
+
 class Malformed(Rejected):
     """One statement whose clauses cannot be found. The database may have a better message."""
 
@@ -167,7 +171,7 @@ def _require_one_statement(text: Fragment) -> None:
         is_cte = text.at(index) == "(" and text.at(index - 1) in ("as", "materialized")
         if is_cte and text.at(index + 1) in (*ACTIONS, "merge"):
             advice = "Make it a statement of its own. A later statement can find its rows with a subquery."
-            raise Rejected(ErrorCode.UNSUPPORTED_STATEMENT, f"A WITH query that writes is refused. {advice}")
+            raise WritingQuery(ErrorCode.UNSUPPORTED_STATEMENT, f"A WITH query that writes is refused. {advice}")
         if text.at(index) == "for" and text.at(index + 1) in _LOCK_STRENGTHS:
             raise Rejected(
                 ErrorCode.UNSUPPORTED_STATEMENT,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final
@@ -41,10 +41,11 @@ from adapters._database.write import commit, new_keys, repeats
 from adapters._database.write.verification import (
     CHANGED,
 )
-from remit import Call, ErrorCode, Preview, Rejected, Result
+from remit import Call, ErrorCode, Preview, Rejected, Result, Write
 
 _OUTPUT_ROWS_MAX: Final = 20
 _OUTPUT_CHARS_MAX: Final = 200
+_IsDivisible = Callable[[Call[Any, Database]], Awaitable[bool]]
 
 
 async def _forecast_after_earlier_calls(call: Call[SqlWrite, Database], pinning: Pinning) -> tuple[Forecast, Overlay]:
@@ -54,7 +55,7 @@ async def _forecast_after_earlier_calls(call: Call[SqlWrite, Database], pinning:
         return await after_earlier_calls(call.planned, call.args.statements, predict, compares_ranges=pinning.is_active)
 
 
-async def _preview(call: Call[SqlWrite, Database]) -> Preview:
+async def _preview(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | None = None) -> Preview:
     pinning = Pinning(call.memo, call.planned)
     current, earlier = await _forecast_after_earlier_calls(call, pinning)
     found = current.rewound(_baseline(call, current))
@@ -64,7 +65,8 @@ async def _preview(call: Call[SqlWrite, Database]) -> Preview:
         (with_findings, lost), _ = await both(session, reads, ask_all(session, session.rollback_statements))
     # The last check before the write compares only the state, so nobody reads its page.
     is_brief = call.stage == "write" and bool(call.memo) and _is_long(found)
-    shown = describe(with_findings, earlier, is_brief=is_brief)
+    advises_batches = await _advises_batches(call, found, is_divisible)
+    shown = describe(with_findings, earlier, is_brief=is_brief, advises_batches=advises_batches)
     shown = replace(shown, state=found.signed_state, former_state=found.state)
     shown = _with_memo(shown, found, pinning)
     if call.stage != "write":
@@ -77,6 +79,12 @@ async def _preview(call: Call[SqlWrite, Database]) -> Preview:
     warning = f"{_lost_command_warning(lost)} {shown.warning}".strip()
     suffix = lost.state_suffix
     return replace(shown, state=found.signed_state + suffix, former_state=found.state + suffix, warning=warning)
+
+
+async def _advises_batches(call: Call[SqlWrite, Database], found: Forecast, is_divisible: _IsDivisible | None) -> bool:
+    """Whether batches could keep the rows for an undo, where one transaction only counts them."""
+    is_counted = any(effect.mode is Mode.COUNTED and effect.table.key for effect in found.effects)
+    return is_counted and is_divisible is not None and await is_divisible(call)
 
 
 def _is_long(found: Forecast) -> bool:
@@ -100,12 +108,13 @@ def _with_memo(shown: Preview, found: Forecast, pinning: Pinning) -> Preview:
     )
 
 
-async def _dry_run(call: Call[SqlWrite, Database]) -> Preview:
+async def _dry_run(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | None = None) -> Preview:
     """Return the page's content for an agent, which is without the real values of masked columns."""
     found, earlier = await _forecast_after_earlier_calls(call, Pinning(None, call.planned))
     async with call.client.reading_markers() as session:
         found = await learned.with_findings(session, found)
-    return describe(replace(found, unmasked=Unmasked(found.effects)), earlier)
+    masked = replace(found, unmasked=Unmasked(found.effects))
+    return describe(masked, earlier, advises_batches=await _advises_batches(call, found, is_divisible))
 
 
 def _lost_command_warning(lost: Record) -> str:
@@ -267,3 +276,12 @@ SQL_WRITE: Final = replace(
     is_idempotent=lambda args: repeats.sets_constants(args.statements),
     still_shows=repeats.still_shows,
 )
+
+
+def write_advising_batches(is_divisible: _IsDivisible) -> Write:
+    """Return the write with previews that mention `in_batches` for a large change, if that check accepts it."""
+    return replace(
+        SQL_WRITE,
+        preview=measured(partial(_preview, is_divisible=is_divisible)),
+        dry_run=partial(_dry_run, is_divisible=is_divisible),
+    )

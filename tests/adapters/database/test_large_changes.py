@@ -29,7 +29,7 @@ async def test_too_many_rows_are_given_up_early(any_db, monkeypatch):
     monkeypatch.setattr(time_limit, "COUNTED_ROWS_MAX", 22_000)
     error = await writer.refused(writer.propose(BACKFILL))
     assert error.code == "too_large_to_preview"
-    assert all(part in error.message for part in ("too large", "22,500 rows", "primary key", "22,000"))
+    assert all(part in error.message for part in ("too large", "22,500 rows", "22,000"))
     await writer.run("UPDATE big SET domain = 'y' WHERE id = 1001")
     assert any_db.sql("SELECT count(*) FROM big WHERE domain IS NOT NULL")[0][0] == 1
 

@@ -107,7 +107,9 @@ async def test_batches_are_advised_only_where_they_work(lite, monkeypatch):
 
     renumbering = "UPDATE item SET id = -id"
     assert "in_batches" not in (await at_once(renumbering)).warning
+    assert "in_batches" in (await at_once(INCREMENT)).warning
     monkeypatch.setattr(time_limit, "COUNTED_ROWS_MAX", 100)
     for sql in (INCREMENT, renumbering, "DELETE FROM loose"):
         error = await writer.refused(at_once(sql))
         assert (error.code, "in_batches" in error.message) == (time_limit.TOO_LARGE, sql == INCREMENT)
+        assert ("ranges of the primary key" if sql == INCREMENT else "Narrow its conditions") in error.message
