@@ -23,6 +23,7 @@ from adapters.wordpress.transport import REDIRECTS
 from adapters.wordpress_plugin import PLUGIN
 from execution.core._host_obstacles import FIREWALL, HOST_OUTAGES, USERS_BLOCKED
 from execution.ports import Severity, Symptom
+from execution.text._phrases import join_phrases, naming_url_setting
 from execution.views.causes import explain_transport_error
 
 PLUGIN_REVISION: Final = 4
@@ -51,7 +52,7 @@ _OUTDATED_BESIDE: Final = {
     "rank-math": "does not refresh Rank Math's sitemap, and drops inherited robots settings when it sets indexing",
 }
 _FIXES: Final = {
-    "not_authorised": f"{LOGIN_ADVICE} If they are correct, the header is being removed. {_HEADER}",
+    "not_authorised": join_phrases((LOGIN_ADVICE, "If they are correct, the header is being removed.", _HEADER)),
     "cannot_publish": f"The account cannot publish posts. {_ROLE}",
     "cannot_see_others": f"The account cannot see other users' drafts, so Remit cannot rule out duplicates. {_ROLE}"
     " To keep an Author account, set own_posts_only = true.",
@@ -90,7 +91,7 @@ def _diagnosis_for_error_code(code: str, detail: str) -> Symptom:
     fix = (
         _FIXES.get(code)
         or explain_transport_error(code)
-        or "Check url in remit.toml, and that this machine can reach the site."
+        or naming_url_setting("Check {url}, and that this machine can reach the site.")
     )
     return Symptom(code=code, severity=Severity.PROBLEM, detail=detail, fix=fix)
 

@@ -46,6 +46,10 @@ class OptionName(str):
     """An option of the command line, such as `--until`, for which the console's forms have a field."""
 
 
+class UrlSetting(str):
+    """The words for a system's URL in remit.toml. A command that takes the URL as an option names that instead."""
+
+
 class OffPage(str):
     """Words that a page leaves out, such as the terminal command that shows what the page already shows."""
 
@@ -108,6 +112,11 @@ def agent_advice_of(text: str) -> str:
     """Return the end of the text that `for_people` leaves out, so that it can be stored beside the whole."""
     kept = for_people(text)
     return text[len(kept) :] if text.startswith(kept) else ""
+
+
+def naming_url_setting(template: str) -> str:
+    """Fill in `{url}` with the setting that has a system's URL."""
+    return phrase(template, url=UrlSetting("url in remit.toml"))
 
 
 def step_names(names: Iterable[str], separator: str = ", ") -> str:

@@ -8,11 +8,11 @@ from _remit.error_codes import ErrorCode
 from execution.core._host_obstacles import HOST_ADVICE
 from execution.core.command import SagaState, parse_params
 from execution.core.states import State
-from execution.text._phrases import StepName, join_phrases
+from execution.text._phrases import StepName, join_phrases, naming_url_setting
 
-_REDIRECT: Final = (
+_REDIRECT: Final = naming_url_setting(
     "The server redirected the request, and Remit does not follow redirects. "
-    "Set url in remit.toml to the final URL (check https and www). For a WordPress site that has moved, run "
+    "Set {url} to the final URL (check https and www). For a WordPress site that has moved, run "
     "`remit move-site NAME URL`."
 )
 _FIREWALL: Final = (
@@ -36,7 +36,7 @@ _CAUSES: Final = {
         for status in (500, 502, 503, 504)
     },
     "http_401": "The server, or password protection in front of it, refused the credentials (HTTP 401).",
-    "http_404": "No API was found at the configured URL (HTTP 404). Check url in remit.toml.",
+    "http_404": naming_url_setting("No API was found at the configured URL (HTTP 404). Check {url}."),
     **dict.fromkeys(
         ("not_authorised", "not_authenticated"),
         "The credentials were refused. They may be wrong or revoked, or lack a permission, or a web server may be "
@@ -44,8 +44,10 @@ _CAUSES: Final = {
     ),
     "request_too_large": "The request exceeds the web server's upload limit (HTTP 413). Use a smaller file, or raise "
     "client_max_body_size (nginx) or LimitRequestBody (Apache).",
-    "unreadable_answer": "The response is not the expected JSON. Check url in remit.toml, and whether a maintenance "
-    "page, login page or bot challenge is in front of the API.",
+    "unreadable_answer": naming_url_setting(
+        "The response is not the expected JSON. Check {url}, and whether a maintenance "
+        "page, login page or bot challenge is in front of the API."
+    ),
     "unreadable_encoding": "The response is corrupt or uses a Content-Encoding other than gzip or deflate. "
     "Turn off forced Brotli or Zstandard compression for the API.",
     "certificate_invalid": "The TLS certificate is expired, issued for another host name, or signed by an unknown "

@@ -6,7 +6,7 @@ import asyncio
 import re
 import sys
 from contextlib import aclosing
-from dataclasses import replace
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Final
 
@@ -20,6 +20,7 @@ from adapters.wordpress.detection import DetectedSite, SiteNotFound, detect_site
 from adapters.wordpress.diagnostics import LOGIN_ADVICE
 from execution.core.quiescence import Bounds
 from execution.ports import Severity, Symptom
+from execution.text._phrases import UrlSetting, parts_of
 from execution.views.causes import explain_transport_error
 from server._setup.init_home import WordPressAccount
 from server.cli.output import Output, on_terminal
@@ -28,21 +29,38 @@ from server.exits import CommandFailed, ExitCode
 
 TRIES_MAX: Final = 3
 _APPLICATION_PASSWORD: Final = re.compile(r"[A-Za-z0-9]{24}")
-_UNREACHABLE: Final = "The connection failed. Check the URL. If this network requires a proxy, add --proxy URL."
+_UNREACHABLE: Final = "The connection failed. Check the URL. If this network requires a proxy, add {new_proxy}."
 _NOT_FOUND: Final = {
     "connect_failed": _UNREACHABLE,
     "connect_timeout": _UNREACHABLE,
-    "certificate_invalid": "The site's TLS certificate is not trusted. For a private authority, add --ca FILE.",
+    "certificate_invalid": "The site's TLS certificate is not trusted. For a private authority, add {new_ca}.",
     "http_404": "Check that this is the URL of a WordPress site, and that no plugin disables its REST API.",
     "http_401": "The web server requires a login of its own. Exempt the REST API from that password protection.",
-    **dict.fromkeys(("proxy_unreachable", "proxy_refused", "proxy_login_refused"), "Check --proxy and its login."),
+    **dict.fromkeys(("proxy_unreachable", "proxy_refused", "proxy_login_refused"), "Check {proxy} and its login."),
 }
-_SETTINGS_OF_OPTIONS: Final = {
-    "--wordpress": "the URL",
-    "--proxy URL": "it to [network] in remit.toml",
-    "--proxy": "the proxy",
-    "--ca FILE": "ca_file to [network] in remit.toml",
-}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Inputs:
+    """What a command's messages call the site's URL and the network settings."""
+
+    given_url: str
+    url: str
+    proxy: str
+    new_proxy: str
+    new_ca: str
+
+
+_OPTIONS: Final = _Inputs(
+    given_url="--wordpress", url="--wordpress", proxy="--proxy", new_proxy="--proxy URL", new_ca="--ca FILE"
+)
+_SETTINGS: Final = _Inputs(
+    given_url="The new URL",
+    url="the URL",
+    proxy="the proxy",
+    new_proxy="it to [network] in remit.toml",
+    new_ca="ca_file to [network] in remit.toml",
+)
 
 
 def network_from_options(proxy: str | None, ca: Path | None) -> NetworkSettings:
@@ -120,13 +138,7 @@ def tested_saved_account(config: Config, name: str) -> WordPressAccount:
 
 def tested_new_url(config: Config, name: str, pasted: str) -> DetectedSite:
     """Return the site at this URL, if a configured site's account can publish there. Raises CommandFailed."""
-    try:
-        url = locate_site(pasted, config.network())
-    except CommandFailed as error:
-        error.message = error.message.replace("--wordpress", "The new URL")
-        for option, setting in _SETTINGS_OF_OPTIONS.items():
-            error.fix = error.fix.replace(option, setting)
-        raise
+    url = _locate_site(pasted, config.network(), _SETTINGS)
     detected = _tested_site(config, name, url)
     if config.settings.site[name].key_strategy == "plugin" and not detected.plugin:
         fix = "Nothing was changed. Install and activate the plugin there, as on the former site."
@@ -159,23 +171,33 @@ def with_drafts_choice(account: WordPressAccount, given: bool | None, *, ask: bo
 
 
 def locate_site(pasted: str, network: NetworkSettings) -> str:
+    return _locate_site(pasted, network, _OPTIONS)
+
+
+def _locate_site(pasted: str, network: NetworkSettings, inputs: _Inputs) -> str:
     try:
         return asyncio.run(locate_rest_api(site_url(pasted), network))
     except ValueError:
         fix = "Use the site's address without a user name or password, for example https://blog.example.org."
-        raise CommandFailed(ErrorCode.USAGE, "--wordpress is not a valid URL.", fix, ExitCode.USAGE) from None
+        raise CommandFailed(ErrorCode.USAGE, f"{inputs.given_url} is not a valid URL.", fix, ExitCode.USAGE) from None
     except SiteNotFound as error:
         if error.code == ErrorCode.OTHER_HOST:
-            fix = f"If that is your site, run this command again with --wordpress {error.url}"
+            fix = f"If that is your site, run this command again with {inputs.url} {error.url}"
             raise CommandFailed(error.code, f"The site redirects to another host, {error.url}.", fix) from None
-        fix = _NOT_FOUND.get(error.code) or explain_transport_error(error.code).replace(
-            "url in remit.toml", "--wordpress"
-        )
+        if error.code in _NOT_FOUND:
+            fix = _NOT_FOUND[error.code].format_map(asdict(inputs))
+        else:
+            fix = _naming_url(explain_transport_error(error.code), inputs)
         if error.url.startswith("https:") and "http://" in pasted.lower():
             fix += " Remit requires HTTPS, because every request contains the password."
         raise CommandFailed(
             error.code, f"No WordPress REST API responded at {error.url} ({error.code}).", fix
         ) from None
+
+
+def _naming_url(advice: str, inputs: _Inputs) -> str:
+    """The URL that failed is not in remit.toml yet."""
+    return "".join(inputs.url if isinstance(part, UrlSetting) else part for part in parts_of(advice))
 
 
 def _read_password(file: Path | None) -> str:
@@ -204,9 +226,13 @@ def _setup_failure(problem: Symptom, user: str, password: str, create: str) -> C
     """Reword a finding of `remit doctor`, whose advice refers to a remit.toml that does not exist yet."""
     if problem.code != ErrorCode.NOT_AUTHORISED:
         cause = "" if problem.code.startswith("cannot_") else f": {problem.detail}"
-        fix = problem.fix.replace("url in remit.toml", "--wordpress")
+        fix = _naming_url(problem.fix, _OPTIONS)
         return CommandFailed(problem.code, f'Remit cannot publish as "{user}"{cause}.', fix)
-    fix = problem.fix.replace(LOGIN_ADVICE, "Check the user name and the application password.")
-    if LOGIN_ADVICE in problem.fix and not _APPLICATION_PASSWORD.fullmatch(password):
+    first, *further = parts_of(problem.fix)
+    if first is not LOGIN_ADVICE:
+        fix = problem.fix
+    elif _APPLICATION_PASSWORD.fullmatch(password):
+        fix = "".join(["Check the user name and the application password.", *further])
+    else:
         fix = f"An application password has 24 letters and digits; your login password does not work. {create}"
     return CommandFailed(problem.code, f'Cannot log in as "{user}": {problem.detail}.', fix, ExitCode.AUTH)
