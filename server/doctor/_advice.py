@@ -31,6 +31,10 @@ _STANDING_NOTES: Final = _HARDENING | {
 }
 
 
+class IsolationAdvice(str):
+    """The part of a fix that recommends `remit service install --isolated`."""
+
+
 def with_hardening_as_notes(report: DoctorReport, home: Path) -> DoctorReport:
     """These stay warnings in an isolated or exported home, whose owner has chosen to close such gaps."""
     has_hardening = any(each.symptom.code in _HARDENING for each in report.checked)

@@ -15,10 +15,12 @@ from _remit.error_codes import ErrorCode
 from capabilities.errors import KeyFileError
 from capabilities.keyfile import follow_links, is_mounted_secret
 from execution.ports import Severity, Symptom
+from execution.text._phrases import join_phrases
 from execution.text._plurals import list_first
 from server.configuration._isolation import isolated_home
 from server.configuration.home_role import exported_role
 from server.configuration.loader import CONFIG_NAME, DATABASE_NAME, Config, ConfigError, own_command
+from server.doctor._advice import IsolationAdvice
 from server.intents.places import known_secret_sources
 
 _OTHERS: Final = 0o077
@@ -138,7 +140,7 @@ def _check_readable_credentials(config: Config) -> Symptom:
         code=ErrorCode.CREDENTIALS_READABLE,
         severity=Severity.NOTE if config.settings.sandbox.start else Severity.WARNING,
         detail=f"{_format_paths(readable, config)}: an agent with a shell under this user could use them",
-        fix=f"If your agent can run commands or read files here, {_another_user(config)}",
+        fix=join_phrases(("If your agent can run commands or read files here,", _another_user(config))),
     )
 
 
@@ -146,7 +148,7 @@ def _another_user(config: Config) -> str:
     if config.uses_postgresql:
         return "give each role its own user and home with `remit export-home`."
     if platform.system() == "Linux":
-        return (
+        return IsolationAdvice(
             f"run `sudo {shlex.join(own_command())} service install --isolated --home {shlex.quote(str(config.home))}`."
         )
     return 'run Remit as another user, as the guide "Isolate Remit" describes.'

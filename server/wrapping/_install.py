@@ -80,7 +80,7 @@ def check_text(name: str, text: str) -> None:
         WrappedServer(with_history(parse_wrapped_file(text, name), None), IntentRuntime()).intents()
     except ConfigError as error:
         fix = "Nothing was written. To wrap the server without that tool, add --off TOOL."
-        if ".pair." in str(error):
+        if ".pair." in error.where:
             fix += " To choose its pair again, add --pair TOOL=READ."
         raise CommandFailed("invalid_tool", f"Cannot wrap {error}", fix) from None
 

@@ -23,7 +23,14 @@ from adapters._database.mysql.values.types import as_text
 from adapters._database.privacy.screening import require_screened
 from adapters._database.reads.diagnostics import Explain, checked_explain, screened_write, writers_plan
 from adapters._database.reads.reader import ONLY_QUERIES, Reader
-from adapters._database.reads.results import Result, binary_text, bounded_result, listed_result, with_notes
+from adapters._database.reads.results import (
+    DATABASE_WARNED,
+    Result,
+    binary_text,
+    bounded_result,
+    listed_result,
+    with_notes,
+)
 from adapters._database.statement.text import Fragment, tokenize
 from remit import ErrorCode, Rejected
 
@@ -112,7 +119,7 @@ class MysqlReader(Reader):
             return result
         (warned,) = await session.finish(["SHOW WARNINGS"])
         warnings = list(dict.fromkeys(message for *_, message in warned.rows))
-        return with_notes(result, [f"The database warned: {each.rstrip('.')}." for each in warnings[:_WARNINGS_MAX]])
+        return with_notes(result, [f"{DATABASE_WARNED}{each.rstrip('.')}." for each in warnings[:_WARNINGS_MAX]])
 
     async def _result(self, session: Session, sql: str, *, is_screened: bool = False) -> Result:
         assert isinstance(session, MysqlSession)

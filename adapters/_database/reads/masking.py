@@ -15,12 +15,12 @@ from adapters._database.privacy.origins import Origins
 from adapters._database.privacy.secret_names import looks_secret
 from adapters._database.privacy.settings_tables import name_columns, settings_tables_in
 from adapters._database.privacy.value_flow import may_copy_secrets, parser_dialect
-from adapters._database.reads.results import CUT, Result, listed_result, with_notes
+from adapters._database.reads.results import CUT, DATABASE_WARNED, Result, listed_result, with_notes
 from adapters._database.reads.setting_values import SettingValues, extracted_keys, setting_values
 from adapters._database.settings import Settings
 from remit import CREDENTIAL_MASK, Rejected
 
-_WARNED_VALUE: Final = re.compile(r"(The database warned: [^']*)'.*", re.S)
+_WARNED_VALUE: Final = re.compile(rf"({re.escape(DATABASE_WARNED)}[^']*)'.*", re.S)
 _Column = tuple[str | None, ...]
 _NOTE: Final = (
     f"{CREDENTIAL_MASK} stands for a secret, and a write cannot contain it. "
@@ -36,7 +36,7 @@ async def without_credentials(
     found = [] if is_plan else _setting_values(sql, settings, columns, masker.known.origins)
     if "note" in result:
         note = _WARNED_VALUE.sub(r"\1'…'.", result["note"]) if settings_tables_in(settings, sql) else result["note"]
-        result = result | {"note": masker.value(note) if "The database warned" in note else note}
+        result = result | {"note": masker.value(note) if DATABASE_WARNED in note else note}
     included = _included_columns(settings, sql)
     original = list(zip(*result["rows"], strict=True))
     masked = []

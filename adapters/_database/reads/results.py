@@ -13,6 +13,8 @@ from adapters._database.settings import Settings
 RESULT_BYTES_MAX: Final = 60_000
 VALUE_CHARS_MAX: Final = 10_000
 CUT: Final = "[cut]"
+DATABASE_WARNED: Final = "The database warned: "
+"""Begins a note that quotes the database, and must therefore be masked."""
 Result = dict[str, Any]
 
 
@@ -25,6 +27,8 @@ async def bounded_result(source: AsyncGenerator[Row, None], settings: Settings) 
 async def listed_result(found: Rows, settings: Settings) -> Result:
     """Like `bounded_result`, for rows that have been fetched."""
     return await bounded_result(_rows_of(found), settings)
+
+
 
 
 def with_notes(result: Result, notes: Sequence[str]) -> Result:

@@ -6,8 +6,9 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
-from _remit.error_codes import ErrorCode
+from execution.text._phrases import parts_of
 from server.configuration.loader import Config, load_config
+from server.doctor._advice import IsolationAdvice
 from server.doctor.report import CheckResult, DoctorReport
 
 
@@ -16,7 +17,7 @@ def with_isolation_steps(report: DoctorReport, home: Path) -> DoctorReport:
 
     def advised(checked: CheckResult) -> CheckResult:
         symptom = checked.symptom
-        if symptom.code != ErrorCode.CREDENTIALS_READABLE or "--isolated" not in symptom.fix:
+        if not any(isinstance(part, IsolationAdvice) for part in parts_of(symptom.fix)):
             return checked
         fix = " ".join([*_steps_before_isolating(load_config(home)), symptom.fix])
         return replace(checked, symptom=replace(symptom, fix=fix))
