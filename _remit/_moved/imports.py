@@ -51,6 +51,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "shlex:",
     ),
     "server._clients.files": ("os:",),
+    "server.cli._setup.doctor": ("server.cli.options:parse_duration_s",),
     "server.cli._history.ls_view": ("server.agent_api.results:format_time",),
     "server.console.rendering": ("execution.views.outages:describe_outage", "execution.views.outages:outage_advice"),
     "server.doctor": (

@@ -57,6 +57,14 @@ class AuditQuery:
         return re.search(rf"(?<!\w)({words})(e?s)?(?!\w)", normalize(text)) is not None
 
 
+def parse_start_ms(text: str, now_ms: int) -> int:
+    """Read the start of a period that ends now. Raises CommandFailed."""
+    since_ms = _parse_moment(text, now_ms, is_end=False)
+    if since_ms > now_ms:
+        raise _usage_error("The period is empty.", "Give a start that is in the past.")
+    return since_ms
+
+
 def _bare(name: str) -> str:
     return name.removeprefix(PERSON).removeprefix("agent:").casefold()
 

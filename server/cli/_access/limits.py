@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
+from server.cli._zone_notes import note_local_zone
 from server.cli.output import Output
 
 if TYPE_CHECKING:
     from server.installation import Installation
 
-_UNTIL_HELP: Final = "End the access after a duration (7d), after a day (2030-01-31) or at a time."
+_UNTIL_HELP: Final = "End the access after a duration (7d), after a local day (2030-01-31) or at a time."
 
 ReadOnlyOption = Annotated[bool, typer.Option("--read-only", help="Allow reads, and no proposals.")]
 ReadOnlySwitch = Annotated[
@@ -25,8 +26,10 @@ TableOption = Annotated[
     ),
 ]
 AllTablesOption = Annotated[bool, typer.Option("--all-tables", help="Remove the limit that --table has set.")]
-UntilOption = Annotated[str | None, typer.Option("--until", help=_UNTIL_HELP)]
-UntilSwitch = Annotated[str | None, typer.Option("--until", help=f"{_UNTIL_HELP} `never` removes the end date.")]
+UntilOption = Annotated[str | None, typer.Option("--until", callback=note_local_zone, help=_UNTIL_HELP)]
+UntilSwitch = Annotated[
+    str | None, typer.Option("--until", callback=note_local_zone, help=f"{_UNTIL_HELP} `never` removes the end date.")
+]
 
 
 def report_wider_access(subject: str, gains: Sequence[str]) -> None:

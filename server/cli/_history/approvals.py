@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from _remit.error_codes import ErrorCode
-from server.cli.options import HomeOption, JsonOption, parse_duration_s, with_installation
+from server.cli._zone_notes import note_utc
+from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, render_table
 from server.exits import CommandFailed, ExitCode
 
@@ -22,7 +23,10 @@ def register(app: typer.Typer) -> None:
 
 def list_approvals(
     since: Annotated[
-        str | None, typer.Option("--since", metavar="DURATION", help="List only this recent period, e.g. 24h or 90d.")
+        str | None,
+        typer.Option(
+            "--since", metavar="START", callback=note_utc, help="List only from this age (90d), or day or time in UTC."
+        ),
     ] = None,
     csv: Annotated[bool, typer.Option("--csv", help="Print CSV for a spreadsheet.")] = False,
     home: HomeOption = None,
@@ -33,12 +37,13 @@ def list_approvals(
     Oldest first, with one row for each person. For proposals that are still waiting, use `remit ls`.
     """
     from server._history.approval_export import approval_rows, as_csv
+    from server._history.audit.query import parse_start_ms
 
     if csv and as_json:
         raise CommandFailed(ErrorCode.USAGE, "--csv and --json cannot be combined.", "Remove one.", ExitCode.USAGE)
 
     async def run_approvals(at: Installation) -> None:
-        rows = await approval_rows(at, 0 if since is None else at.clock.now_ms() - parse_duration_s(since) * 1000)
+        rows = await approval_rows(at, 0 if since is None else parse_start_ms(since, at.clock.now_ms()))
         if csv:
             sys.stdout.buffer.write(as_csv(rows))
             return

@@ -11,6 +11,7 @@ import typer
 
 from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
+from server.cli._zone_notes import note_utc
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, text_line
 from server.exits import CommandFailed, ExitCode
@@ -33,9 +34,12 @@ def search_history(
     home: HomeOption = None,
     as_json: JsonOption = False,
     csv: Annotated[bool, typer.Option("--csv", help="Print every read, proposal, approval and change as CSV.")] = False,
-    since: Annotated[str | None, typer.Option(help="With --csv: the first day (2030-01-01), or an age (30d).")] = None,
+    since: Annotated[
+        str | None, typer.Option(callback=note_utc, help="With --csv: the first day (2030-01-01), or an age (30d).")
+    ] = None,
     until: Annotated[
-        str | None, typer.Option(help="With --csv: the last day (2030-01-31), a time, or an age (7d).")
+        str | None,
+        typer.Option(callback=note_utc, help="With --csv: the last day (2030-01-31), a time, or an age (7d)."),
     ] = None,
     person: Annotated[str | None, typer.Option(help="With --csv: only this person or agent.")] = None,
 ) -> None:

@@ -12,6 +12,7 @@ from execution.text.timestamps import format_timestamp
 from server._access.limit_options import LimitOptions
 from server.cli._access.limits import ReadOnlyOption, TableOption, check_table_option, report_wider_access
 from server.cli._people.webhook import HEADER_HELP, PRIVATE_HELP
+from server.cli._zone_notes import note_local_zone
 from server.cli.help_text import new_command_group, with_sections
 from server.cli.options import (
     HomeOption,
@@ -36,7 +37,9 @@ if TYPE_CHECKING:
 
 bot = new_command_group("Add and manage bots, such as CI jobs and pipelines.")
 Name = Annotated[str, typer.Argument(help="Name of the bot, e.g. nightly.")]
-Until = Annotated[str, typer.Option(help="When its access ends: a duration (90d) or a day (2030-01-31).")]
+Until = Annotated[
+    str, typer.Option(callback=note_local_zone, help="When its access ends: a duration (90d) or a day (2030-01-31).")
+]
 Open = Annotated[
     int | None,
     typer.Option(

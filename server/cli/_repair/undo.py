@@ -15,6 +15,7 @@ from execution.core.command import Command, SagaState
 from execution.core.identity import ARTICLE
 from execution.core.states import Phase
 from server._history.lookup import find_status, saga_of
+from server.cli._zone_notes import note_utc
 from server.cli.options import (
     HomeOption,
     JsonOption,
@@ -46,8 +47,12 @@ def undo(
     home: HomeOption = None,
     as_json: JsonOption = False,
     agent: Annotated[str | None, typer.Option(metavar="NAME", help="Undo this agent's changes. Needs --since.")] = None,
-    since: Annotated[str | None, typer.Option(help="The start: an age (12h), or a day or time in UTC.")] = None,
-    until: Annotated[str | None, typer.Option(help="The end of the period, if that is not now.")] = None,
+    since: Annotated[
+        str | None, typer.Option(callback=note_utc, help="The start: an age (12h), or a day or time in UTC.")
+    ] = None,
+    until: Annotated[
+        str | None, typer.Option(callback=note_utc, help="The end of the period, if that is not now.")
+    ] = None,
     system: Annotated[list[str] | None, typer.Option(metavar="NAME", help="Only on this system. Repeatable.")] = None,
     excluded: Annotated[
         list[str] | None, typer.Option("--except", metavar="COMMAND", help="Keep this command or plan. Repeatable.")

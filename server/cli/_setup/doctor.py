@@ -11,13 +11,13 @@ import typer
 from rich.console import RenderableType
 
 from server._history.lookup import find_status
+from server.cli._zone_notes import note_utc
 from server.cli.options import (
     HomeOption,
     JsonOption,
     OperatorOption,
     acting_operator,
     advice_with_home,
-    parse_duration_s,
     with_installation,
 )
 from server.cli.output import Output, pluralize, render_fields, render_table, text_line
@@ -95,7 +95,12 @@ def _check_joined_computer(urls: dict[Path, str], output: Output, *, offline: bo
 def audit(
     since: Annotated[
         str,
-        typer.Option("--since", metavar="DURATION", help="Audit commands that ended in this period, e.g. 24h or 7d."),
+        typer.Option(
+            "--since",
+            metavar="START",
+            callback=note_utc,
+            help="Audit commands that ended since this age, or day or time in UTC.",
+        ),
     ] = "7d",
     command: Annotated[
         str | None, typer.Option("--command", help="Audit one command, by ID or idempotency key.")
@@ -115,16 +120,16 @@ def audit(
     Exits with 1 if there are findings, such as a lost write. A later edit of a row or a file is not a finding.
     """
     from execution.audit import AuditScope
+    from server._history.audit.query import parse_start_ms
     from server.cli._setup.audit_report import render_audit
     from server.jobs.audit import run_audit
 
-    since_s = parse_duration_s(since)
-
     async def run_audit_command(at: Installation) -> int:
+        since_ms = parse_start_ms(since, at.clock.now_ms())
         root_id = None if command is None else (await find_status(at, command)).command_id
         wanted = AuditScope(
             tenant=at.tenant,
-            since_ms=at.clock.now_ms() - since_s * 1000,
+            since_ms=since_ms,
             command_id=root_id,
             commands_max=limit,
             pace_s=pace,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from functools import partial
 from typing import Any, Final
 
@@ -102,6 +103,7 @@ def _form_page(
         name=name,
         version=access_version(visit.at, name),
         fields=fields,
+        zone="/".join(dict.fromkeys(time.tzname)),  # its names in winter and in summer
         role_labels=ROLE_LABELS,
         systems=sorted({*known_systems(visit.at.config.settings), *fields.systems}),
         **(defaults | (values or {})),

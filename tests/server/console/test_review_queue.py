@@ -115,6 +115,12 @@ async def test_csv_export_is_complete_and_escapes_spreadsheet_formulas(world, of
     await office.asks("request-changes", third, "--comment", "10 more")
     rows = (await olivia.get("/approvals.json")).json()["approvals"]
     assert rows == (await office.asks("approvals", "--since", "1d")).document["approvals"]
+    day = rows[0]["decided_at"][:10]
+    for start in (day, f"{day}T00:00", f"{day}T08:00+08:00"):
+        assert rows == (await office.asks("approvals", "--since", start)).document["approvals"]
+    assert (await office.asks("approvals", "--since", "0s")).document["approvals"] == []
+    for start in ("", "yesterday", "2030-13-01", "9999-01-01"):
+        assert (await office.asks("approvals", "--since", start)).error == "usage"
     assert [(row["title"], row["by"]) for row in rows] == [(title, "operator:olivia") for title in titles]
     table = (await olivia.get("/approvals.csv")).content.decode()
     assert table.splitlines() == (await office.asks("approvals", "--csv", as_json=False)).stdout.splitlines()

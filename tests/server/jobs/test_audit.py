@@ -325,8 +325,18 @@ def test_audit_fails_with_advice_when_the_sandbox_is_not_running(desk: Desk) -> 
     assert "remit sandbox" in refused.document["error"]["fix"]
 
 
-def test_audit_since_option_must_be_a_duration(desk: Desk) -> None:
-    assert desk.remit("audit", "--since", "yesterday").code == 2
+def test_audit_since_option_must_be_an_age_or_a_past_time(desk: Desk) -> None:
+    for start in ("yesterday", "", "9999-01-01"):
+        assert desk.remit("audit", "--since", start).code == 2
+
+
+async def test_audit_since_option_takes_a_day(world: World, office: Desk) -> None:
+    command_id = await world.published()
+    await world.edit(
+        int((await world.step(command_id, "PUBLISH_WORDPRESS_POST")).external_resource_id or 0), content="x"
+    )
+    assert len(findings(await office.asks(*AUDIT, "--since", "2020-01-31"))) == 1
+    assert findings(await office.asks(*AUDIT, "--since", "0s")) == []
 
 
 async def test_a_row_that_no_command_accounts_for_is_an_orphan(world: World, office: Desk) -> None:

@@ -106,6 +106,11 @@ async def test_an_invited_person_approves_until_they_are_ended_or_removed(team, 
     assert [each["signature"] for each in acts if each["verb"] == "people change"] == ["holds"] * 6
 
 
+async def test_the_form_names_the_zone_of_the_last_day(team, admin, monkeypatch):
+    monkeypatch.setattr("time.tzname", ("CET", "CEST"))
+    assert "time zone, CET/CEST." in (await admin.get("/people/invite")).text
+
+
 async def test_only_the_administrators_passkey_on_the_current_state_changes_anything(team, admin):
     with_key = await team.console("olivia")
     for console in (with_key, await team.console("ben")):
