@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Final
 
 from _remit.error_codes import ErrorCode
-from execution.core.definition import SagaDefinition
+from execution.core.definition import Part, SagaDefinition
 from execution.core.outcomes import BASE_CHANGED
 from execution.ports import Ports
 from execution.sagas.follow_ups import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
@@ -156,3 +156,11 @@ SEO_ARTICLE_PUBLISH_V4: Final[SagaDefinition[Ports]] = replace(
         SEND_WEBHOOK,
     ),
 )
+
+
+def for_version_4(part: Part[Ports]) -> Part[Ports]:
+    """Return a step or gate of version 3 as version 4 has it. Only released programs call this."""
+    for earlier, later in zip(SEO_ARTICLE_PUBLISH_V3.parts, SEO_ARTICLE_PUBLISH_V4.parts, strict=True):
+        if earlier.name == part.name and later is not earlier:
+            return later
+    return part
