@@ -8,8 +8,6 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any, Final
 
-from jsonschema import Draft202012Validator
-
 from _remit.error_codes import ErrorCode
 from execution.catalog import CatalogEntry
 from execution.core.definition import CheckGate
@@ -70,6 +68,8 @@ def _currency_fields(node: _Schema, root: _Schema, path: tuple[str, ...]) -> Ite
 
 def schema_accepts(option: _Schema, text: str) -> bool:
     """Rules compare a string as it is, and any other value as canonical JSON."""
+    from jsonschema import Draft202012Validator  # slow to import, and most commands that load rules validate nothing
+
     readings: list[Any] = [text]
     with suppress(ValueError):
         if not isinstance(value := json.loads(text), str) and canonical(value) == text:

@@ -74,6 +74,12 @@ def own(modules):
     return [name for name in modules if name.partition(".")[0] in PRODUCT]
 
 
+def assert_jsonschema_is_preloaded_and_not_used_to_approve(processes, up_pid):
+    assert "jsonschema" in processes[up_pid]
+    approving = [modules for modules in processes.values() if "server.cli._approvals.approve" in modules]
+    assert [matching("jsonschema", modules) for modules in approving] == [[], []]
+
+
 @pytest.fixture
 def recorder(tmp_path):
     return Recorder(tmp_path)
@@ -127,6 +133,7 @@ def test_a_home_without_wordpress_imports_no_publishing(recorder, tmp_path):
         up.stop()
     processes = recorder.take()
     assert {up.pid, *running["processes"].values()} <= processes.keys()
+    assert_jsonschema_is_preloaded_and_not_used_to_approve(processes, up.pid)
     assert [name for modules in processes.values() for name in matching(OTHER_PRODUCTS, modules)] == []
     assert [name for modules in processes.values() for name in matching(UPGRADE_NOTES, modules)] == []
 

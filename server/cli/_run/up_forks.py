@@ -86,7 +86,7 @@ def _configured_modules(config: Config) -> Iterator[str]:
     if settings.console.enabled:
         yield "server.console.app"
     if settings.intent:
-        yield from ("server.intents._wrapped.compiler", "adapters.upstream.mcp_upstream")
+        yield from ("server.intents._wrapped.compiler", "adapters.upstream.mcp_upstream", "jsonschema")
     if any(connector_name(config, name) == "database" for name in settings.intent):
         yield "adapters._database.implementation"
     if GrantAction.PUBLISH in settings.grants():
