@@ -35,6 +35,18 @@ def report():
     with open(os.path.join(os.path.dirname(__file__), f"{os.getpid()}.json"), "w") as file:
         json.dump(list(sys.modules), file)
 """
+CHECK_COMPILED_WRITES = """
+import sys
+from execution.store._sql import statements
+from server.cli.main import run
+
+assert run(["ls", "--home", sys.argv[1]]) == 0
+sql = statements._COMPILED["sqlite"]
+assert sql.shapes == {}
+statements.compile_for_sqlite()
+before_use = set(sql.shapes)
+assert {sql.insert_command, sql.delete_locks, sql.guarded_update(frozenset()).text} <= before_use
+"""
 
 
 class Recorder:
@@ -95,6 +107,12 @@ async def test_connect_imports_no_engine_even_while_the_gateway_is_down(recorder
     (modules,) = recorder.take().values()
     assert matching(ENGINE, modules) == []
     assert len(own(modules)) <= CONNECT_MODULES_MAX
+
+
+def test_a_command_that_only_reads_compiles_no_write_and_the_forks_get_all(tmp_path):
+    desk = Desk(tmp_path / "home")
+    assert desk.remit("init").code == 0
+    subprocess.run([sys.executable, "-c", CHECK_COMPILED_WRITES, desk.home], cwd=ROOT, check=True)
 
 
 def test_a_home_without_wordpress_imports_no_publishing(recorder, tmp_path):

@@ -10,6 +10,7 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from importlib import import_module
 from typing import Any, Final, TypeVar
 
@@ -59,29 +60,16 @@ class GuardedUpdate:
 
 
 class CompiledStatements:
-    """All fixed statements for one dialect."""
+    """All fixed statements for one dialect. A write is compiled on first use, because many processes only read.
+
+    `shapes` has an entry for each write that has been compiled.
+    """
 
     def __init__(self, dialect: Dialect) -> None:
         positional = "qmark" if dialect.name == "sqlite" else "format"
         self._dialect: Dialect = type(dialect)(paramstyle=positional)  # type: ignore[call-arg]  # untyped in the base
         self.shapes: dict[str, bulk.WriteShape] = {}
-        command, attempt = rows.COMMAND, rows.ATTEMPT
-        self.insert_command = self._compile_insert(command.table, command.columns)
         self._guarded: dict[frozenset[str], GuardedUpdate] = {}
-        self._guarded_whole = self._guarded_update(command.mutable)
-        self.insert_event = self._compile_insert(schema.EVENTS, rows.EVENT_COLUMNS)
-        self.insert_attempt = self._compile_insert(attempt.table, attempt.columns)
-        self.update_attempt = self._compile_update(attempt, attempt.mutable, ("attempt_id",))
-        self.insert_approval = self._compile_insert(schema.APPROVALS, rows.APPROVAL.columns)
-        self.update_approval = self._compile_update(rows.APPROVAL, rows.APPROVAL.mutable, ("approval_id",))
-        self.insert_review = self._compile_insert(schema.REVIEWS, rows.REVIEW.columns)
-        self.update_review = self._compile_update(rows.REVIEW, rows.REVIEW.mutable, ("review_id",))
-        self.insert_outbox = self._compile_insert(schema.OUTBOX, ("topic", "root_id"))
-        self.insert_lock = self._compile_insert(schema.LOCKS, ("tenant", "resource", "owner"))
-        self.delete_locks = self._compile_to_sql(
-            delete(schema.LOCKS).where(schema.LOCKS.c.owner == bindparam("owner_")), ("owner_",)
-        )
-        self.shapes[self.delete_locks] = bulk.WriteShape(schema.LOCKS, keys=("owner",))
         authority = schema.AUTHORITY.c
         self.share_authority = self._compile_to_sql(
             select(authority.revision, select(schema.STORE_META.c.clock_high_ms).scalar_subquery())
@@ -103,29 +91,11 @@ class CompiledStatements:
             approvals.request_digest,
             approvals.expires_at_ms,
         )
-        self.upsert_artifact = self._compile_upsert(
-            schema.ARTIFACTS,
-            lambda old, new: {
-                "content": func.coalesce(old.content, new.content),
-                "created_at_ms": new.created_at_ms,
-                "erased_at_ms": null(),
-            },
-        )
-        self.touch_artifact = self._compile_artifact_timestamp_update()
-        self.upsert_attachment = self._compile_upsert(schema.ATTACHMENTS, lambda old, new: {"seq": new.seq})
-        self.insert_command_person = self._compile_insert(schema.COMMAND_PEOPLE, ("root_id", "person"))
-        self.insert_grant = self._compile_insert(schema.GRANTS, tuple(schema.GRANTS.columns.keys()))
-        self.count_token_use = self._compile_upsert(
-            schema.TOKEN_USES,
-            lambda old, new: {"used": old.used + new.used, "last_use_at_ms": new.last_use_at_ms},
-            lambda old, new: (old.used < old.max_uses) & (old.used < new.max_uses),
-        )
-        self.count_usage = self._compile_usage_count()
         self.saga_commands = self._compile_select_by_root(rows.COMMAND, "position")
         self.saga_attempts = self._compile_select_by_root(rows.ATTEMPT, "fenced_at_ms", "attempt_id")
         self.saga_approvals = self._compile_select_by_root(rows.APPROVAL, "requested_at_ms", "approval_id")
         self.saga_reviews = self._compile_select_by_root(rows.REVIEW, "opened_at_ms", "review_id")
-        self.command_by_key, self.workflow_roots = self._compile_lookups(command.table)
+        self.command_by_key, self.workflow_roots = self._compile_lookups(rows.COMMAND.table)
         self.lock_owners = self._compile_select_in(
             locks.resource, locks.tenant, locks.resource, locks.owner, within=locks.tenant
         )
@@ -134,6 +104,97 @@ class CompiledStatements:
     def dialect(self) -> Dialect:
         """The dialect with positional parameters, which the driver's statements need."""
         return self._dialect
+
+    @cached_property
+    def insert_command(self) -> str:
+        return self._compile_insert(rows.COMMAND.table, rows.COMMAND.columns)
+
+    @cached_property
+    def insert_event(self) -> str:
+        return self._compile_insert(schema.EVENTS, rows.EVENT_COLUMNS)
+
+    @cached_property
+    def insert_attempt(self) -> str:
+        return self._compile_insert(rows.ATTEMPT.table, rows.ATTEMPT.columns)
+
+    @cached_property
+    def update_attempt(self) -> str:
+        return self._compile_update(rows.ATTEMPT, rows.ATTEMPT.mutable, ("attempt_id",))
+
+    @cached_property
+    def insert_approval(self) -> str:
+        return self._compile_insert(schema.APPROVALS, rows.APPROVAL.columns)
+
+    @cached_property
+    def update_approval(self) -> str:
+        return self._compile_update(rows.APPROVAL, rows.APPROVAL.mutable, ("approval_id",))
+
+    @cached_property
+    def insert_review(self) -> str:
+        return self._compile_insert(schema.REVIEWS, rows.REVIEW.columns)
+
+    @cached_property
+    def update_review(self) -> str:
+        return self._compile_update(rows.REVIEW, rows.REVIEW.mutable, ("review_id",))
+
+    @cached_property
+    def insert_outbox(self) -> str:
+        return self._compile_insert(schema.OUTBOX, ("topic", "root_id"))
+
+    @cached_property
+    def insert_lock(self) -> str:
+        return self._compile_insert(schema.LOCKS, ("tenant", "resource", "owner"))
+
+    @cached_property
+    def delete_locks(self) -> str:
+        text = self._compile_to_sql(
+            delete(schema.LOCKS).where(schema.LOCKS.c.owner == bindparam("owner_")), ("owner_",)
+        )
+        self.shapes[text] = bulk.WriteShape(schema.LOCKS, keys=("owner",))
+        return text
+
+    @cached_property
+    def upsert_artifact(self) -> str:
+        return self._compile_upsert(
+            schema.ARTIFACTS,
+            lambda old, new: {
+                "content": func.coalesce(old.content, new.content),
+                "created_at_ms": new.created_at_ms,
+                "erased_at_ms": null(),
+            },
+        )
+
+    @cached_property
+    def touch_artifact(self) -> str:
+        return self._compile_artifact_timestamp_update()
+
+    @cached_property
+    def upsert_attachment(self) -> str:
+        return self._compile_upsert(schema.ATTACHMENTS, lambda old, new: {"seq": new.seq})
+
+    @cached_property
+    def insert_command_person(self) -> str:
+        return self._compile_insert(schema.COMMAND_PEOPLE, ("root_id", "person"))
+
+    @cached_property
+    def insert_grant(self) -> str:
+        return self._compile_insert(schema.GRANTS, tuple(schema.GRANTS.columns.keys()))
+
+    @cached_property
+    def count_token_use(self) -> str:
+        return self._compile_upsert(
+            schema.TOKEN_USES,
+            lambda old, new: {"used": old.used + new.used, "last_use_at_ms": new.last_use_at_ms},
+            lambda old, new: (old.used < old.max_uses) & (old.used < new.max_uses),
+        )
+
+    @cached_property
+    def count_usage(self) -> str:
+        return self._compile_usage_count()
+
+    @cached_property
+    def _guarded_whole(self) -> GuardedUpdate:
+        return self._guarded_update(rows.COMMAND.mutable)
 
     def _compile_lookups(self, table: Table) -> tuple[str, str]:
         """Compile admission's queries: the command with a key, and the sagas on an object."""
@@ -262,6 +323,9 @@ def compile_for_sqlite() -> None:
     dialect = create_engine("sqlite://").dialect
     if dialect.name not in _COMPILED:
         _COMPILED[dialect.name] = CompiledStatements(dialect)
+    for name, member in vars(CompiledStatements).items():
+        if isinstance(member, cached_property):
+            getattr(_COMPILED[dialect.name], name)
 
 
 class CompiledQuery:
