@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from sqlalchemy import BigInteger, Column, ColumnElement, Integer, Text, literal_column, text
+from sqlalchemy import BigInteger, Column, ColumnElement, Connection, Index, Integer, Text, event, literal_column, text
 
 COUNTER: Final = BigInteger().with_variant(Integer(), "sqlite")
 """An auto-increment column type. SQLite auto-increments only INTEGER columns."""
+_CONDITION: Final = "remit_condition"
 
 
 def required_text(name: str) -> Column[str]:
@@ -27,7 +28,15 @@ def optional_integer(name: str) -> Column[int]:
 
 
 def partial_index(condition: str) -> dict[str, Any]:
-    return {"sqlite_where": text(condition), "postgresql_where": text(condition)}
+    """Return the options of an `Index` that covers only some rows. A migration gives both dialects' options itself."""
+    return {"sqlite_where": text(condition), "info": {_CONDITION: condition}}
+
+
+@event.listens_for(Index, "before_create")
+def _add_postgresql_condition(index: Index, conn: Connection, **options: Any) -> None:
+    """Declaring `postgresql_where` would import that dialect in every process, also with a SQLite journal."""
+    if conn.dialect.name == "postgresql" and _CONDITION in index.info:
+        index.dialect_options["postgresql"]["where"] = text(index.info[_CONDITION])
 
 
 def text_constant(value: str) -> ColumnElement[str]:

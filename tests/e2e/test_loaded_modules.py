@@ -25,6 +25,7 @@ ENGINE = (
 OTHER_PRODUCTS = r"execution\.(sagas\.(publishing|withdrawal)|simulation)|adapters\.(wordpress|sandbox)|server\.demo"
 NOT_FOR_STATUS = r"jwt|mcp|httpx|server\.(doctor|jobs\.archive|agent_api\.results)"
 UPGRADE_NOTES = r"server\._setup\.upgrade_notes"
+POSTGRESQL_DIALECT = r"sqlalchemy\.dialects\.postgresql"
 CONNECT_MODULES_MAX = 90
 LS_MODULES_MAX = 410
 LIST_MODULES = """
@@ -161,5 +162,5 @@ def test_a_home_without_wordpress_imports_no_publishing(recorder, tmp_path):
     assert matching(NOT_FOR_STATUS, recorder.modules_of("status", command_id, "--home", desk.home)) == []
 
     modules = recorder.modules_of("ls", "--json", "--home", desk.home)
-    assert matching(f"{OTHER_PRODUCTS}|{UPGRADE_NOTES}", modules) == []
+    assert matching(f"{OTHER_PRODUCTS}|{UPGRADE_NOTES}|{POSTGRESQL_DIALECT}", modules) == []
     assert len(own(modules)) <= LS_MODULES_MAX

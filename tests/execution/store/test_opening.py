@@ -10,10 +10,11 @@ import sys
 from pathlib import Path
 
 import pytest
-from sqlalchemy import Engine, create_engine
+from sqlalchemy import Engine, create_engine, create_mock_engine
 from sqlalchemy.dialects import postgresql
+from sqlalchemy.schema import CreateIndex
 
-from execution.store import incarnation, migrate, opening
+from execution.store import incarnation, migrate, opening, schema
 from execution.store._drivers.engine import database_url, writer_engine
 from execution.store._sql import statements
 from execution.store.errors import StoreTooNew, StoreTooOld, StoreUnusable
@@ -54,6 +55,29 @@ def test_migrations_lead_to_the_same_schema_as_a_fresh_start(tmp_path: Path) -> 
     assert migrate.migrate(tmp_path / "migrated.db") == (opening.HEAD, opening.HEAD)
     _create(tmp_path / "created.db")
     assert _schema(tmp_path / "migrated.db") == _schema(tmp_path / "created.db")
+
+
+def test_each_partial_index_has_the_same_condition_on_postgresql_as_on_sqlite() -> None:
+    """PostgreSQL's is added only when the index is created. Without it, a unique index would refuse valid rows."""
+    on_sqlite = _index_conditions("sqlite://")
+    assert on_sqlite["uq_approvals_open"] == "state IN ('PENDING', 'APPROVED')"
+    assert _index_conditions("postgresql+psycopg://") == on_sqlite
+
+
+def _index_conditions(url: str) -> dict[str, str]:
+    found = {}
+
+    def record(statement: object, *parameters: object) -> None:
+        if isinstance(statement, CreateIndex):
+            condition = str(statement.compile(dialect=engine.dialect)).partition(" WHERE ")[2]
+            if condition:
+                found[str(statement.element.name)] = condition
+
+    engine = create_mock_engine(url, record)
+    for table in schema.METADATA.sorted_tables:
+        for index in table.indexes:
+            index.create(engine)
+    return found
 
 
 def test_revision_list_matches_the_migration_files() -> None:
