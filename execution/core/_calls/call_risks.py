@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any, Final
 
 from execution.core._calls import shown_values
@@ -11,7 +12,7 @@ from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.refusals import unchecked_placeholder
 from execution.core._calls.risk_kinds import Risk, RiskKind, refusal_by_rules, risks_of_kind
-from execution.core._calls.signed_changes import UNKNOWN, is_exception, signed_changes
+from execution.core._calls.signed_changes import UNKNOWN, is_exception, join_lists, own_lists
 from execution.text._plurals import plural
 from execution.text._titles import undeclared_warning
 
@@ -36,7 +37,7 @@ _STORED_KINDS: Final = {
 """The kinds that a preview can store for its cautions, each with a text in case it has no caution."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class SignedCall:
     """What is known about a call before its approval.
 
@@ -56,16 +57,31 @@ class SignedCall:
     sets_fields: bool = False
     notices: Sequence[str] = ()
 
+    @cached_property
+    def previews(self) -> list[PreviewData]:
+        """What each check found."""
+        return [PreviewData.of(data) for data in self.results]
+
+    @cached_property
+    def lists(self) -> list[ChangeList | None]:
+        """The list of changes of `diff`, and then that of each check."""
+        return own_lists(self.previews, self.diff)
+
+    @cached_property
+    def changes(self) -> ChangeList:
+        """The changes of the whole call, as `signed_changes` gives them."""
+        return join_lists(self.lists, sets_fields=self.sets_fields)
+
 
 def call_risks(call: SignedCall) -> list[Risk]:
     """Return the call's risks, with its labels and notes."""
-    previews = [PreviewData.of(data) for data in call.results]
-    listed = signed_changes(call.results, call.diff, sets_fields=call.sets_fields)
-    risks = list(_warnings(call, previews))
-    if call.diff:
-        risks += _risks_of_preview(PreviewData(), signed_changes((), call.diff))
-    for data, preview in zip(call.results, previews, strict=True):
-        risks += _risks_of_preview(preview, signed_changes([data]))
+    listed = call.changes
+    of_diff, *of_checks = call.lists
+    risks = list(_warnings(call, call.previews))
+    if of_diff is not None:
+        risks += _risks_of_preview(PreviewData(), of_diff)
+    for preview, own in zip(call.previews, of_checks, strict=True):
+        risks += _risks_of_preview(preview, UNKNOWN if own is None else own)
     risks += _labels(call, listed)
 
     for text in listed.summary:
@@ -121,7 +137,7 @@ def _risks_of_preview(preview: PreviewData, listed: ChangeList) -> Iterator[Risk
     cautions = [f"{each.caution[:1].upper()}{each.caution[1:]}." for each in listed.changes if each.caution]
     kind, fallback = _kind_of_cautions(preview, listed)
     if preview.lost_text_json is not None:
-        # `signed_changes` has put the loss into the first caution.
+        # `own_lists` has put the loss into the first caution.
         yield Risk(RiskKind.LOST_VALUE, cautions.pop(0) if cautions else "It removes much of a text.")
     yield from risks_of_kind(kind, cautions or [fallback])
 

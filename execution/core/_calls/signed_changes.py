@@ -23,12 +23,25 @@ def signed_changes(results: Iterable[Mapping[str, Any]], diff: str = "", *, sets
 
     diff: of an intent that describes its calls itself. sets_fields: it describes new values of an object's fields.
     """
-    lists = [_list_of_diff(diff)] if diff else []
-    for preview in map(PreviewData.of, results):
+    return join_lists(own_lists(map(PreviewData.of, results), diff), sets_fields=sets_fields)
+
+
+def own_lists(previews: Iterable[PreviewData], diff: str = "") -> list[ChangeList | None]:
+    """Parse the list of `diff`, and then that of each check. None stands for a missing list."""
+    lists = [_list_of_diff(diff) if diff else None]
+    for preview in previews:
         if preview.changes_json is not None:
             lists.append(_with_lost_text(_parse_list(str(preview.changes_json)), preview))
         elif preview.diff is not None:
             lists.append(_with_lost_text(_list_of_diff(str(preview.diff)), preview))
+        else:
+            lists.append(None)
+    return lists
+
+
+def join_lists(own: Iterable[ChangeList | None], *, sets_fields: bool = False) -> ChangeList:
+    """Return the list of a whole call. Without any list, its changes are unknown."""
+    lists = [each for each in own if each is not None]
     if not lists and sets_fields:
         return ChangeList((Change(kind=PLAIN_KIND, name="", action=ChangeAction.CHANGE),))
     if not lists:

@@ -15,7 +15,6 @@ from execution._plans.preview import Preview
 from execution.admission._groups import StoredCall
 from execution.core._calls.attachments import unsealed_plan
 from execution.core._calls.call_risks import STATUS_WARNINGS, SignedCall, call_risks
-from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.member_order import ordered_arguments
 from execution.core._calls.risk_kinds import Gravity, RiskKind, risks_of_kind
 from execution.core._calls.tools import wrapped_tool_name
@@ -43,7 +42,7 @@ from execution.store._commands import registry
 from execution.store._commands.groups import load_documents
 from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
-from execution.views._results.change_lists import is_undo, signed_changes
+from execution.views._results.change_lists import is_undo
 from execution.views._results.readiness import wait_notes
 from execution.views.titles import shorten_title
 
@@ -152,13 +151,6 @@ def _with_call(call: CallView, stored: StoredCall) -> CallView:
 
 def _with_preview(call: CallView, preview: Preview) -> CallView:
     receipts = preview.receipts
-    checked = {gate: PreviewData.of(each.data) for gate, each in receipts.items()}
-    diffs = [preview.diff, *(str(each.diff or "") for each in checked.values())]
-    facts = {
-        gate.lower(): {"id": each.resource_id, "url": each.reference, "version": each.version, **each.data}
-        for gate, each in receipts.items()
-        if checked[gate].diff is None and not has_only_own_fields(each.data)
-    }
     signed = SignedCall(
         intent=call.intent,
         arguments=None if call.undoes else call.arguments,  # an undo restores values that Remit has saved whole
@@ -172,6 +164,13 @@ def _with_preview(call: CallView, preview: Preview) -> CallView:
         notices=preview.warnings,
     )
     risks = call_risks(signed)
+    checked = dict(zip(receipts, signed.previews, strict=True))
+    diffs = [preview.diff, *(str(each.diff or "") for each in checked.values())]
+    facts = {
+        gate.lower(): {"id": each.resource_id, "url": each.reference, "version": each.version, **each.data}
+        for gate, each in receipts.items()
+        if checked[gate].diff is None and not has_only_own_fields(each.data)
+    }
     return replace(
         call,
         title=next((str(each.title) for each in checked.values() if each.title is not None), call.title),
@@ -188,9 +187,7 @@ def _with_preview(call: CallView, preview: Preview) -> CallView:
         undo_note=preview.undo_note,
         has_deleted_copy=any(each.packed_deleted_copy is not None for each in checked.values()),
         may_ask_again=any(each.is_unseen for each in checked.values()),
-        changes=signed_changes(
-            (each.data for each in receipts.values()), preview.diff, sets_fields=bool(preview.fields)
-        ),
+        changes=signed.changes,
     )
 
 

@@ -61,6 +61,16 @@ def test_the_one_call_that_differs_is_pointed_out(usual, odd):
     assert pointed_out(plan(usual[0], odd, *usual[1:])) == [2]
 
 
+def test_a_calls_risks_and_changes_parse_its_list_once(monkeypatch):
+    text = ChangeList((Change(kind="row", name="1", action=ChangeAction.DELETE),)).to_json()
+    parsed = []
+    parse = ChangeList.from_json
+    monkeypatch.setattr(ChangeList, "from_json", lambda text: parsed.append(text) or parse(text))
+    call = SignedCall(intent="t", arguments={}, results=[PreviewData(changes_json=text).stored()])
+    assert [risk.text for risk in call_risks(call)] == ["Deletes 1 row."]
+    assert (len(call.changes.changes), parsed) == (1, [text])
+
+
 def test_sorting_into_many_folders_is_not_unusual():
     assert pointed_out(plan(*(move(f"/w/new/{n}.txt", f"/w/{n}/{n}.txt") for n in range(12)))) == []
 
