@@ -31,14 +31,14 @@ class GuessedInverse:
     """Keys that would let Remit undo a tool. `summary` completes "Remit would …". `calls` is the operation used.
 
     `lookup` is a condition that follows from the guess, and shows that a write without a response took effect.
-    `former_keys` are those that an earlier release wrote for the same guess, and that `--undo` may replace.
+    `former_watches` are the expressions that earlier releases wrote for the created item, and that setup replaces.
     """
 
     summary: str
     keys: Mapping[str, Any]
     calls: str = ""
     lookup: str = ""
-    former_keys: Mapping[str, Any] | None = None
+    former_watches: Sequence[str] = ()
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -23,7 +23,7 @@ from server.cli._wrap.pairs import (
 from server.cli._wrap.profile import ProfileChoice
 from server.cli._wrap.review import ask_for_modes, review_instructions
 from server.cli._wrap.rules import RuledTools, changed_tools
-from server.cli._wrap.undo import confirm_inverses
+from server.cli._wrap.undo import confirm_inverses, replace_former_watches
 from server.cli.options import with_home
 from server.configuration._tool_modes import loosening_notes
 from server.configuration.loader import CONFIG_NAME, Config, load_config
@@ -233,8 +233,10 @@ class ServerDraft:
         switches, about_switches = _switches.switches_to_mark(text)
         text = with_changes(text, dict.fromkeys(switches, TableChange({_switches.KEY: True})))
         text, about_pairs = self._with_pairs(text)
+        to_undo = {choice.name for _, choice in matching_choices(self.found, "undo", self.undo)}
+        text, about_watches = replace_former_watches(text, self.source, self.found, self.rules, to_undo)
         text, guesses = confirm_inverses(text, self.source, self.found, self.undo, ask=asks_about_undo)
-        advice = [*notes, *offers, *about_switches, *about_pairs, *guesses]
+        advice = [*notes, *offers, *about_switches, *about_pairs, *about_watches, *guesses]
         own = [self._with_home(note) if isinstance(note, AdviceNote) else note for note in self.source.notes]
         return Preview(text, [*self._limit_notes(), *own, *map(self._with_home, advice)])
 

@@ -6,7 +6,7 @@ A guess from an API's description waits in the tool's `undo_guess`, so that it c
 from __future__ import annotations
 
 import tomllib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from pydantic import TypeAdapter, ValidationError
@@ -14,7 +14,9 @@ from pydantic import TypeAdapter, ValidationError
 from execution.text.invisible_chars import escape_invisible
 from server.authoring.workspace import usage_error
 from server.cli._questions import confirm
+from server.cli._wrap.rules import RuledTools
 from server.wrapping._choices import ToolChoice, matching_choices
+from server.wrapping._openapi.former_watches import looks_former, watched_value
 from server.wrapping._pairing.changes import TableChange, confirmed_pair, with_changes
 from server.wrapping._source import GuessedInverse, ToolSource, name_list
 
@@ -44,20 +46,58 @@ def confirm_inverses(
     notes = [f"To undo {name}, Remit will {guesses[name].summary}." for name in guesses if name in named]
     if pairs:
         notes.append(f"Confirmed the undo of {name_list(list(pairs))}, so a failed plan can use it.")
-    notes += _offers([name for name in guesses if name not in accepted], tables)
+    if unconfirmed := [name for name in guesses if name not in accepted]:
+        notes.append(
+            f"Remit could undo {name_list(unconfirmed)}. To confirm its guess, run this again with --undo TOOL."
+        )
     return with_changes(text, changes), notes
+
+
+def replace_former_watches(
+    text: str, source: ToolSource, found: Sequence[ToolChoice], rules: RuledTools, named: Collection[str]
+) -> tuple[str, list[str]]:
+    """Replace the expression that an earlier release wrote for a created item, unless the operator has edited it.
+
+    A tool that has an approval rule must be `named`, because the change ends the rule.
+    """
+    tables = tomllib.loads(text)["tools"]
+    inverses = {tool.name: tool.inverse for tool in source.tools}
+    values = {}
+    for choice in found:
+        guess = inverses.get(choice.upstream_name)
+        if guess is not None and watched_value(tables[choice.name]) in guess.former_watches:
+            values[choice.name] = watched_value(guess.keys)
+    ruled = rules.among([name for name in values if name not in named])
+    changes = {}
+    for name in (name for name in values if name not in ruled):
+        watch = tables[name]["watch"]
+        changes[name] = TableChange({"watch": watch | {"created": watch["created"] | {"value": values[name]}}})
+
+    notes = []
+    if changes:
+        notes.append(f"The undo of {name_list(list(changes))} now compares every field that a request can set.")
+    if ruled:
+        kept = f"Remit did not correct the undo of {name_list(ruled)}, because {rules.reason}."
+        notes.append(f"{kept} To correct it anyway, run this again with --undo TOOL.")
+    others = [each for each in found if each.mode == "ask" and each.name not in values]
+    notes += _about_doubtful([each for each in others if looks_former(tables[each.name])], inverses.keys())
+    return with_changes(text, changes), notes
+
+
+def _about_doubtful(doubtful: Sequence[ToolChoice], described: Collection[str]) -> Iterator[str]:
+    problem = "may delete an item after someone has edited it"
+    if names := [each.name for each in doubtful if each.upstream_name not in described]:
+        yield f"The undo of {name_list(names)} {problem}. To correct that, run this again with --openapi."
+    if names := [each.name for each in doubtful if each.upstream_name in described]:
+        yield (
+            f"The undo of {name_list(names)} {problem}. Its `watch` stays, because you or the API have changed its "
+            "fields. To get a new one, remove `result`, `watch` and `undo`, and run this again with --undo TOOL."
+        )
 
 
 def _is_accepted(name: str, guess: GuessedInverse) -> bool:
     question = f"To undo {name}, Remit would {guess.summary}. Is that right for this API?"
     return confirm(escape_invisible(question), default=False)
-
-
-def _offers(names: Sequence[str], tables: Tables) -> Iterator[str]:
-    if outdated := [name for name in names if "undo" in tables[name]]:
-        yield f"Remit has a better undo for {name_list(outdated)}. To use it, run this again with --undo TOOL."
-    if unconfirmed := [name for name in names if name not in outdated]:
-        yield f"Remit could undo {name_list(unconfirmed)}. To confirm its guess, run this again with --undo TOOL."
 
 
 def _stored_guesses(
@@ -67,7 +107,7 @@ def _stored_guesses(
     described = {tool.name for tool in source.tools}
     for name in (choice.name for choice in found if choice.upstream_name in described):
         if name in guesses and "undo" not in tables[name]:
-            stored = {key: value for key, value in vars(guesses[name]).items() if value and key != "former_keys"}
+            stored = {key: value for key, value in vars(guesses[name]).items() if value and key != "former_watches"}
             if stored != tables[name].get(_GUESS):
                 yield name, TableChange({_GUESS: stored})
         elif _GUESS in tables[name]:
@@ -75,10 +115,12 @@ def _stored_guesses(
 
 
 def _stored_guess(table: Mapping[str, Any]) -> GuessedInverse | None:
+    """One that an earlier release has stored may ignore fields that a request can set, so it must be made again."""
     try:
-        return TypeAdapter(GuessedInverse).validate_python(table[_GUESS]) if _GUESS in table else None
+        guess = TypeAdapter(GuessedInverse).validate_python(table.get(_GUESS))
     except ValidationError:
         return None
+    return None if looks_former(guess.keys) else guess
 
 
 def _usable_guesses(source: ToolSource, found: Sequence[ToolChoice], tables: Tables) -> dict[str, GuessedInverse]:
@@ -92,8 +134,7 @@ def _usable_guesses(source: ToolSource, found: Sequence[ToolChoice], tables: Tab
         guess = tools[choice.upstream_name].inverse if choice.upstream_name in tools else _stored_guess(table)
         if guess is None or not table.keys().isdisjoint(("steps", "compensation")) or confirmed_pair(table):
             continue
-        own = {key: table[key] for key in guess.keys if key in table}
-        if own and (own == guess.keys or own != guess.former_keys):
+        if not table.keys().isdisjoint(guess.keys):
             continue
         is_deletion = bool(guess.calls)  # any other guess restores what `current` has read
         if (guess.calls not in off and "current" not in table) if is_deletion else "current" in table:

@@ -64,7 +64,7 @@ def counted_content(call: PairedCall, response: Any) -> dict[str, Any]:
 
     Those are the ones that the call sets, and the count of the object's own comments inside an envelope.
     """
-    sent_names = set(_member_names(call.given))
+    sent_names = set(member_names(call.given))
     found: dict[str, Any] = {}
     for label, name, number in _counters(call, response):
         is_sent = plain_name(name) in sent_names
@@ -93,14 +93,15 @@ def _counters(call: PairedCall, value: Any, path: str = "", depth: int = 0) -> I
             yield from _counters(call, member, label, depth + 1)
 
 
-def _member_names(value: Any) -> Iterator[str]:
+def member_names(value: Any) -> Iterator[str]:
+    """Yield the plain names of the members at any depth."""
     if isinstance(value, list):
         for member in value:
-            yield from _member_names(member)
+            yield from member_names(member)
     if isinstance(value, dict):
         for name, member in value.items():
             yield plain_name(name)
-            yield from _member_names(member)
+            yield from member_names(member)
 
 
 def _split_measures(text: str, line_pattern: re.Pattern[str]) -> dict[str, Any]:

@@ -23,6 +23,7 @@ def first_terms(state: ObjectState, second: ObjectState | None, ctx: DeclaredCon
     varying = varying_labels(state, second)
     state = state.under(replace(state.call.terms, location=_location(state, varying, ctx)))
     terms = replace(renewed_terms(state, ctx), is_whole=state.needs_whole_guard, is_part=state.match.is_part)
+    terms = replace(terms, is_creation=state.item is None and bool(state.call.pair.undo))
     if not terms.is_whole:
         return terms
     terms = replace(terms, sorts_keys=_may_reorder_keys(state, second), added_to=sizes_before_addition(state))
@@ -93,6 +94,7 @@ def renewed_terms(state: ObjectState, ctx: DeclaredContext) -> Terms:
     return replace(
         state.call.terms,
         is_whole=state.call.terms.is_whole or state.is_part,
+        is_creation=state.call.terms.is_creation and state.item is None,
         identity=state.identity,
         list_length=state.list_length,
         conditions=_conditions(state, ctx),

@@ -12,6 +12,7 @@ from typing import Any, Final
 from execution.core._calls.readings import CURRENT, Reading, Readings
 from execution.views.titles import shorten_title
 from server.intents._pairs.call import PairedCall, is_version
+from server.intents._pairs.created import created_content
 from server.intents._pairs.former import formerly_guarded
 from server.intents._pairs.guard import WHOLE, counted_content, value_digest, whole_values
 from server.intents._pairs.matching import Match, match_fields
@@ -38,6 +39,8 @@ NAME: Final = "name"
 """A reading of the name on the page. It is separate, so that a call can follow its agent's earlier renaming."""
 OBJECT: Final = "object"
 """A reading that saves the whole object before an update. Its digest is constant, so it guards nothing."""
+CREATED: Final = "created"
+"""A reading of the whole object for a call that creates it, because its undo may delete all of it."""
 IDS_LABEL: Final = "(ID)"
 NAME_LABEL: Final = "(name)"
 LOCATION_LABEL: Final = "(location)"
@@ -289,6 +292,8 @@ class ObjectState:
             return readings
         readings[NAME] = Reading.of(self.guarded_name, f"pair:{self.call.object_key}:name")
         readings[OBJECT] = replace(Reading.of(OBJECT), value=None if self.is_deletion else self.item)
+        if self.call.terms.is_creation:
+            readings[CREATED] = Reading.of(Reading.of(created_content(self.call, self.item)).digest)
         return readings
 
     def _current_reading(self) -> Reading:

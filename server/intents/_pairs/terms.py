@@ -30,6 +30,7 @@ class Terms:
     list_length: how many members the list had in which the object was found.
     conditions: the arguments that Remit adds to the write, by their paths.
     has_declared_undo: the page has promised the calls of the pair's `undo`.
+    is_creation: the object did not exist, so those calls may delete it, and the undo compares all of it.
     digests: one for each guarded value. They tell which values have changed.
     """
 
@@ -48,6 +49,7 @@ class Terms:
     list_length: int = 0
     conditions: Mapping[str, Any] = field(default_factory=dict)
     has_declared_undo: bool = False
+    is_creation: bool = False
     digests: frozenset[str] = frozenset()
 
     @staticmethod
@@ -76,7 +78,7 @@ class Terms:
         document["unguarded_words"] = list(self.unguarded_words)
         if not self.unguarded_words:
             del document["unguarded_words"]
-        for name in ("has_declared_undo", "sorts_keys", "is_unsteady", "added_to"):
+        for name in ("has_declared_undo", "is_creation", "sorts_keys", "is_unsteady", "added_to"):
             if not document[name]:
                 del document[name]
         del document["is_former"]

@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from server.wrapping._openapi.owned_fields import changes_by_itself
+from server.wrapping._openapi.former_watches import was_ignored
 
 _DELETED: Final = re.compile(
     r"type\(body\) == 'object' && own_fields\(body, `([^`]*)`, `[^`]*`\) \|\| not_null\(body, text\)"
@@ -47,7 +47,7 @@ def _is_generated_read(method: str, read: Mapping[str, Any]) -> bool:
     switches = {key: each for key, each in read.items() if key not in ("value", "proposed")}
     if switches == {"guard": False, "save": False}:
         if deleted := _DELETED.fullmatch(value):
-            return all(map(changes_by_itself, re.findall(r'"([^"]*)"', deleted[1])))
+            return all(map(was_ignored, re.findall(r'"([^"]*)"', deleted[1])))
         return bool(_LIST_VALUE.fullmatch(value) and _LIST_PROPOSED.fullmatch(proposed))
     if switches != ({"partial": True} if method == "PATCH" else {}):
         return False

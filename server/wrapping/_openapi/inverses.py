@@ -6,21 +6,24 @@ name, unless it has a new commit.
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, Final
 
-from server.wrapping._openapi.document import UnsupportedOperation
+from server.intents.declared._fields.bookkeeping import is_bookkeeping, names_activity
+from server.intents.declared._fields.references import plain_name
+from server.wrapping._openapi.document import OpenApiDocument, UnsupportedOperation
+from server.wrapping._openapi.former_watches import former_expressions, was_ignored
 from server.wrapping._openapi.operations import PLACEHOLDER, ApiOperation, reads_above
-from server.wrapping._openapi.owned_fields import changing_fields, referring_fields
-from server.wrapping._openapi.schemas import fields_of
+from server.wrapping._openapi.owned_fields import list_literal, own_field_schemas, referring_fields
+from server.wrapping._openapi.schemas import fields_of, is_read_only
+from server.wrapping._openapi.settable_fields import SettableFields, settable_fields
 from server.wrapping._source import GuessedInverse
 
 _IDENTIFIER: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _NO_LISTS: Final = ("integer", "number", "string", "boolean", "object")
-_FORMERLY_OMITTED: Final = re.compile(r"(?i).*(updated|modified|changed|accessed|etag|revision|version|views|_seen).*")
+_SENT_NAMES: Final = "type(args.body) == 'object' && keys(args.body) || `[]`"
 
 
 def guess_inverse(operation: ApiOperation, call: Mapping[str, Any], body: Any) -> GuessedInverse | None:
@@ -126,14 +129,14 @@ def _delete_by_field(
     if not isinstance(delete.item.get("get"), dict) or _needs_more_than_its_path(read):
         return GuessedInverse(summary, keys, calls=delete.line)
 
-    def with_watch(value: str) -> dict[str, Any]:
-        if has_id and field != "id":  # a wrong guess must not lead to another object
-            value = f"body.id == results.call.id && {value} || `null`"
-        return keys | {"watch": {"created": {"request": f"GET {path}", "value": value, "save": False}}}
+    def of_same_item(value: str) -> str:
+        """A wrong guess must not lead to another object."""
+        return f"body.id == results.call.id && {value} || `null`" if has_id and field != "id" else value
 
-    fields = _response_fields(read)
-    former = with_watch(f"omit(body, {_literal([name for name in fields if _FORMERLY_OMITTED.fullmatch(name)])})")
-    return GuessedInverse(summary, with_watch(_lost_by_deletion(read, body)), calls=delete.line, former_keys=former)
+    value = of_same_item(_lost_by_deletion(read, body))
+    keys["watch"] = {"created": {"request": f"GET {path}", "value": value, "save": False}}
+    former = tuple(map(of_same_item, former_expressions(read, _response_fields(read), body)))
+    return GuessedInverse(summary, keys, calls=delete.line, former_watches=former)
 
 
 def _needs_more_than_its_path(operation: ApiOperation) -> bool:
@@ -141,16 +144,33 @@ def _needs_more_than_its_path(operation: ApiOperation) -> bool:
 
 
 def _lost_by_deletion(read: ApiOperation, body: Any) -> str:
-    """Return the expression that selects the fields which the call wrote, and those that a deletion would lose."""
+    """Return the expression that selects what a deletion would lose. That includes all that a request can set."""
     document = read.document
     fields = _response_fields(read)
     references = referring_fields(document, fields, read.path)
-    changing = changing_fields(document, {name: {} if name in references else each for name, each in fields.items()})
-    ignored = _literal(changing)
-    if not fields_of(document, body)[0].keys().isdisjoint(changing):
-        ignored = f"without({ignored}, keys(args.body))"
-    return f"own_fields(body, {ignored}, {_literal(references)})"
+    own = list(own_field_schemas(document, fields, references))
+    settable = settable_fields(read, fields)
+    compared = {name for name, schema in own if not _changes_by_itself(document, name, schema, settable)}
+    names = dict.fromkeys(name for name, _ in own)
+    ignored = list_literal(name for name in names if name not in compared)
+    if body is not None:  # a call can send a field that the description omits
+        ignored = f"without({ignored}, {_SENT_NAMES})"
+    maps = dict.fromkeys(name for name, schema in own if _is_settable_map(document, name, schema, settable))
+    return f"created_fields(body, {ignored}, {list_literal(references)}, {list_literal(maps)})"
 
 
-def _literal(names: list[str]) -> str:
-    return f"`{json.dumps([name for name in names if not re.search(r'[`$]', name)])}`"
+def _changes_by_itself(document: OpenApiDocument, name: str, schema: Any, settable: SettableFields) -> bool:
+    """`was_ignored` keeps each field compared that an earlier release compared."""
+    if plain_name(name) in settable.names or document.resolve(schema).get("type") in ("array", "boolean"):
+        return False
+    if settable.takes_any_field and not is_read_only(document, schema):
+        return names_activity(name) and was_ignored(name)
+    return is_bookkeeping(name) and was_ignored(name)
+
+
+def _is_settable_map(document: OpenApiDocument, name: str, schema: Any, settable: SettableFields) -> bool:
+    """Whether a request can put members of any name into this field."""
+    if plain_name(name) in settable.maps:
+        return True
+    is_map = document.resolve(schema).get("type") == "object" and not fields_of(document, schema)[0]
+    return is_map and settable.takes_any_field and not is_read_only(document, schema)

@@ -1,47 +1,50 @@
-"""Tells the fields that belong to a created item from those that change by themselves or describe another object."""
+"""Lists the fields that belong to a created item, apart from those that describe another object."""
 
 from __future__ import annotations
 
+import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from server.wrapping._openapi.document import OpenApiDocument
 from server.wrapping._openapi.operations import JSON, PLACEHOLDER
 from server.wrapping._openapi.schemas import fields_of
 
-_CHANGES_BY_ITSELF: Final = re.compile(
-    r"(?i).*(updated|modified|changed|accessed|etag|revision|version|(?<!re)views|_seen|last_?login).*|.*_ago"
-)
 _DEPTH_MAX: Final = 3
 
 
-def changing_fields(document: OpenApiDocument, fields: Mapping[str, Any]) -> list[str]:
-    """Return the names of the times and counters in these fields and in the objects that they contain."""
-    names = _field_names(document, fields, _DEPTH_MAX)
-    return list(dict.fromkeys(filter(changes_by_itself, names)))
+def own_field_schemas(
+    document: OpenApiDocument, fields: Mapping[str, Any], references: Collection[str]
+) -> Iterator[tuple[str, Any]]:
+    """Yield the name and schema of these fields, and of those in the objects that they contain and do not refer to."""
+    own = {name: {} if name in references else schema for name, schema in fields.items()}
+    return _nested_fields(document, own, _DEPTH_MAX)
 
 
-def changes_by_itself(name: str) -> bool:
-    """Whether a field is named like a time or a counter."""
-    return bool(_CHANGES_BY_ITSELF.fullmatch(name))
-
-
-def referring_fields(document: OpenApiDocument, fields: Mapping[str, Any], item_path: str) -> list[str]:
+def referring_fields(
+    document: OpenApiDocument, fields: Mapping[str, Any], item_path: str, *, knows_end_slashes: bool = True
+) -> list[str]:
     """Return the fields that embed other objects, which have a path outside the item's and so outlive it."""
     below = f"{PLACEHOLDER.sub('{}', item_path).rstrip('/')}/"
     elsewhere: set[int] = set()
     owned: set[int] = set()
     for path, schema in _item_schemas(document):
-        (owned if PLACEHOLDER.sub("{}", path).rstrip("/").startswith(below) else elsewhere).add(id(schema))
+        if knows_end_slashes or not path.endswith("/"):
+            (owned if PLACEHOLDER.sub("{}", path).rstrip("/").startswith(below) else elsewhere).add(id(schema))
     independent = elsewhere - owned
     return [name for name, schema in fields.items() if id(_element_schema(document, schema)) in independent]
 
 
-def _field_names(document: OpenApiDocument, fields: Mapping[str, Any], depth: int) -> Iterator[str]:
-    yield from fields
+def list_literal(names: Iterable[str]) -> str:
+    """Return the names as a list in an expression, without those that it cannot hold."""
+    return f"`{json.dumps([name for name in names if not re.search(r'[`$]', name)])}`"
+
+
+def _nested_fields(document: OpenApiDocument, fields: Mapping[str, Any], depth: int) -> Iterator[tuple[str, Any]]:
+    yield from fields.items()
     for schema in fields.values() if depth > 1 else ():
-        yield from _field_names(document, fields_of(document, _element_schema(document, schema))[0], depth - 1)
+        yield from _nested_fields(document, fields_of(document, _element_schema(document, schema))[0], depth - 1)
 
 
 def _element_schema(document: OpenApiDocument, schema: Any) -> dict[str, Any]:

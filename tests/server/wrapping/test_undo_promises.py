@@ -127,7 +127,7 @@ steps = [{ name = "post", request = "POST /items", json = { value = "${args.valu
         assert (await undo(agent, await run_plan(agent, ("a", "1"))))["code"] == "not_undoable"
 
 
-def test_an_earlier_guess_is_updated_on_request_and_an_upsert_gets_none(desk, tmp_path):
+def test_an_earlier_guess_is_updated_unless_it_was_edited_and_an_upsert_gets_none(desk, tmp_path):
     def wrap(*options):
         source = ("--openapi", str(description), "--url", "https://notes.example")
         done = desk.wrap("notes", *source, "--operation", "create,upsert", "--yes", *options)
@@ -148,7 +148,7 @@ def test_an_earlier_guess_is_updated_on_request_and_an_upsert_gets_none(desk, tm
     _, tools = wrap("--undo", "*")
     assert ("undo" in tools["create"], "undo" in tools["upsert"]) == (True, False)
 
-    file.write_text(file.read_text().replace("own_fields(", "omit(").replace(", `[]`)", ")"))
-    notes, former = wrap()
-    assert ("better undo for create" in notes, former == tools) == (True, False)
-    assert wrap("--undo", "create")[1] == tools
+    for value, is_replaced in (('omit(body, `["updated"]`)', True), ('omit(body, `["updated", "hits"]`)', False)):
+        watch = {"created": tools["create"]["watch"]["created"] | {"value": value}}
+        desk.edit("notes", "create", watch=watch)
+        assert wrap("--undo", "create")[1]["create"] == tools["create"] | ({} if is_replaced else {"watch": watch})

@@ -58,6 +58,14 @@ class UndoFunctions(Functions):
             if name not in ignored
         }
 
+    @signature({"types": ["object"]}, *[{"types": ["array-string"]}] * 3)
+    def _func_created_fields(
+        self, item: dict[str, Any], ignored: list[str], references: list[str], maps: list[str]
+    ) -> dict[str, Any]:
+        """Like `own_fields`, but ignore nothing inside the `maps`, whose members can have any name."""
+        own = _without_fields(item, ignored, maps)
+        return {name: _ids_of(item[name]) if name in references else value for name, value in own.items()}
+
     @signature({"types": ["string"]})
     def _func_git_changed_nothing(self, error: str) -> bool:
         """Other errors can follow a change: a hook that fails after a commit, or one ignored file among others."""
@@ -107,11 +115,14 @@ def _ids_of(value: Any) -> Any:
     return value.get("id", value) if isinstance(value, dict) else value
 
 
-def _without_fields(value: Any, names: Collection[str]) -> Any:
+def _without_fields(value: Any, names: Collection[str], whole: Collection[str] = ()) -> Any:
     if isinstance(value, list):
-        return [_without_fields(member, names) for member in value]
+        return [_without_fields(member, names, whole) for member in value]
     if isinstance(value, dict):
-        return {name: _without_fields(member, names) for name, member in value.items() if name not in names}
+        kept = {name: member for name, member in value.items() if name not in names}
+        return {
+            name: member if name in whole else _without_fields(member, names, whole) for name, member in kept.items()
+        }
     return value
 
 
