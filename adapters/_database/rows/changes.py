@@ -13,6 +13,8 @@ from adapters._database.tools import LISTED_ROWS_MAX as LISTED_ROWS_MAX
 from remit import ErrorCode
 
 CHANGED_SINCE: Final = ErrorCode.CHANGED_SINCE
+SCHEMA_CHANGED: Final = "schema_changed"
+"""Stops an undo because a table has other columns or another key now, although nobody may have edited its rows."""
 
 LISTED_CHARS_MAX: Final = 64 * 2**20
 

@@ -13,7 +13,17 @@ from adapters._database.preview.deferred_keys import judge_deferred_keys
 from adapters._database.rows import display
 from adapters._database.rows.cascades import Cascade, Link, follow
 from adapters._database.rows.catalog import Table
-from adapters._database.rows.changes import CHANGED_SINCE, Budget, Row, RowChange, RowId, Unknown, by_table, pick
+from adapters._database.rows.changes import (
+    CHANGED_SINCE,
+    SCHEMA_CHANGED,
+    Budget,
+    Row,
+    RowChange,
+    RowId,
+    Unknown,
+    by_table,
+    pick,
+)
 from adapters._database.rows.hidden_errors import without_hidden_values
 from adapters._database.rows.source import RowSource, StoredRows, TooManyRows
 from adapters._database.side_effects.attribution import Attribution
@@ -123,7 +133,11 @@ async def _is_as_left(
         names = [name for name in change.after if not table.columns[name].is_generated]
         edited = newer.other_edits(change, row, await attribution.edited(change, row, names))
         if change.before is None:
-            edited += await _filled_columns(source, change, row)
+            filled, computed = await _filled_columns(source, change, row)
+            if computed and not (edited or filled or any(isinstance(row[name], Unknown) for name in computed)):
+                refusal = refusal or _has_new_columns(source, change, computed)
+                continue
+            edited += filled + computed
         certain = [name for name in edited if not isinstance(row[name], Unknown)]
         if certain and source.overlay.is_disturbed(table):
             certain = [name for name in certain if not attribution.may_put_back(table, name)]
@@ -141,13 +155,28 @@ async def _is_as_left(
     return is_as_left
 
 
-async def _filled_columns(source: RowSource, inserted: RowChange, row: Row) -> list[str]:
-    """Return the columns that were added after a row was inserted, and hold something other than a constant default."""
+async def _filled_columns(source: RowSource, inserted: RowChange, row: Row) -> tuple[list[str], list[str]]:
+    """Return the columns that were added after a row was inserted, and hold something other than a constant default.
+
+    Those of the second list have a computed default, such as the time, so their values may be nobody's edit.
+    """
     columns = inserted.table.columns
     added = [each for name, each in columns.items() if name not in inserted.row and not each.is_generated]
-    filled = [column for column in added if row[column.name] is not None]
-    defaults = await source.defaults(filled)
-    return [column.name for column in filled if row[column.name] != defaults[column.name]]
+    defaults = await source.defaults([column for column in added if row[column.name] is not None])
+    computed = [name for name, default in defaults.items() if isinstance(default, Unknown)]
+    names = (column.name for column in added if column.name in defaults)
+    return [name for name in names if name not in computed and row[name] != defaults[name]], computed
+
+
+def _has_new_columns(source: RowSource, inserted: RowChange, names: Sequence[str]) -> Rejected:
+    table = inserted.table
+    shown = ", ".join(name for name in names if name in table.visible) or "a left-out column"
+    row_name = display.row_name(source.dialect, table, inserted.row)
+    return Rejected(
+        SCHEMA_CHANGED,
+        f"{table.label} has gained {shown} after this command. Remit cannot tell whether {row_name} has the default "
+        "there or someone's value, so it does not delete the row.",
+    )
 
 
 async def reversed_changes(
@@ -185,7 +214,7 @@ def require_values(table: Table, added: Row) -> None:
         is_filled = any(trigger.may_set(name) for trigger in table.fired_by("insert"))
         if default is None and table.columns[name].is_required and not is_filled:
             raise Rejected(
-                CHANGED_SINCE,
+                SCHEMA_CHANGED,
                 f"The column {table.label}.{name} was added after this command, and the deleted rows have no value "
                 "for it. Give it a default or let it be null, and ask for the undo again.",
             )

@@ -10,7 +10,7 @@ from typing import Any
 from adapters._database.connection.rounds import both
 from adapters._database.rows.cascades import follow
 from adapters._database.rows.catalog import Table
-from adapters._database.rows.changes import CHANGED_SINCE, Budget, Row, RowChange, RowId, by_table, pick, triggers_of
+from adapters._database.rows.changes import SCHEMA_CHANGED, Budget, Row, RowChange, RowId, by_table, pick, triggers_of
 from adapters._database.rows.source import RowSource, TooManyRows
 from adapters._database.side_effects.model import TableEffect, decode
 from adapters._database.undo.migrations import Migration, migrate, record_layouts
@@ -140,7 +140,7 @@ async def load(source: RowSource, document: Mapping[str, Any]) -> Saved:
     steps = [await decode_changes(source, step) for step in document["steps"]]
     steps = [[change for change in step if change.written or change.action != "update"] for step in steps]
     if migration.lost and not any(steps):
-        raise Rejected(CHANGED_SINCE, f"{migration.loss} The command changed nothing else.")
+        raise Rejected(SCHEMA_CHANGED, f"{migration.loss} The command changed nothing else.")
     left = await decode_changes(source, document["left"])
     dependents = frozenset(document.get("dependents", ()))
     effects = await decode(source, document["side_effects"]) if "side_effects" in document else None
@@ -161,6 +161,6 @@ async def decode_changes(source: RowSource, groups: Sequence[Any]) -> list[RowCh
 
 def _require_usable(table: Table, key: tuple[str, ...]) -> None:
     if table.key != key:
-        raise Rejected(CHANGED_SINCE, f"The key of {table.label} was changed after this command.")
+        raise Rejected(SCHEMA_CHANGED, f"The key of {table.label} was changed after this command.")
     if "select" not in table.rights:
         raise Rejected(ErrorCode.PERMISSION_DENIED, f"Remit's writer can no longer read {table.label}.")

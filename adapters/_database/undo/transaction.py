@@ -21,7 +21,7 @@ from adapters._database.review.labels import Labels, labels_in
 from adapters._database.review.listing import Part, list_changes
 from adapters._database.rows import display
 from adapters._database.rows.catalog import Catalog
-from adapters._database.rows.changes import CHANGED_SINCE, Overlay, RowChange, by_table
+from adapters._database.rows.changes import CHANGED_SINCE, SCHEMA_CHANGED, Overlay, RowChange, by_table
 from adapters._database.rows.dialect import Dialect
 from adapters._database.rows.hidden_errors import without_hidden_values
 from adapters._database.rows.masking import remember_secrets
@@ -142,7 +142,7 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
     source.catalog.queries.read_ahead(call.client, source.session, original.key)
     saved = await _load(source, await original.document())
     if not saved.migration.is_covered_by(str(call.approved)):
-        raise Rejected(CHANGED_SINCE, "Columns were changed or dropped after the approval. Ask for the undo again.")
+        raise Rejected(SCHEMA_CHANGED, "Columns were changed or dropped after the approval. Ask for the undo again.")
     known_steps = Attribution(original)
     reversal = await plan_reversal(source, saved, known_steps)
     UNDO_GUARD.require_approved(await undo_scope(source, events_of(reversal.changes)), call.memo)

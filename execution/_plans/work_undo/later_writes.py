@@ -10,10 +10,12 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from execution.core._calls.attachments import full_receipt
+from execution.core._calls.changes import ChangeAction
 from execution.core._calls.check_fields import PreviewData
-from execution.core._calls.footprint import stored_footprint
+from execution.core._calls.footprint import OBJECTS_MAX, stored_footprint
 from execution.core._calls.losses import is_lost
 from execution.core._calls.readings import from_document
+from execution.core._calls.signed_changes import signed_changes
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import Outcome, outcome_of
 from execution.core._plans.selection import AgentWrite, Selected, StayReason
@@ -34,18 +36,29 @@ _Field = tuple[str, ...]
 
 @dataclass
 class _Written:
-    """`facts` are those of a connector's preview. They are all that is known of a change too large for a footprint."""
+    """`facts` are those of a connector's preview. They are all that is known of a change too large for a footprint.
+
+    new_count: how many objects it has created, if it has done nothing else.
+    """
 
     system: tuple[str, str]
     fields: set[_Field]
     facts: Mapping[str, Any]
+    new_count: int
 
-    def may_overlap(self, other: _Written) -> bool:
+    def may_overlap(self, earlier: _Written) -> bool:
+        """Whether it may have written the same fields as an earlier change, if one of them does not list its own."""
+
         def share(name: str) -> bool:
-            return not _names(self.facts, name).isdisjoint(_names(other.facts, name))
+            return not _names(self.facts, name).isdisjoint(_names(earlier.facts, name))
 
-        are_updates = _names(self.facts, "statements") | _names(other.facts, "statements") == {"update"}
-        return self.system == other.system and share("columns" if are_updates else "tables")
+        # A new row meets an earlier change only by taking a deleted row's key. A few rows that are not listed have
+        # generated keys, and those that are listed stop the undo of the deletion by themselves.
+        may_take_keys = self.new_count > OBJECTS_MAX and "delete" in _names(earlier.facts, "statements")
+        if self.new_count and not may_take_keys:
+            return False
+        are_updates = _names(self.facts, "statements") | _names(earlier.facts, "statements") == {"update"}
+        return self.system == earlier.system and share("columns" if are_updates else "tables")
 
 
 def _names(facts: Mapping[str, Any], name: str) -> set[str]:
@@ -155,7 +168,14 @@ def _written_by(conn: Connection, saga: SagaState, *, only_changed: bool = False
     for receipt in receipts:
         with suppress(ValueError):  # a mask may have cut through the JSON
             facts |= json.loads(PreviewData.of(receipt.data).facts_json or "{}")
-    return _Written((root.object_kind, root.site), fields, facts)
+    return _Written((root.object_kind, root.site), fields, facts, _new_count(receipts))
+
+
+def _new_count(receipts: Iterable[Receipt]) -> int:
+    changes = signed_changes([receipt.data for receipt in receipts]).changes
+    if any(change.action is not ChangeAction.CREATE for change in changes):
+        return 0
+    return sum(change.count for change in changes)
 
 
 def _footprint_fields(receipts: Iterable[Receipt], *, only_changed: bool = False) -> set[_Field]:

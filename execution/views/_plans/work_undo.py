@@ -82,8 +82,8 @@ _STOPS: Final = "If an object changes meanwhile, the undo stops there, and what 
 _IS_FINAL: Final = "This undo cannot itself be undone."
 _GUESSED: Final = f"This undo puts back {AS_SHOWN}. Anything that its read left out or altered is not restored."
 _MAY_BE_AN_EDIT: Final = (
-    "A later change that stays wrote the same columns, and there are too many rows to tell which ones both changes "
-    "wrote. If someone has since set such a row back to this change's value, the undo overwrites that edit."
+    "A later change that stays wrote the same columns, and Remit has no list of the rows of one of the two. "
+    "If someone has since set such a row back to this change's value, the undo overwrites that edit."
 )
 _PROVISIONAL: Final = "Its result depends on the undos before it, so it may be refused or need another approval."
 

@@ -66,7 +66,7 @@ async def test_a_dropped_column_is_named_and_the_rest_is_restored(db, is_added_a
     assert people(db, "name, note") == [("Ann", "first"), ("Bob", "second")]
     assert not is_added_again or people(db, "city") == [(None,), (None,)]
     refusal = await writer.refused(only_city.undo())
-    assert (refusal.code, "person.city" in refusal.message) == ("changed_since", True)
+    assert (refusal.code, "person.city" in refusal.message) == ("schema_changed", True)
 
 
 async def test_a_new_column_in_the_place_of_a_dropped_one_does_not_get_its_values(db):
@@ -103,10 +103,10 @@ async def test_a_migration_after_the_approval_or_a_required_column_stops_the_und
     deleted = await writer.run(("DELETE FROM person", 4))
     undo = await deleted.propose_undo()
     alter(db, "DROP COLUMN city")
-    assert (await writer.refused(undo.apply())).code == "changed_since"
+    assert (await writer.refused(undo.apply())).code == "schema_changed"
     alter(db, "ADD age integer NOT NULL")
     refusal = await writer.refused(deleted.propose_undo())
-    assert (refusal.code, "person.age" in refusal.message) == ("changed_since", True)
+    assert (refusal.code, "person.age" in refusal.message) == ("schema_changed", True)
 
 
 async def test_rows_that_a_trigger_attached_are_recognized_after_a_rename(db):
