@@ -3,6 +3,7 @@
 It lists FOLDER/tools.json in pages, unless FOLDER/one_page exists, and appends each request to FOLDER/requests.
 A call returns its arguments, or an error if they have `error`. With `exit`, the server exits instead of responding.
 FOLDER/initialize.json can replace members of the handshake's result, and FOLDER/result.json is every call's result.
+A call of TOOL first replaces that with FOLDER/after-TOOL.json.
 """
 
 import json
@@ -29,6 +30,8 @@ def result(folder, method, params):
     arguments = params["arguments"]
     if arguments.get("exit"):
         sys.exit()
+    if (later := folder / f"after-{params['name']}.json").exists():
+        later.replace(folder / "result.json")
     if (canned := folder / "result.json").exists():
         return json.loads(canned.read_text())
     text = arguments.get("error") or json.dumps(arguments)
@@ -64,6 +67,9 @@ class Upstream:
     def answer_with(self, *content, **result):
         blocks = [{"type": "text", "text": each} if isinstance(each, str) else each for each in content]
         (self.folder / "result.json").write_text(json.dumps({"content": blocks, **result}))
+
+    def answer_after(self, name, text):
+        (self.folder / f"after-{name}.json").write_text(json.dumps({"content": [{"type": "text", "text": text}]}))
 
     def received(self, method="tools/call"):
         requests = map(json.loads, (self.folder / "requests").read_bytes().splitlines())

@@ -34,7 +34,7 @@ from server.wrapping._client_settings.model import Limit
 from server.wrapping._pairing.changes import TableChange, with_changes
 from server.wrapping._pairing.chosen import PairChoice
 from server.wrapping._pairing.gaps import Gaps, is_chosen, is_plain_read
-from server.wrapping._pairing.notes import abilities, ability_lines
+from server.wrapping._pairing.notes import ability_lines, promised_abilities, uncertain_abilities
 from server.wrapping._pairing.unoffered import tables_for_pairing, with_api_details
 from server.wrapping._source import AdviceNote, RoutineNote, ToolSource, name_list
 from server.wrapping._widening import dropped_setting_notes
@@ -211,15 +211,16 @@ class ServerDraft:
             advice = f"To turn a tool on, run `remit wrap {self.name} --ask TOOL`, or use --read."
             notes.append(with_home(advice, self.home))
         tables = tomllib.loads(preview.text)["tools"]
-        tools = [self._tool_result(choice) | {"gets": abilities(tables[choice.name])} for choice in self.found]
+        tools = [self._tool_result(choice, tables[choice.name]) for choice in self.found]
         result = {"home": folder, "created_home": is_new_home, "file": file, "tools": tools, "notes": notes}
         return result | {"previews": preview_counts(tables_for_pairing(tomllib.loads(preview.text)))}
 
-    def _tool_result(self, choice: ToolChoice) -> dict[str, Any]:
+    def _tool_result(self, choice: ToolChoice, table: Mapping[str, Any]) -> dict[str, Any]:
         prefix = _PREFIXES.get(choice.mode)
         offered_as = prefix and f"{prefix}_{self.name}_{choice.name}"
         note = choice.note_for(choice.mode)
-        return {"name": choice.name, "mode": choice.mode, "offered_as": offered_as, "note": note}
+        abilities = {"gets": promised_abilities(table), "may_get": uncertain_abilities(table)}
+        return {"name": choice.name, "mode": choice.mode, "offered_as": offered_as, "note": note, **abilities}
 
     def _build(self, *, asks_about_server: bool, asks_about_undo: bool) -> Preview:
         saved = tomllib.loads(self.before or "")

@@ -18,7 +18,7 @@ from server.cli._wrap.pairs import preview_counts
 from server.cli._wrap.review import InstructionsNote
 from server.cli.output import Output, render_table, text_line
 from server.intents._wrapped.file import MODES
-from server.wrapping._pairing.notes import DIFF, UNDO, abilities
+from server.wrapping._pairing.notes import DIFF, UNDO, abilities, promised_abilities
 from server.wrapping._pairing.unoffered import tables_for_pairing
 from server.wrapping._source import RoutineNote, name_list
 
@@ -93,7 +93,7 @@ def grouped_notes(notes: Mapping[str, Iterable[str]]) -> Iterator[str]:
 def _abilities(preview: Preview) -> str:
     file = tomllib.loads(preview.text)
     previews = preview_counts(tables_for_pairing(file))["with_preview"]
-    return ability_counts([abilities(table) for table in file["tools"].values()], previews)
+    return ability_counts([promised_abilities(table) for table in file["tools"].values()], previews)
 
 
 def _undo_exceptions(preview: Preview) -> list[str]:

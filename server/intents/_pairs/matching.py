@@ -213,7 +213,7 @@ class _Matcher:
         for path in list(self.found.unread):
             if names := [name for name in _spellings(path[-1], self._call.pair.noun) if name in values]:
                 self._add(path, self.found.unread.pop(path), path[-1], (), values[names[0]])
-                self.found.fields[-1] = replace(self.found.fields[-1], is_declared_converted=True)
+                self.found.fields[-1] = replace(self.found.fields[-1], is_from_report=True)
 
     def match_bare_value(self) -> None:
         """A list stands for the write's only list, and a text for its only content."""

@@ -115,7 +115,7 @@ class ReadBack:
             finding = DIFFERS if self.is_exact else SHOWN_OTHERWISE
             return {READ_BACK: finding, STORED: stored_text(stored, secrets_of(ctx.settings))}
         if now.unchecked and not (now.unread or differing):
-            return {NOTICE: f"The server shows {listed(now.unchecked)} in another form, so Remit could not compare it."}
+            return {NOTICE: _about_converted(now)}
         if unchecked := [*now.unchecked, *(each.label for each in differing)]:
             return {NOTICE: f"Remit could not compare {listed(unchecked)} with what the read returned."}
         if now.is_part:
@@ -212,6 +212,17 @@ class ReadBack:
         found[LOST_VALUES] = stored_text(lost, secrets_of(ctx.settings))
         found.setdefault(READ_BACK, ALSO_LOST)
         found.update(deleted_copy(ctx, self.earlier.item))
+
+
+def _about_converted(now: ObjectState) -> str:
+    """Say how the read shows the values that it may have formatted."""
+    converted = [each for each in now.match.fields if each.is_converted]
+    sentences = []
+    if same := [each.path[-1] for each in converted if each.shows_sent]:
+        sentences.append(f"The server shows {listed(same)} as sent, but its read may not return exact values.")
+    if others := [each.path[-1] for each in converted if not each.shows_sent]:
+        sentences.append(f"The server shows {listed(others)} in another form, so Remit could not compare it.")
+    return " ".join(sentences)
 
 
 def _has_sent_values(state: ObjectState) -> bool:

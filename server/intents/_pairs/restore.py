@@ -52,6 +52,8 @@ def inexact_reason(state: ObjectState) -> str:
         return "Remit has read only part of the list."
     if losses := state.call.losses:
         return f"The server's read does not show all of {listed(losses)}."
+    if reported := [each.label for each in state.match.fields if each.is_from_report]:
+        return f"The server's read is a text for people, so Remit cannot rely on it for the exact {listed(reported)}."
     if converted := [each.label for each in state.match.fields if each.is_converted]:
         return f"The server shows {listed(converted)} in another form than the write takes."
     values = {each.label: each.stored for each in state.match.fields if not each.is_reference}

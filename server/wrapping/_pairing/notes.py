@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import Final
 
 from server.intents._profile_arguments import pairs_of
+from server.intents._profiles import MARKER
 from server.intents.declared.expressions import template_references
 from server.wrapping._pairing.arguments import Argument, Table, arguments_of
 from server.wrapping._pairing.changes import reads_in_other_modes, sets_fields
@@ -19,6 +20,7 @@ from server.wrapping._suggestions import input_risk
 
 DIFF: Final = "diff"
 OBJECT: Final = "object"
+RECOVERY: Final = "recovery"
 UNDO: Final = "undo"
 _BY_ACTION: Final = {
     "update": ("name", DIFF),
@@ -28,7 +30,7 @@ _BY_ACTION: Final = {
 }
 _NAMES_MAX: Final = 20
 _CONDITION: Final = " (if the read has the written fields; otherwise only the object)"
-"""A read that returns a report for people gives no recovery or undo, and only a call shows what it returns."""
+ONLY_WITH_FIELDS: Final = "only if the read returns the written fields as data, and not in a text for people"
 
 
 def abilities(table: Table) -> list[str]:
@@ -38,10 +40,30 @@ def abilities(table: Table) -> list[str]:
     has_own_reads = not table.keys().isdisjoint(("current", "lookup", "steps", "changes"))
     entries = [] if has_own_reads else pairs_of(table)
     words = [word for entry in entries for word in _pair_abilities(table, entry)]
-    words += [word for key, word in (("current", DIFF), ("lookup", "recovery")) if key in table]
+    words += [word for key, word in (("current", DIFF), ("lookup", RECOVERY)) if key in table]
     if _has_undo_call(table):
         words.append(UNDO)
     return list(dict.fromkeys(words))
+
+
+def uncertain_abilities(table: Table) -> list[str]:
+    """Return those of its abilities that setup cannot promise, because only a call shows what an MCP tool returns.
+
+    A profile, or a pair that says where the values are, was written by someone who has seen the response.
+    """
+    if "tool" not in table or MARKER in table or not table.keys().isdisjoint(("lookup", "undo")):
+        return []
+    known = [pair for pair in pairs_of(table) if pair.get("item") or pair.get("fields")]
+    certain = {word for pair in known for word in _pair_abilities(table, pair)}
+    if any(map(_has_undo_call, pairs_of(table))):
+        certain.add(UNDO)
+    return [word for word in abilities(table) if word in (RECOVERY, UNDO) and word not in certain]
+
+
+def promised_abilities(table: Table) -> list[str]:
+    """Return the others, which setup lists and counts."""
+    uncertain = uncertain_abilities(table)
+    return [word for word in abilities(table) if word not in uncertain]
 
 
 def _pair_abilities(table: Table, pair: Table) -> Iterator[str]:
@@ -52,7 +74,7 @@ def _pair_abilities(table: Table, pair: Table) -> Iterator[str]:
         yield from _BY_ACTION.get(action, ())
     is_exact = sets_fields(pair) and _may_be_shown_as_sent(table, pair)
     if is_exact:
-        yield "recovery"
+        yield RECOVERY
     if _always_refuses_undo(pair):
         return
     if _has_undo_call(pair) or (is_exact and _can_be_repeated(table, pair)):
@@ -119,13 +141,15 @@ def _gives_new_address(argument: Argument, pair: Table) -> bool:
 
 def ability_lines(tables: Mapping[str, Table]) -> Iterator[str]:
     """Yield a line for each group of paired tools that get the same."""
-    groups = defaultdict[str, list[str]](list)
+    groups = defaultdict[tuple[str, str], list[str]](list)
     for name, table in tables.items():
-        if pairs_of(table) and (words := abilities(table)):
-            groups[", ".join(words)].append(name)
-    for label in sorted(groups, key=len, reverse=True):
-        names = groups[label]
+        if pairs_of(table) and (words := promised_abilities(table)):
+            groups[", ".join(words), " and ".join(uncertain_abilities(table))].append(name)
+    for label, uncertain in sorted(groups, key=lambda group: len("".join(group)), reverse=True):
+        names = groups[label, uncertain]
         condition = _CONDITION if any(sets_fields(pair) for name in names for pair in pairs_of(tables[name])) else ""
+        if uncertain:
+            condition = f" ({uncertain} {ONLY_WITH_FIELDS})"
         yield f"with {label}: {name_list(names, _NAMES_MAX)}{condition}"
 
 

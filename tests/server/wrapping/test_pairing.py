@@ -106,7 +106,8 @@ def test_setup_says_which_mode_is_missing_and_then_what_each_tool_gets(desk, tmp
     assert "pair_needs_read" in desk.remit("doctor", "--offline").stdout
     done = desk.wrap("notes", "--yes", "--read", "get_note")
     gets = [" ".join(each["gets"]) for each in done.document["tools"]]
-    assert gets == ["", "name diff recovery undo", "name diff copy"]
+    assert gets == ["", "name diff", "name diff copy"]
+    assert [each["may_get"] for each in done.document["tools"]] == [[], ["recovery", "undo"], []]
     desk.modes("notes", "--off", "get_note")
     assert paired(desk) == set()
 
@@ -117,12 +118,15 @@ def test_a_move_from_a_client_pairs_too(desk, tmp_path):
         json.dumps({"mcpServers": {"notes": {"command": command, "args": words}}})
     )
     done = desk.remit("wrap", "--from", str(file), "--yes", as_json=False)
-    assert ("undo: update_note" in done.stdout, paired(desk)) == (True, {"update_note", "delete_note"}), done.stdout
+    assert ("update_note (recovery and undo only if" in done.stdout, paired(desk)) == (
+        True,
+        {"update_note", "delete_note"},
+    ), done.stdout
 
 
 def test_an_edited_or_removed_pair_stays_so_and_a_profile_replaces_a_guess(desk, tmp_path, monkeypatch):
     answer_prompts(monkeypatch, "\n")
-    assert "undo: update_note" in desk.wrap("notes", command=note_server(tmp_path).command).stderr
+    assert "update_note (recovery and undo only if" in desk.wrap("notes", command=note_server(tmp_path).command).stderr
     own = tables(desk)["update_note"]["pair"] | {"noun": "memo"}
     remove_keys(desk, "pair")
     desk.edit("notes", "update_note", pair=own)
@@ -218,5 +222,5 @@ def test_the_help_groups_the_options_by_kind_of_system(desk):
 def test_the_listing_says_that_undo_depends_on_the_result_of_the_read(action, is_conditional):
     write = table("ask", "write id text") | {"pair": {"action": action}}
     (line,) = ability_lines({"write": write})
-    assert ("recovery, undo: write (if the read has the written fields;" in line) == is_conditional
-    assert ("otherwise" in line) == is_conditional
+    assert ("name, diff: write (recovery and undo only if the read returns" in line) == is_conditional
+    assert ("undo" in line) == is_conditional

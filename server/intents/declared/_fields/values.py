@@ -36,6 +36,7 @@ class WrittenField:
 
     label: its name on the page. sources: the members of the object that hold it, or none if it needs them all.
     is_omitted: the call does not send it, but may reset it. takes_numbers: its schema allows numeric IDs.
+    is_from_report: `stored` was found in a text for people, which may or may not show it as it is.
     """
 
     path: FieldPath
@@ -46,6 +47,7 @@ class WrittenField:
     is_omitted: bool = False
     takes_numbers: bool = False
     is_declared_converted: bool = False
+    is_from_report: bool = False
 
     @cached_property
     def sent(self) -> Any:
@@ -78,8 +80,8 @@ class WrittenField:
 
     @property
     def is_converted(self) -> bool:
-        """Whether the two sides have different forms, so that comparing them proves nothing."""
-        if self.is_declared_converted:
+        """Whether the two sides may have different forms, so that comparing them proves nothing."""
+        if self.is_declared_converted or self.is_from_report:
             return True
         if self.is_reference or is_empty(self.sent) or is_empty(self.stored):
             return False

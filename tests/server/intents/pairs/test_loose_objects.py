@@ -43,7 +43,7 @@ def test_a_report_is_named_shown_and_guarded_but_never_written_back(text, replac
     state = saved(call, found.item)
     assert found.name == "2 “Login fails”"
     assert state.before == state.guarded == replaced
-    assert "another form" in PairInverse(call.tool, call.tool.declaration).outlook(state).note
+    assert "text for people" in PairInverse(call.tool, call.tool.declaration).outlook(state).note
 
 
 @pytest.mark.parametrize(
