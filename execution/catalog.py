@@ -395,6 +395,10 @@ class ToolServer:
     """The tools that agents do not get."""
     targets: Mapping[str, str] = field(default_factory=dict)
     """For a connector, what each place is connected to."""
+    has_session: bool = False
+    """It is an MCP server, and may remember something between a worker's calls."""
+    is_local: bool = False
+    """Each worker starts a process of the server."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -196,6 +196,8 @@ class McpServerConnection:
     wrote_at_s: float = -math.inf
     env_files: Mapping[str, str] = field(default_factory=dict, repr=False, kw_only=True)
     """Each of these variables names a private file with that content, for as long as the process runs."""
+    on_restart: Callable[[], None] | None = None
+    """Is called before a process replaces one that had started."""
     _current: _Session | None = None
     _owners: dict[_Session, asyncio.Task[None]] = field(default_factory=dict)
     _login: Mapping[str, str] = field(default_factory=dict)
@@ -245,6 +247,8 @@ class McpServerConnection:
     async def _list_tools(self, keep_after: tuple[int, ...]) -> tuple[ClientSession, list[Tool]]:
         """A session that fails is replaced, except after those statuses."""
         if self._current is None or self._current.retired:
+            if self.on_restart and self.command and self._current is not None and self._current.failure is None:
+                self.on_restart()
             self._current = started = _Session(asyncio.get_running_loop().create_future())
             self._owners[started] = asyncio.create_task(self._run_session(started))
             self._owners[started].add_done_callback(lambda _: self._owners.pop(started))

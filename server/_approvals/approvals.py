@@ -213,6 +213,10 @@ def _unsigned_risks(at: Installation, conn: Connection, screen: RequestScreen) -
         risks += step_cautions(conn, at.catalog, screen)
     if "tags" in screen.subject:
         risks += _correction_risks(at, conn, screen)
+    if any(server.has_session for server in at.catalog.servers.values()):
+        from server._approvals.restarts import restart_risks  # only homes with such a server load it
+
+        risks += restart_risks(at, conn, screen)
     return risks + search_cautions(conn, at.catalog, screen)
 
 

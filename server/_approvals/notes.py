@@ -23,7 +23,6 @@ from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.states import ApprovalState
 from execution.store._approvals import attention
 from execution.store._commands import registry
-from execution.store._fleet import workers
 from execution.store._objects.same_object import Unfinished
 from execution.store._reads.rechecks import find_recheck, found_change
 from execution.store.connection import Connection
@@ -86,11 +85,6 @@ def approval_notes(
         notes.append(
             f"Other agents share the server {root.object_kind} and have called it since this was proposed ({calls}). "
             "The call may now act on something else, such as another open page."
-        )
-    if any(worker.started_at_ms > root.created_at_ms for worker in workers.live_workers(conn, now_ms)):
-        notes.append(
-            f"Remit was restarted after this was proposed. The server {root.object_kind} may have lost what it kept "
-            "in memory, such as an open page or a login."
         )
     return tuple(notes)
 

@@ -139,6 +139,7 @@ class RiskKind(StrEnum):
     REPEAT = "repeat", _UNUSUAL, _NONE, _APART, "Deliberate repeat"
     SAME_VALUES = "same_values", _UNUSUAL, _NONE, _APART, "Same values as another request"
     EARLIER_UNKNOWN = "earlier_unknown", _UNUSUAL, _NONE, _APART, "Earlier calls with an unknown outcome"
+    SERVER_RESTARTED = "server_restarted", _UNUSUAL, _ALL, _APPROVES, "May now act on another object"
 
     # Plans
     UNSEEN_RESULT = "unseen_result", _UNKNOWN, _NONE, _APART, "Values that you cannot see"

@@ -179,6 +179,8 @@ class WrappedServer:
             tools={tool.name: _server_tool(tool, allowed[tool.name]) for tool in file.tools if allowed[tool.name]},
             ports=partial(_SharedClients, connectors, file.tools, places),
             write_order=_write_order(file),
+            has_session=any(tool.declaration.steps[0].tool for tool in current.values()),
+            is_local=_is_local(file),
             instructions=file.instructions,
             off=(*file.off, *(name for name, where in allowed.items() if not where)),
         )
@@ -267,9 +269,11 @@ def _write_order(file: WrappedFile) -> WriteOrder:
     """A program that Remit starts was written for one client, so it also gets one write at a time from all agents."""
     if file.parallel_writes:
         return WriteOrder.PARALLEL
-    return (
-        WriteOrder.EXCLUSIVE if any(system.command for system in file.base.systems.values()) else WriteOrder.PER_AGENT
-    )
+    return WriteOrder.EXCLUSIVE if _is_local(file) else WriteOrder.PER_AGENT
+
+
+def _is_local(file: WrappedFile) -> bool:
+    return any(system.command for system in file.base.systems.values())
 
 
 def _with_reviewed_schema(tool: WrappedTool) -> Declaration:

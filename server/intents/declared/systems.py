@@ -165,9 +165,16 @@ class SystemConnection:
                 credentials=self._credentials(),
                 network=self.network,
                 secrets=list(self._scope["secrets"].values()),
+                on_restart=self._record_restart,
             )
             self._mcp = McpUpstream(connection)
         return self._mcp
+
+    def _record_restart(self) -> None:
+        from server.intents.declared._restarts import record_restart  # most workers never need it
+
+        if self._runtime.history is not None:
+            record_restart(self._runtime.history, self._intent)
 
     def _search_path(self) -> list[str]:
         """An isolated service must not run programs from folders that the person can change."""

@@ -127,6 +127,7 @@ EXAMPLES = {
     ),
     RiskKind.SAME_VALUES: CallExample(screen={"same_values": SAID}),
     RiskKind.EARLIER_UNKNOWN: CallExample(forms=(ALONE,), follows_unknown_outcome=True, says="may have taken effect"),
+    RiskKind.SERVER_RESTARTED: CallExample(screen={"unsigned_risks": (Risk(RiskKind.SERVER_RESTARTED, SAID),)}),
     RiskKind.UNSEEN_RESULT: CallExample(forms=(IN_PLAN,), in_plan={"references": (SAID,)}),
     RiskKind.PIVOT: CallExample(forms=(IN_PLAN,), in_plan={"is_pivot": True}, says="point of no return"),
     RiskKind.OTHER: CallExample(screen={"unsigned_cautions": {"From a program": [SAID]}}),

@@ -48,7 +48,7 @@ NEVER_BY_RULE = {
 }
 OFFERED_WARNINGS = {
     *("undo_doubt", "irreversible", "declared_final", "caution", "blind", "lasting_harm", "cut_off", "exception"),
-    "text_note",
+    *("text_note", "server_restarted"),
 }
 
 
@@ -232,6 +232,7 @@ async def test_an_article_has_the_warnings_of_its_steps_checks(world, office, ol
                 faults[kind] = await entrances.faults(command_id, kind, example)
     # The others are the article's own, or follow from the history of a command, which a step does not have yet.
     not_from_checks = {"invisible", "lookalike", "repeat", "same_values", "earlier_unknown", "other"}
+    not_from_checks.add("server_restarted")
     of_calls = {kind for kind, each in EXAMPLES.items() if isinstance(each, CallExample) and ALONE in each.forms}
     assert set(faults) == {kind for kind in of_calls if kind.gravity.is_warning} - NOT_IN_STEPS - not_from_checks
     assert {kind: found for kind, found in faults.items() if found} == {}
