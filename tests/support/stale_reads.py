@@ -45,6 +45,10 @@ class System:
                 assert (await self.agent.undo(status))["state"] == "SUCCESS"
             elif verb == "read":
                 assert "untrusted" in (result := await self.read(number, *given)), result
+            elif verb == "move":
+                assert (await self.move(number, *given))["state"] == "SUCCESS"
+            elif verb == "sql":
+                self.store.sql(given[0].replace("{n}", str(number)))
             else:
                 self.edit(number, *given)
         return status
@@ -52,7 +56,7 @@ class System:
 
 class Rows(System):
     async def read(self, number, sql="SELECT * FROM product WHERE id = {n}"):
-        return await self.agent.read("shop_sql", sql=sql.format(n=number))
+        return await self.agent.read("shop_sql", sql=sql.replace("{n}", str(number)))
 
     async def write(self, number, *statements, **options):
         return await self.agent.propose("shop_sql", sql_call(number, *statements), **options)
@@ -65,10 +69,17 @@ class Rows(System):
 
 
 def sql_call(number, *statements):
-    """A statement that does not begin with a verb is the SET clause for the numbered product."""
-    verbs = ("UPDATE", "INSERT", "DELETE")
-    whole = (sql if sql.startswith(verbs) else f"UPDATE product SET {sql} WHERE id = {{n}}" for sql in statements)
-    return arguments(*(sql.replace("{n}", str(number)) for sql in whole))
+    """A statement that does not begin with a verb is the SET clause for the numbered product.
+
+    One that changes several rows is a pair of its text and their number.
+    """
+    pairs = []
+    for statement in statements:
+        sql, count = (statement, 1) if isinstance(statement, str) else statement
+        if not sql.startswith(("UPDATE", "INSERT", "DELETE")):
+            sql = f"UPDATE product SET {sql} WHERE id = {{n}}"
+        pairs.append((sql.replace("{n}", str(number)), count))
+    return arguments(*pairs)
 
 
 class Files(System):
@@ -79,7 +90,12 @@ class Files(System):
         if tool == "read_multiple_files":
             paths = [str(self.path(each)) for each in (0, number, OBJECTS - 1)]
             return await self.agent.read(f"files_{tool}", paths=paths)
-        return await self.agent.read(f"files_{tool}", path=str(self.path(number)), **more or {})
+        path = self.store if "directory" in tool else self.path(number)
+        return await self.agent.read(f"files_{tool}", path=str(path), **more or {})
+
+    async def move(self, number, source):
+        paths = {"source": str(self.path(source)), "destination": str(self.path(number))}
+        return await self.agent.propose("files_move_file", paths)
 
     async def write(self, number, text, replaced=None, **options):
         path = str(self.path(number))

@@ -2,14 +2,24 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
+from sqlglot import ErrorLevel
+from sqlglot.errors import SqlglotError
+
 from adapters._database.preview.bookkeeping import bookkeeping_columns
+from adapters._database.preview.clock import reads_clock
+from adapters._database.privacy.value_flow import parser_dialect
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.dialect import Dialect
-from adapters._database.stale_reads.selects import equalities
+from adapters._database.stale_reads import spelling
+from adapters._database.stale_reads.conditions import equalities, selecting_columns
+from adapters._database.stale_reads.member_edits import Edits, MemberEdits
+from adapters._database.stale_reads.syntax import Node
 from adapters._database.statement.clauses import Assignment, OnConflict, Statement
-from adapters._database.statement.text import Fragment
+from adapters._database.statement.text import Fragment, tokenize
+from remit import Rejected
 
 _QUERY_WORDS: Final = frozenset({"select", "table"})
 
@@ -30,6 +40,42 @@ def checked_columns(dialect: Dialect, statement: Statement, table: Table) -> set
     tested = (each for each in (*equalities(statement.where), *equalities(conflict.where)) if each.qualifier in own)
     names -= {column.name for each in tested if (column := dialect.column(table, each.column))}
     return names - set(bookkeeping_columns(dialect, statement, table))
+
+
+def checked_members(dialect: Dialect, statement: Statement, table: Table) -> dict[str, Edits]:
+    """Return, by column, the members of JSON documents that it sets to constants or removes."""
+    conflict = statement.conflict or OnConflict()
+    found: dict[str, Edits] = {}
+    for assignment in (*statement.assignments, *conflict.assignments):
+        column = dialect.column(table, assignment.column)
+        builds_on_column = bool(assignment.part) or assignment.column in assignment.value.names
+        if column is None or spelling.is_number(column) or not builds_on_column:
+            continue
+        is_supplied = partial(_is_supplied_member, dialect, statement, table, assignment.column)
+        reader = MemberEdits(dialect.kind, assignment.column, ("", statement.alias, statement.table), is_supplied)
+        found.setdefault(column.name, {}).update(reader.of(assignment, [statement.where, conflict.where]))
+    return found
+
+
+def selecting_key(dialect: Dialect, statement: Statement, table: Table) -> tuple[str, ...]:
+    """Return the columns by whose values alone the statement chooses its rows, if it does.
+
+    It then has every row with such values, so they identify a row that shares them with none of the others.
+    """
+    has_join = statement.joined or statement.tables.find(",", "join") < len(statement.tables)
+    if has_join or statement.limit is not None:
+        return ()
+    columns = [dialect.column(table, each.column) for each in selecting_columns(statement.where)]
+    return tuple(dict.fromkeys(each.name for each in columns if each)) if all(columns) else ()
+
+
+def _is_supplied_member(dialect: Dialect, statement: Statement, table: Table, column: str, node: Node) -> bool:
+    """The current time is bookkeeping in a document too."""
+    try:
+        value = tokenize(node.sql(parser_dialect(dialect.kind), unsupported_level=ErrorLevel.IGNORE), dialect.kind)
+    except (SqlglotError, ValueError, Rejected):
+        return False
+    return not reads_clock(value) and _is_supplied(dialect, statement, table, Assignment(column, value))
 
 
 def _is_supplied(dialect: Dialect, statement: Statement, table: Table, assignment: Assignment) -> bool:

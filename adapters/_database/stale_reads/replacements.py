@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal
@@ -17,14 +17,19 @@ from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row, RowChange, known, pick
 from adapters._database.rows.dialect import column_list
 from adapters._database.stale_reads import spelling
-from adapters._database.stale_reads.assignments import checked_columns
-from adapters._database.stale_reads.selects import Select, parse_select
+from adapters._database.stale_reads.assignments import checked_columns, checked_members, selecting_key
+from adapters._database.stale_reads.documents import is_within
+from adapters._database.stale_reads.member_edits import Edits
+from adapters._database.stale_reads.members import members_of
+from adapters._database.stale_reads.selection import selection_of
+from adapters._database.stale_reads.selects import Select
 from adapters._database.stale_reads.tracing import NO_ROW, WrittenRow, WrittenTable
 from adapters._database.tools import SQL_READ
 from remit import AgentRead, Rejected, ReplacedValue, Replacements
 
 _UNCHECKED_ROWS_MAX: Final = 500
 """Values that are not checked serve only later writes, and Remit keeps none of a large one."""
+_ROWS_WITH_ALL_MEMBERS_MAX: Final = 100
 _READ_AGAIN_ROWS: Final = 100
 _ADVICE: Final = "SELECT those columns with the row's key, or use a relative update such as `n = n + 1`."
 _UNLISTED_ADVICE: Final = "Change fewer rows, which must have a key, or leave out `based_on`."
@@ -35,6 +40,7 @@ def replacements_of(database: Database, found: Forecast) -> Replacements:
     changes = _Changes(database, found)
     for effect in found.effects:
         changes.add(effect)
+    changes.add_members()
     return Replacements(
         values=list(changes.origins),
         name=changes.name,
@@ -54,29 +60,64 @@ class _Changes:
     found: Forecast
     is_complete: bool = True
     origins: dict[ReplacedValue, tuple[Table, WrittenRow]] = field(default_factory=dict)
+    _member_names: dict[ReplacedValue, str] = field(default_factory=dict)
     _rows: dict[str, WrittenRow] = field(default_factory=dict)
     _tables: dict[str, WrittenTable] = field(default_factory=dict)
 
     def add(self, effect: Effect) -> None:
         """Add a statement. A value keeps the `before` of the first statement that changes it."""
-        checked = checked_columns(self.found.dialect, effect.screened.statement, effect.table)
+        dialect = self.found.dialect
+        statement = effect.screened.statement
+        checked = checked_columns(dialect, statement, effect.table)
+        edits = {name: each for name, each in checked_members(dialect, statement, effect.table).items() if each}
         is_listed = effect.mode is Mode.LISTED
         if checked and effect.rows and not (is_listed and effect.table.visible_key):
             self.is_complete = False
         is_small = len(effect.changes) <= _UNCHECKED_ROWS_MAX
         for change in effect.changes if is_listed else ():
-            own = checked if change.before is not None and not change.cause else set()
+            is_own = change.before is not None and not change.cause
+            own = checked if is_own else set()
+            own_edits = edits if is_own else {}
             names = change.written if change.action == "update" else change.table.visible
-            if own or is_small:
-                self._add_row(change, [name for name in names if is_small or name in own], own, effect.adjusted)
+            if own or own_edits or is_small:
+                kept = [name for name in names if is_small or name in own or name in own_edits]
+                self._add_row(change, kept, own, own_edits, effect.adjusted)
+        if (checked or edits) and is_listed and effect.table.sql in self._tables:
+            self._add_selection(effect, self._tables[effect.table.sql])
 
-    def _add_row(self, change: RowChange, names: Sequence[str], checked: set[str], adjusted: set[str]) -> None:
+    def _add_selection(self, effect: Effect, table: WrittenTable) -> None:
+        statement = effect.screened.statement
+        table.selecting_keys.append(selecting_key(self.found.dialect, statement, effect.table))
+        own = [change for change in effect.changes if not change.cause]
+        if effect.rows != 1 or len(own) != 1:
+            return
+        written = self._rows.get(_row_id(own[0]))
+        selection = selection_of(statement, table.trace)
+        if written is not None and selection is not None:
+            table.selections.append((selection, written))
+
+    def add_members(self) -> None:
+        """Add the members of the JSON documents, once all statements have been added."""
+        lists_all = len(self._rows) <= _ROWS_WITH_ALL_MEMBERS_MAX
+        for whole, (table, written) in list(self.origins.items()):
+            edits = written.edits.get(whole.field, {})
+            members = members_of(table, whole, edits, lists_all=lists_all)
+            if members:
+                written.members[whole.field] = members
+            for path, value in members.items():
+                self.origins[value] = (table, written)
+                # A name is shown outside `untrusted`, so it has only a path that the statement itself has.
+                named = next((each for each in edits if is_within(path, each)), ())
+                self._member_names[value] = ".".join((whole.field, *named))
+
+    def _add_row(
+        self, change: RowChange, names: Sequence[str], checked: set[str], edits: Mapping[str, Edits], adjusted: set[str]
+    ) -> None:
         table = change.table
         row = change.before or change.row
-        key = known(pick(row, table.visible_key))
-        if not key:
+        row_id = _row_id(change)
+        if not row_id:
             return
-        row_id = ascii((table.root, key))
         written = self._rows.get(row_id)
         if written is None:
             written = WrittenRow(row, {})
@@ -98,6 +139,8 @@ class _Changes:
                 written.values[name] = value
                 self.origins[value] = (table, written)
             value.after = after
+            if name in edits:
+                written.edits.setdefault(name, {}).update(edits[name])
             if how != "edits" and not value.is_new:
                 value.how = how
 
@@ -110,27 +153,29 @@ class _Changes:
 
     def name(self, value: ReplacedValue) -> str:
         table, written = self.origins[value]
-        return f"{value.field} of {display.row_name(self.found.dialect, table, written.row)}"
+        name = self._member_names.get(value, value.field)
+        return f"{name} of {display.row_name(self.found.dialect, table, written.row)}"
 
     def shown_by(self, read: AgentRead) -> dict[ReplacedValue, Any]:
-        tables = [each for each in self._tables.values() if each.may_be_in(read)]
-        select = self._select(read) if tables and _has_rows(read) else None
-        if select is None:
-            return {}
-        return {value: shown for table in tables for value, shown in table.shown_in(select, read.result)}
+        shown: dict[ReplacedValue, Any] = {}
+        for table in self._tables.values():
+            select = self._select(table, read) if table.may_be_in(read) and _has_rows(read) else None
+            if select is not None:
+                shown.update(table.shown_in(select, read.result))
+        return shown
 
     def hinted_by(self, read: AgentRead, values: Collection[ReplacedValue]) -> Iterator[ReplacedValue]:
         if read.tool != SQL_READ.name or not _has_rows(read):
             return
         for table in self._tables.values():
-            yield from table.hinted_in(self._select(read), read.result, values)
+            yield from table.hinted_in(self._select(table, read), read.result, values)
 
-    def _select(self, read: AgentRead) -> Select | None:
+    def _select(self, table: WrittenTable, read: AgentRead) -> Select | None:
         try:
             sql = self._reader.normalized(read.arguments["sql"])
         except Rejected:
             return None
-        return parse_select(sql, self.found.dialect.kind)
+        return table.trace(sql)
 
     @property
     def _reader(self) -> Reader:
@@ -141,7 +186,7 @@ class _Changes:
         groups: dict[tuple[Table, str], list[WrittenRow]] = {}
         for value in values:
             table, written = self.origins[value]
-            if not spelling.is_plain(table.columns[value.field]):
+            if not value.part_of and not spelling.is_plain(table.columns[value.field]):
                 groups.setdefault((table, value.field), []).append(written)
         shown: dict[ReplacedValue, Any] = {}
         for (table, name), rows in groups.items():
@@ -158,8 +203,15 @@ class _Changes:
         query = f"SELECT {column_list([*key, name])} FROM {table.sql}"  # noqa: S608 (the names are quoted)
         async with self.database.reading() as session:
             result = await self._reader.query(session, f"{query} WHERE {condition}", None)
-        select = parse_select(query, dialect.kind)
-        return dict(WrittenTable(dialect, table, rows).shown_in(select, result)) if select else {}
+        written = WrittenTable(dialect, table, rows)
+        select = written.trace(query)
+        return dict(written.shown_in(select, result)) if select else {}
+
+
+def _row_id(change: RowChange) -> str:
+    """Return an empty string for a row whose key is not known."""
+    key = known(pick(change.before or change.row, change.table.visible_key))
+    return ascii((change.table.root, key)) if key else ""
 
 
 def _has_rows(read: AgentRead) -> bool:

@@ -29,6 +29,11 @@ def is_integer(column: Column) -> bool:
     return _INTEGER.fullmatch(column.base) is not None
 
 
+def is_number(column: Column) -> bool:
+    """Whether the column's values are numbers."""
+    return _NUMBER.fullmatch(column.base) is not None
+
+
 def of_stored(dialect: Dialect, column: Column, value: Value) -> Any:
     """Return the form of a value that a preview has found or predicted."""
     if value is None:
@@ -48,7 +53,7 @@ def of_read(column: Column, text: str | None) -> str | None:
     if binary := _BYTES.fullmatch(text):
         return str(int(binary[1] or "0", 16)) if column.base == "bit" else text.lower()
     if _NUMBER.fullmatch(column.base):
-        return _number(text)
+        return of_number(text)
     if column.base == "boolean":
         return _BOOLEANS.get(text, text)
     if column.base in ("character", "bpchar", "char"):
@@ -64,7 +69,8 @@ def as_key(column: Column, text: str | None) -> str | None:
     return text.lower() if text and ignores_case else text
 
 
-def _number(text: str) -> str:
+def of_number(text: str) -> str:
+    """Return the form of a number. Any other text stays as it is."""
     if text.isascii() and text.isdigit():
         return text.lstrip("0") or "0"
     try:

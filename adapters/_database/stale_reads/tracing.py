@@ -4,15 +4,22 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, Final
 
+from adapters._database.reads.results import CUT
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row
 from adapters._database.rows.dialect import Dialect
 from adapters._database.stale_reads import spelling
-from adapters._database.stale_reads.selects import STAR, Select, Source
+from adapters._database.stale_reads.cells import column_values, member_values, stated_values
+from adapters._database.stale_reads.documents import Path
+from adapters._database.stale_reads.member_edits import Edits
+from adapters._database.stale_reads.relations import Scan, Term
+from adapters._database.stale_reads.result_rows import Cells, ScanInResult
+from adapters._database.stale_reads.selects import Select, Target, trace_select
+from adapters._database.stale_reads.views import View
 from remit import AgentRead, ReplacedValue
 
 NO_ROW: Final = {"row": None}
@@ -24,45 +31,103 @@ _Key = tuple[str, ...]
 
 @dataclass(eq=False)
 class WrittenRow:
-    """A row as the write finds it, and its values by column."""
+    """A row as the write finds it. Its values, and the edits and members of its JSON documents, are by column."""
 
     row: Row
     values: dict[str, ReplacedValue]
+    edits: dict[str, Edits] = field(default_factory=dict)
+    members: dict[str, dict[Path, ReplacedValue]] = field(default_factory=dict)
+
+    def all_values(self) -> list[ReplacedValue]:
+        return [*self.values.values(), *(value for members in self.members.values() for value in members.values())]
 
 
 @dataclass(eq=False)
 class WrittenTable:
-    """The rows of one table whose values are compared with reads."""
+    """The rows of one table whose values are compared with reads.
+
+    selecting_keys: the columns by which the statements choose their rows. They serve where a read has no unique key.
+    selections: the queries by which statements find their only row through other tables, each with that row.
+    """
 
     dialect: Dialect
     table: Table
     rows: list[WrittenRow]
+    selecting_keys: list[_Key] = field(default_factory=list)
+    selections: list[tuple[Select, WrittenRow]] = field(default_factory=list)
 
     def may_be_in(self, read: AgentRead) -> bool:
         """Rule out most reads by their text, which costs far less than parsing them."""
         sql = read.arguments_json.lower()
         if self._name_word not in sql:
             return False
-        pattern = self._key_pattern
+        pattern = None if self.selections else self._key_pattern
         return pattern is None or bool(pattern.search(sql) or pattern.search(read.result_json.lower()))
 
+    def trace(self, sql: str) -> Select | None:
+        """Follow a normalized query to this table."""
+        return trace_select(sql, self.dialect.kind, self._target)
+
     def shown_in(self, select: Select, result: Mapping[str, Any]) -> Iterator[tuple[ReplacedValue, Any]]:
-        """Yield the values that are plain columns of the result, in rows that a unique key identifies."""
-        for source in filter(self._is_source, select.sources):
-            positions = self._positions(select, source, result["columns"])
-            fixed = self._fixed_columns(select, source)
-            key = next((each for each in self._rows_by_key if set(each) <= {*positions, *fixed}), None)
-            if key is None:
+        """Yield what the result shows of the values, in rows that a key identifies."""
+        labels = [self.dialect.name(str(label)) for label in result["columns"]]
+        found: dict[ReplacedValue, list[Any]] = {}
+        for scan in select.scans:
+            if not scan.is_target:
                 continue
+            source = ScanInResult(select, scan, labels)
             for cells in result["rows"]:
-                texts = [cells[positions[name]] if name in positions else fixed[name] for name in key]
-                for name, value in self._values_of_row(key, texts).items():
-                    if name in positions:
-                        yield value, spelling.of_read(self.table.columns[name], cells[positions[name]])
-            is_by_key = select.is_lookup and len(select.conditions) == len(key) and fixed.keys() == set(key)
-            if is_by_key and not result["rows"]:
-                values = self._values_of_row(key, [fixed[name] for name in key])
-                yield from ((value, NO_ROW) for value in values.values())
+                for value, options in self._shown_in_row(scan, source, cells).items():
+                    known = found.setdefault(value, [])
+                    known += [each for each in options if each not in known]
+            if scan is select.lookup and not result["rows"]:
+                key, written = self._find_row(source, (), frozenset())
+                if written is not None and self._is_lookup(scan, key):
+                    found |= {value: [NO_ROW] for value in written.all_values()}
+        for value, options in found.items():
+            yield value, ReplacedValue.one_of(options)
+
+    def _shown_in_row(self, scan: Scan, source: ScanInResult, cells: Cells) -> dict[ReplacedValue, list[Any]]:
+        present = source.present_sides(cells)
+        key, written = self._find_row(source, cells, present)
+        if written is None:
+            return {}
+        has_row = scan.sides <= present
+        if not has_row and not (len(scan.sides) == 1 and self._is_lookup(scan, key)):
+            return {}  # another condition may have kept the row out of an outer join
+        shown = {}
+        for term, constants in source.stated(present) if has_row else ():
+            name = self._names[term.column]
+            value = written.members.get(name, {}).get(term.view.path) if term.view.path else written.values.get(name)
+            if value and (options := stated_values(self.table.columns[name], term.view, constants, value.before)):
+                shown[value] = options
+        for position, term in source.shown:
+            for value, options in self._shown_in_cell(written, term, cells[position]):
+                if options:
+                    shown[value] = options if has_row else [*options, NO_ROW]
+        return shown
+
+    def _shown_in_cell(
+        self, written: WrittenRow, term: Term, cell: str | None
+    ) -> Iterator[tuple[ReplacedValue, list[Any]]]:
+        name = self._names[term.column]
+        if value := written.values.get(name):
+            yield value, column_values(self.table.columns[name], term.view, cell, value.before)
+        for path, member in written.members.get(name, {}).items():
+            yield member, member_values(path, term.view, cell, member.before)
+
+    def _find_row(self, source: ScanInResult, cells: Cells, present: frozenset[int]) -> tuple[_Key, WrittenRow | None]:
+        """The first key that the result's row has decides, and the unique ones come first."""
+        for key, rows in self._rows_by_key.items():
+            texts = source.key_in(cells, [self.dialect.name(name) for name in key], present)
+            if texts is not None:
+                return key, rows.get(self._read_key(key, texts))
+        found = (row for selection, row in self.selections if cells and source.meets(selection, cells, present))
+        return (), next(found, None)
+
+    def _is_lookup(self, scan: Scan, key: _Key) -> bool:
+        """Only a unique key says that there was no row. A row may since have got the values of other columns."""
+        return key in self._keys and scan.lookup == set(map(self.dialect.name, key))
 
     def hinted_in(
         self, select: Select | None, result: Mapping[str, Any], values: Collection[ReplacedValue]
@@ -70,8 +135,9 @@ class WrittenTable:
         """Yield the values that the result has under their column's name, in a row that may be theirs."""
         labels = [str(label).lower() for label in result["columns"]]
         names = [{label} for label in labels]
-        if select is not None and len(select.items) == len(labels):
-            names = [{label, *map(str.lower, item.names)} for label, item in zip(labels, select.items, strict=True)]
+        if select is not None and len(select.names) == len(labels):
+            names = [{label, *words} for label, words in zip(labels, select.names, strict=True)]
+        yield from self._hinted_members(select, result, names, values)
         for name, column in self.table.columns.items():
             positions = [position for position, each in enumerate(names) if name.lower() in each]
             holders: dict[Any, list[Sequence[str | None]]] = {}
@@ -84,70 +150,37 @@ class WrittenTable:
                 if value is not None and any(self._may_be_row(written, select, labels, each) for each in rows):
                     yield value
 
+    def _hinted_members(
+        self,
+        select: Select | None,
+        result: Mapping[str, Any],
+        names: Sequence[set[str]],
+        values: Collection[ReplacedValue],
+    ) -> Iterator[ReplacedValue]:
+        labels = [str(label).lower() for label in result["columns"]]
+        for written in self.rows:
+            members = [(name, *each) for name, by_path in written.members.items() for each in by_path.items()]
+            for name, path, value in members:
+                words = {each.lower() for each in (name, *path)}
+                positions = [position for position, each in enumerate(names) if words & each] if value in values else []
+                whole = written.values[name].before
+                for cells in result["rows"] if positions else ():
+                    is_shown = any(_may_show(cells[position], path, value.before, whole) for position in positions)
+                    if is_shown and self._may_be_row(written, select, labels, cells):
+                        yield value
+                        break
+
     def _may_be_row(
         self, written: WrittenRow, select: Select | None, labels: Sequence[str], cells: Sequence[str | None]
     ) -> bool:
         """A row is another one if it has another value under the name of a key's column."""
-        stated = {each.column.lower(): each.value for each in select.conditions if each.value} if select else {}
+        facts = (each for each in (select.facts if select else ()) if len(each.constants) == 1 and not each.sides)
+        stated = {each.term.column.lower(): each.constants[0].text for each in facts if each.constants[0].text}
         known = stated | {label: cell for label, cell in zip(labels, cells, strict=True) if labels.count(label) == 1}
         for name in {name for key in self._keys for name in key if name.lower() in known}:
             if self._read_key((name,), [known[name.lower()]]) != self._stored_key((name,), written.row):
                 return False
         return True
-
-    def _is_source(self, source: Source) -> bool:
-        table = self.table
-        if source.table != self.dialect.name(table.name):
-            return False
-        return source.schema == self.dialect.name(table.schema) if source.schema else table.label == table.name
-
-    def _positions(self, select: Select, source: Source, labels: Sequence[str]) -> dict[str, int]:
-        """Return where the result has each column of this source. Items after a star are counted from the end."""
-        stars = [index for index, item in enumerate(select.items) if item.column == STAR]
-        extra = len(labels) - len(select.items)
-        positions = self._star_positions(select, source, labels, stars) if stars else {}
-        for index, item in enumerate(select.items):
-            column = self.dialect.column(self.table, item.column) if item.qualifier in ("", source.alias) else None
-            if column is None or (stars and stars[0] < index < stars[-1]) or (extra and not stars):
-                continue
-            position = index + extra if stars and index > stars[-1] else index
-            if labels[position].lower() == item.label.lower():
-                positions[column.name] = position
-        return positions
-
-    def _star_positions(
-        self, select: Select, source: Source, labels: Sequence[str], stars: Sequence[int]
-    ) -> dict[str, int]:
-        """A name that several tables have belongs to this one only if its columns come first or last."""
-        if stars[-1] - stars[0] >= len(stars):
-            return {}
-        expanded = []
-        for index in stars:
-            qualifier = select.items[index].qualifier
-            expanded += [each for each in select.sources if qualifier in ("", each.alias)]
-        if source not in expanded:
-            return {}
-        span = range(stars[0], stars[-1] + len(labels) - len(select.items) + 1)
-        positions = {}
-        for name in self.table.visible:
-            found = [position for position in span if labels[position] == name]
-            if len(found) == 1 or (found and source == expanded[0]):
-                positions[name] = found[0]
-            elif found and source == expanded[-1]:
-                positions[name] = found[-1]
-        return positions
-
-    def _fixed_columns(self, select: Select, source: Source) -> dict[str, str]:
-        fixed = {}
-        for condition in select.conditions:
-            column = self.dialect.column(self.table, condition.column)
-            if column is not None and condition.value is not None and condition.qualifier in ("", source.alias):
-                fixed[column.name] = condition.value
-        return fixed
-
-    def _values_of_row(self, key: _Key, texts: Sequence[str | None]) -> Mapping[str, ReplacedValue]:
-        written = self._rows_by_key[key].get(self._read_key(key, texts))
-        return written.values if written else {}
 
     def _read_key(self, key: _Key, texts: Sequence[str | None]) -> tuple[str | None, ...]:
         columns = (self.table.columns[name] for name in key)
@@ -171,10 +204,25 @@ class WrittenTable:
     @cached_property
     def _rows_by_key(self) -> dict[_Key, dict[tuple[str | None, ...], WrittenRow]]:
         index = {}
-        for key in self._keys:
-            keyed = ((self._stored_key(key, written.row), written) for written in self.rows)
-            index[key] = {texts: written for texts, written in keyed if None not in texts}
+        selecting = [key for key in self.selecting_keys if key and set(key) <= set(self.table.visible)]
+        for key in dict.fromkeys([*self._keys, *selecting]):
+            groups: dict[tuple[str | None, ...], list[WrittenRow]] = {}
+            for written in self.rows:
+                groups.setdefault(self._stored_key(key, written.row), []).append(written)
+            index[key] = {texts: rows[0] for texts, rows in groups.items() if None not in texts and len(rows) == 1}
         return index
+
+    @cached_property
+    def _names(self) -> dict[str, str]:
+        """The names of the columns, by their spelling in a query."""
+        return {self.dialect.name(name): name for name in self.table.visible}
+
+    @cached_property
+    def _target(self) -> Target:
+        table = self.table
+        schema = self.dialect.name(table.schema)
+        schemas = (schema, "") if table.label == table.name else (schema,)
+        return Target(schemas, self.dialect.name(table.name), tuple(self._names))
 
     @cached_property
     def _name_word(self) -> str:
@@ -194,6 +242,17 @@ class WrittenTable:
                     return None
                 patterns.append(rf"{word}(?!\d)(?<![1-9]{word})" if spelling.is_integer(column) else word)
         return re.compile("|".join(patterns))
+
+
+def _may_show(cell: str | None, path: Path, present: Any, whole: Any) -> bool:
+    """Whether a cell may be the present member, a document around it, or the beginning of the column."""
+    if cell is not None and cell.endswith(CUT):
+        return str(whole).startswith(cell.removesuffix(CUT))
+    views = (View(path=path[:length]) for length in range(len(path) + 1))
+    # Any cell that is no object lacks a member, so only NULL and objects say that it is missing.
+    if present is None and cell is not None:
+        return cell.startswith("{") and member_values(path, View(), cell, present) == [None]
+    return any(present in member_values(path, view, cell, present) for view in views)
 
 
 def _longest_word(text: str) -> str:

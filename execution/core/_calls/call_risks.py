@@ -27,7 +27,12 @@ CHECK_WARNINGS: Final = frozenset(
     }
 )
 """The kinds that say what a write may destroy unseen."""
-STATUS_WARNINGS: Final = CHECK_WARNINGS | {RiskKind.UNDO_DOUBT, RiskKind.UNDECLARED, RiskKind.EDIT_NOTICE}
+STATUS_WARNINGS: Final = CHECK_WARNINGS | {
+    RiskKind.UNDO_DOUBT,
+    RiskKind.UNDECLARED,
+    RiskKind.EDIT_NOTICE,
+    RiskKind.STALE_NOTE,
+}
 """The kinds whose texts are the `warnings` of a plan's call, which its agent gets too."""
 _FINAL: Final = "Cannot be undone."
 _STORED_KINDS: Final = {
@@ -111,6 +116,8 @@ def _warnings(call: SignedCall, previews: Sequence[PreviewData]) -> Iterator[Ris
             yield Risk(RiskKind.STALE_HELD, str(preview.stale_warning or "A value may have changed since it was read."))
         elif preview.stale_warning:
             yield Risk(RiskKind.STALE_ALLOWED, str(preview.stale_warning))
+        if preview.stale_note:
+            yield Risk(RiskKind.STALE_NOTE, str(preview.stale_note))
     for preview in previews:
         if preview.warning is not None:
             kind = RiskKind.POSSIBLE_LOSS if preview.warns_of_loss else RiskKind.WARNING

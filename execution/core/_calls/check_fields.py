@@ -91,6 +91,8 @@ STALE_FIELD: Final = "remit_stale"
 """The warning that a value has changed, or may have, since the agent read it."""
 HELD_AS_STALE_FIELD: Final = "remit_stale_held"
 """Marks such a write on a system that refuses stale writes. No rule approves."""
+STALE_NOTE_FIELD: Final = "remit_stale_note"
+"""The note that an object has changed since the agent read it, although the write replaces nothing of that."""
 BASED_ON_FIELD: Final = "remit_based_on"
 """Marks a write that names its reads. It does not follow its agent's earlier calls."""
 UNSHOWN_FIELD: Final = "remit_unshown"
@@ -156,6 +158,7 @@ class PreviewData:
     packed_values: str | None = _stored_as(VALUES_FIELD)
     stale_warning: str | None = _stored_as(STALE_FIELD)
     is_held_as_stale: bool | None = _stored_as(HELD_AS_STALE_FIELD)
+    stale_note: str | None = _stored_as(STALE_NOTE_FIELD)
     is_based_on_reads: bool | None = _stored_as(BASED_ON_FIELD)
 
     # In a plan

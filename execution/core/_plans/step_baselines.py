@@ -32,7 +32,8 @@ class StepFinding:
 
     @property
     def values(self) -> Sequence[ReplacedValue]:
-        return self.replacements.values if self.replacements else ()
+        """A step is compared by whole values."""
+        return [each for each in self.replacements.values if not each.part_of] if self.replacements else ()
 
     @property
     def altered_values(self) -> list[ReplacedValue]:

@@ -8,7 +8,7 @@ from enum import Enum, auto
 from typing import Any, Final
 
 from execution.core._calls.refusals import MASKS
-from execution.core._stale_reads.replacements import ReplacedValue
+from execution.core._stale_reads.replacements import ReplacedValue, options_of
 
 _MASK: Final = re.compile("|".join(map(re.escape, MASKS)))
 _NUMBER: Final = re.compile(r"(?<![\w./-])(?<!\d:)-?\d+(?:\.\d+)?(?:[eE][-+]?\d+)?(?![\w/-]|[.:]\d)")
@@ -25,6 +25,13 @@ class Likeness(Enum):
 
 
 def compare_with_read(shown: Any, present: Any, cut_mark: str) -> Likeness:
+    """Return the best likeness among the values that the read may have shown."""
+    found = {_compare(each, present, cut_mark) for each in options_of(shown)}
+    best_first = (Likeness.SAME, Likeness.PARTLY_SAME, Likeness.UNCLEAR, Likeness.DIFFERENT)
+    return min(found, key=best_first.index)
+
+
+def _compare(shown: Any, present: Any, cut_mark: str) -> Likeness:
     """A mark that the present value has too is a part of its text."""
     if shown == present:
         return Likeness.SAME
@@ -57,7 +64,7 @@ def is_already_written(value: ReplacedValue, shown: Any) -> bool:
     present_text = _as_text(value.before)
     if _NUMBER.fullmatch(present_text.strip()):
         return False
-    return _NUMBER.sub("0", _as_text(shown)) != _NUMBER.sub("0", present_text)
+    return _NUMBER.sub("0", _as_text(options_of(shown)[0])) != _NUMBER.sub("0", present_text)
 
 
 def _as_text(value: Any) -> str:

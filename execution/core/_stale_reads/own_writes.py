@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from execution.core._calls.readings import Reading, Readings
-from execution.core._stale_reads.replacements import ReplacedValue
+from execution.core._stale_reads.replacements import ReplacedValue, options_of
 
 VALUES_MAX: Final = 4_000
 """A larger write keeps no digests, and so explains nothing to later ones."""
@@ -49,12 +49,19 @@ def key_of(name: str, field: str) -> str:
     return Reading.of([name, field]).digest[:_DIGEST_CHARS]
 
 
+def _key_of_parts(value: ReplacedValue) -> str:
+    """Return the key which says that a write has recorded each part that it changes in the value around this one."""
+    return Reading.of([value.object, value.part_of, "parts"]).digest[:_DIGEST_CHARS]
+
+
 def _digest(value: Any) -> str | None:
     return None if value is ReplacedValue.UNKNOWN else Reading.of(value).digest[:_DIGEST_CHARS]
 
 
 def pack_changes(values: Sequence[ReplacedValue]) -> str | None:
     """Return the text that is stored in the check's result, or None if there are no values or too many."""
+    if len(values) > VALUES_MAX:
+        values = [each for each in values if not each.part_of]
     if not 0 < len(values) <= VALUES_MAX:
         return None
     document = {}
@@ -62,6 +69,8 @@ def pack_changes(values: Sequence[ReplacedValue]) -> str | None:
         after = None if value.argument else _digest(value.after)
         change = [_digest(value.before), after, value.how != "edits", list(value.argument)]
         document[key_of(value.object, value.field)] = change
+        if value.part_of and after is not None:
+            document[_key_of_parts(value)] = [after, after, False, []]
     return base64.b64encode(zlib.compress(json.dumps(document).encode())).decode()
 
 
@@ -93,9 +102,12 @@ def reversed_changes(changes: Mapping[str, ValueChange]) -> dict[str, ValueChang
     return {key: ValueChange(change.after, change.before) for key, change in changes.items()}
 
 
-def explains_difference(value: ReplacedValue, shown: Any, writes: Iterable[OwnWrite]) -> bool | None:
+def explains_difference(value: ReplacedValue, shown: Any, writes: Sequence[OwnWrite]) -> bool | None:
     """Whether these writes, newest first, lead from the shown value to the present one. None if older ones might."""
-    return explains_digest(value, _digest(shown), writes)
+    answers = {explains_digest(value, _digest(each), writes) for each in options_of(shown)}
+    if True in answers:
+        return True
+    return None if None in answers else False
 
 
 def has_digest(value: ReplacedValue, digest: str | None) -> bool:
@@ -110,6 +122,8 @@ def explains_digest(value: ReplacedValue, shown_digest: str | None, writes: Iter
     is_present = True
     for write in writes:
         change = write.changes.get(key)
+        if change is None and _may_change_part(write, value):
+            return True
         if change is None:
             continue
         if change.argument and value.holds is not None and is_present:
@@ -127,6 +141,14 @@ def explains_digest(value: ReplacedValue, shown_digest: str | None, writes: Iter
         digest = change.before
         is_present = False
     return None
+
+
+def _may_change_part(write: OwnWrite, value: ReplacedValue) -> bool:
+    """Whether the write has changed the value around a part, and has not recorded where."""
+    if not value.part_of or key_of(value.object, value.part_of) not in write.changes:
+        return False
+    parts = write.changes.get(_key_of_parts(value))
+    return parts is None or parts.after is None
 
 
 def _argument_at(arguments: Any, path: Sequence[str]) -> Any:

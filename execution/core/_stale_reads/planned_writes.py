@@ -6,6 +6,7 @@ state. If that call edits the value, the comparison waits until a later call rep
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from execution.core._stale_reads.comparison import is_unchanged
@@ -25,6 +26,7 @@ class PlannedWrites:
 
     def __init__(self) -> None:
         self._changed: set[tuple[str, str]] = set()
+        self._with_unlisted_parts: set[tuple[str, str]] = set()
         self._edited: dict[str, dict[str, tuple[ReplacedValue, Replacements]]] = {}
 
     def add(self, replacements: Replacements) -> list[Comparison]:
@@ -32,6 +34,8 @@ class PlannedWrites:
         comparisons = self._take_replaced_edits(replacements)
         known = [each for each in replacements.values if each.before is not ReplacedValue.UNKNOWN]
         first = [each for each in known if (each.object, each.field) not in self._changed]
+        first = [each for each in first if (each.object, each.part_of) not in self._with_unlisted_parts]
+        self._with_unlisted_parts |= _with_unlisted_parts(replacements.values)
         self._changed.update((each.object, each.field) for each in first)
         own = []
         for value in first:
@@ -58,6 +62,12 @@ class PlannedWrites:
                     by_report[id(report)] = Comparison(replace(report, claims_read=False), [])
                 by_report[id(report)].values.append(value)
         return list(by_report.values())
+
+
+def _with_unlisted_parts(values: Sequence[ReplacedValue]) -> set[tuple[str, str]]:
+    """Return the values that a call changes without saying where. A later call finds their parts as it leaves them."""
+    listed = {(each.object, each.part_of) for each in values if each.after is not ReplacedValue.UNKNOWN}
+    return {(each.object, each.field) for each in values if each.field and each.before != each.after} - listed
 
 
 def _extend(edit: ReplacedValue, later: ReplacedValue) -> None:

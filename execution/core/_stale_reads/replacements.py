@@ -38,6 +38,18 @@ class AgentRead:
         return dict(loads(self.result_json))
 
 
+@dataclass(frozen=True, slots=True)
+class OneOf:
+    """What a read showed, if several values give the same result."""
+
+    options: tuple[Any, ...]
+
+
+def options_of(shown: Any) -> tuple[Any, ...]:
+    """Return the values that a read may have shown, the likeliest first."""
+    return shown.options if isinstance(shown, OneOf) else (shown,)
+
+
 @dataclass(slots=True, eq=False, kw_only=True)
 class ReplacedValue:
     """One value that a write changes. `before` and `after` are JSON, in the form in which a read shows them.
@@ -53,6 +65,8 @@ class ReplacedValue:
         is_new: There is nothing yet that could be lost, so `based_on` needs no read of it.
         argument: If the system may store the new value in another form, the path of the argument that holds it.
         holds: With `argument`, tells whether `before` is what the system makes of such an argument.
+        part_of: The `field` of the listed value that contains this one, as a JSON document does a member. `based_on`
+            needs no read of a part. List every part that the write changes, or give no part a known `after`.
     """
 
     UNKNOWN: ClassVar[Any] = ...
@@ -65,6 +79,12 @@ class ReplacedValue:
     is_new: bool = False
     argument: Sequence[str] = ()
     holds: Callable[[Any], bool] | None = None
+    part_of: str = ""
+
+    @staticmethod
+    def one_of(options: Sequence[Any]) -> Any:
+        """Return what `shown_by` gives for a read that does not tell these values apart, such as NULL and no text."""
+        return options[0] if len(options) == 1 else OneOf(tuple(options))
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -84,6 +104,8 @@ class Replacements:
         advice: A sentence that tells the agent how to read the values again.
         is_complete: False if the write may set values that are not listed. It cannot be `based_on` a read then.
         claims_read: The call names the version that it was made from, so it gets a warning if no read shows that.
+        noted: Values that the write acts on without replacing them, such as a task that it archives. If one has
+            changed since it was read, the call gets a note, which stops nothing.
     """
 
     values: Sequence[ReplacedValue] = ()
@@ -96,6 +118,7 @@ class Replacements:
     advice: str = ""
     is_complete: bool = True
     claims_read: bool = False
+    noted: Sequence[ReplacedValue] = ()
 
 
 _REPORTED: Final = ContextVar[list[Replacements] | None]("replacements", default=None)

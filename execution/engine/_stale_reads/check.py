@@ -4,6 +4,7 @@
     sets a value that has changed                  Refused                    Warning
     deletes one, or may have missed one            A person decides           Warning
     does either, and is `based_on` a read          Refused                    Refused
+    acts on an object that has changed             Note                       Note
 
 A preview that a person has asked for is never refused. That person gets the warning instead.
 """
@@ -79,6 +80,7 @@ class ReadCheck:
         self._based_on = based_on(root)
         # A read that began after the proposal cannot have shaped it.
         self._reader = Reader(root.tenant, root.principal, root.created_at_ms - CONTENT_KEPT_MS, root.created_at_ms)
+        self._written: set[tuple[str, str, str]] = set()
         self._planned: dict[tuple[str, str], PlannedWrites] = {}
 
     async def run(self, intent: CatalogEntry, gate: CheckGate[Ports], context: StepContext) -> CheckResult:
@@ -112,12 +114,14 @@ class ReadCheck:
             )
             return (finding,)
 
+        note = await self._env.performer.read(self._note(intent.grant, context.site, replacements), context)
         opened = opened_receipt(result)
         data = replace(
             PreviewData.of(opened.data),
             packed_values=pack_changes(replacements.values),
             is_based_on_reads=await self._is_based_on_reads(intent, replacements) or None,
             stale_warning=objection.text if objection else None,
+            stale_note=note if isinstance(note, str) else None,
             is_held_as_stale=(objection is not None and is_refusing) or None,
         )
         updated = replace(opened, data=data.stored())
@@ -134,31 +138,55 @@ class ReadCheck:
         return plan is not None and bool(based_on(plan))
 
     async def _objection(self, system: str, place: str, replacements: Replacements) -> _Objection | None:
-        if link_of(self._root) is not None or step_link_of(self._root) is not None:
-            return None  # a plan's calls were checked with the plan, and no agent proposes an added step
+        if not self._is_proposed_by_agent:
+            return None
         comparisons = self._planned.setdefault((system, place), PlannedWrites()).add(replacements)
-        named = None
-        if self._based_on:
-            named = await self._env.store.read(partial(named_reads, reader=self._reader, command_ids=self._based_on))
-            if problem := self._problem_with_named_reads(named, replacements):
-                return problem
+        named = await self._named_reads()
+        if named is not None and (problem := self._problem_with_named_reads(named, replacements)):
+            return problem
         warning = None
         for comparison in comparisons:
-            search = ReadSearch(
-                store=self._env.store,
-                catalog=self._env.catalog,
-                root=self._root,
-                reader=self._reader,
-                system=system,
-                place=place,
-                replacements=comparison.replacements,
-                named=named,
-            )
+            search = self._search(system, place, comparison.replacements, named)
             objection = self._judge(await search.run(comparison.values), comparison.values, comparison.replacements)
             if objection is not None and objection.code:
                 return objection
             warning = warning or objection
         return warning
+
+    async def _note(self, system: str, place: str, replacements: Replacements) -> str | None:
+        """An object that an earlier call of the plan changes is no longer as it is stored."""
+        noted = [each for each in replacements.noted if (system, place, each.object) not in self._written]
+        self._written.update((system, place, each.object) for each in replacements.values)
+        if not noted or not self._is_proposed_by_agent:
+            return None
+        found = await self._search(system, place, replacements, await self._named_reads()).run(noted)
+        return (
+            f"Changed since the agent read it: {_names(list(found.changed), replacements)}." if found.changed else None
+        )
+
+    @property
+    def _is_proposed_by_agent(self) -> bool:
+        """A plan's calls were checked with the plan, and no agent proposes an added step."""
+        return link_of(self._root) is None and step_link_of(self._root) is None
+
+    async def _named_reads(self) -> Sequence[KeptRead] | None:
+        if not self._based_on:
+            return None
+        return await self._env.store.read(partial(named_reads, reader=self._reader, command_ids=self._based_on))
+
+    def _search(
+        self, system: str, place: str, replacements: Replacements, named: Sequence[KeptRead] | None
+    ) -> ReadSearch:
+        return ReadSearch(
+            store=self._env.store,
+            catalog=self._env.catalog,
+            root=self._root,
+            reader=self._reader,
+            system=system,
+            place=place,
+            replacements=replacements,
+            named=named,
+        )
 
     def _problem_with_named_reads(self, named: Sequence[KeptRead], replacements: Replacements) -> _Objection | None:
         usable = {read.command_id for read in named}
@@ -198,12 +226,17 @@ class ReadCheck:
 def _unshown(found: Findings, values: Sequence[ReplacedValue]) -> list[ReplacedValue]:
     """A deletion needs a read of its object, but not of every field."""
     seen_objects = {each.object for each in values if each not in found.unseen}
-    unseen = (each for each in found.unseen if not each.is_new)
+    unseen = (each for each in found.unseen if not (each.is_new or each.part_of))
     return [each for each in unseen if each.how == "sets" or each.object not in seen_objects]
 
 
 def _names(values: Sequence[ReplacedValue], replacements: Replacements) -> str:
-    return _listed([replacements.name(each) for each in values[:_NAMED_MAX]], len(values))
+    """The parts of a value that is named itself are left out, and several parts may have one name."""
+    wholes = {(each.object, each.field) for each in values if not each.part_of}
+    named = [each for each in values if not (each.part_of and (each.object, each.part_of) in wholes)]
+    first = named[:_NAMED_MAX]
+    names = list(dict.fromkeys(map(replacements.name, first)))
+    return _listed(names, len(named) if len(named) > len(first) else 0)
 
 
 def _listed(names: Sequence[str], count: int = 0) -> str:

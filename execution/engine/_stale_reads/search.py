@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from execution.catalog import Catalog
 from execution.core._stale_reads.comparison import Likeness, compare_with_read, is_already_written
 from execution.core._stale_reads.own_writes import OwnWrite, explains_difference
-from execution.core._stale_reads.replacements import AgentRead, ReplacedValue, Replacements
+from execution.core._stale_reads.replacements import AgentRead, ReplacedValue, Replacements, options_of
 from execution.core.command import Command
 from execution.store._objects.own_writes import load_own_write, writers_since
 from execution.store._reads.agent_reads import PAGE_READS, KeptRead, Reader, page_of_reads
@@ -146,7 +146,7 @@ class ReadSearch:
         undecided = dict(found.changed)
         async for writes in self._own_writes(command_ids[:OWN_WRITES_MAX]):
             for value, shown in list(undecided.items()):
-                later = (each for each in writes if not each.ended_before(shown.read.created_at_ms))
+                later = [each for each in writes if not each.ended_before(shown.read.created_at_ms)]
                 is_explained = explains_difference(value, shown.value, later)
                 if is_explained is not None:
                     del undecided[value]
@@ -170,7 +170,7 @@ class ReadSearch:
         if not found.changed or self.replacements.read_again is None:
             return
         for value, present in (await self.replacements.read_again(list(found.changed))).items():
-            if present == found.changed[value].value:
+            if present in options_of(found.changed[value].value):
                 del found.changed[value]
 
     def _tool_of(self, read: KeptRead) -> str:

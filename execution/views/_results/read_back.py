@@ -49,6 +49,7 @@ def with_possible_losses(view: CommandView, saga: SagaState) -> CommandView:
     checks = (row.receipt for row in saga.members if row.kind is CommandKind.GATE and row.receipt)
     previews = [PreviewData.of(full_receipt(saga, parse_receipt(receipt)).data) for receipt in checks]
     warnings = [each.stale_warning for each in previews]  # these stay, because a rule may have approved at once
+    warnings += [each.stale_note for each in previews]
     if not view.done:
         warnings += [text for each in previews for text in (each.warning, each.doubt)]
     if not view.done and any(each.is_cut_off for each in previews):

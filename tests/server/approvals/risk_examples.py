@@ -92,6 +92,7 @@ _LONG = "".join(f"<p>Paragraph {number} is about plums, pears and quinces.</p>\n
 EXAMPLES = {
     RiskKind.STALE_HELD: call(stale_warning=SAID, is_held_as_stale=True),
     RiskKind.STALE_ALLOWED: call(stale_warning=SAID),
+    RiskKind.STALE_NOTE: call(stale_note=SAID),
     RiskKind.POSSIBLE_LOSS: call(warning=SAID, warning_kind="loss"),
     RiskKind.WARNING: call(warning=SAID, warning_kind="caution"),
     RiskKind.DOUBT: call(doubt=SAID),
