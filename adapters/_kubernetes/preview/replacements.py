@@ -14,6 +14,7 @@ from adapters._kubernetes.objects.content import LAST_APPLIED_PATH, signed, visi
 from adapters._kubernetes.objects.cut_texts import CUT_MARK
 from adapters._kubernetes.objects.fields import MISSING, Object, differences, dig
 from adapters._kubernetes.objects.secrets import HIDDEN, NEW_VALUE
+from adapters._kubernetes.preview.listed_fields import listed_value
 from remit import AgentRead, ReplacedValue, Replacements
 
 _READ: Final = "get"
@@ -88,7 +89,9 @@ class DraftValues:
     def _shown_by(self, read: AgentRead) -> dict[ReplacedValue, Any]:
         address = self.draft.address
         earlier = read.result.get("object") if f'"{address.name}"' in read.arguments_json else None
-        if not isinstance(earlier, dict) or not self._is_same_object(earlier):
+        if not isinstance(earlier, dict):
+            return self._listed_by(read)
+        if not self._is_same_object(earlier):
             return {}
         if self._version and self._version != dig(earlier, "metadata", "resourceVersion"):
             return {}
@@ -96,26 +99,39 @@ class DraftValues:
         changed.pop(LAST_APPLIED_PATH, None)  # a read leaves it out
         return {value: _earlier_value(value, changed) for value in self._values}
 
+    def _listed_by(self, read: AgentRead) -> dict[ReplacedValue, Any]:
+        row = self._row_in(read)
+        if row is None:
+            return {}
+        unknown = ReplacedValue.UNKNOWN
+        shown = {each: listed_value(self.draft.address.kind.label, row, each.field, unknown) for each in self._values}
+        return {value: _as_json(listed) for value, listed in shown.items() if listed is not unknown}
+
+    def _row_in(self, read: AgentRead) -> Object | None:
+        """Return the object's row in a list. A list has no resourceVersion, so it cannot be the read of one."""
+        address = self.draft.address
+        if self._version or read.tool != _READ or f'"{address.name}"' not in read.result_json:
+            return None
+        for row in read.result.get("items", ()) if read.result.get("kind") == address.kind.label else ():
+            if (row.get("name"), row.get("namespace", read.result["namespace"])) == (address.name, address.namespace):
+                return dict(row)
+        return None
+
     def _is_same_object(self, earlier: Object) -> bool:
         present = self.draft.before
         paths = (("apiVersion",), ("kind",), ("metadata", "name"), ("metadata", "namespace"))
         return all(dig(earlier, *path) == dig(present, *path) for path in paths)
 
     def _hinted_by(self, read: AgentRead, values: Collection[ReplacedValue]) -> Iterator[ReplacedValue]:
-        """A list has the labels, the images and the wanted replicas of its objects."""
-        address = self.draft.address
-        if self._version or read.tool != _READ or read.result.get("kind") != address.kind.label:
+        """The columns of a custom kind may have its images and its wanted replicas too."""
+        row = self._row_in(read)
+        if row is None:
             return
-        for row in read.result.get("items", ()):
-            if (row.get("name"), row.get("namespace", read.result["namespace"])) != (address.name, address.namespace):
-                continue
-            listed = _leaves({"metadata": {"labels": row.get("labels") or {}}})
-            wanted = str(row.get("desired", row.get("ready", ""))).rpartition("/")[2]
-            for value in values:
-                is_image = value.field.endswith(".image") and value.before in str(row.get("images")).split(",")
-                is_scale = value.field == "spec.replicas" and str(value.before) == wanted
-                if is_image or is_scale or listed.get(value.field, MISSING) == value.before:
-                    yield value
+        wanted = str(row.get("desired", row.get("ready", ""))).rpartition("/")[2]
+        for value in values:
+            is_image = value.field.endswith(".image") and value.before in str(row.get("images")).split(",")
+            if is_image or (value.field == "spec.replicas" and str(value.before) == wanted):
+                yield value
 
 
 def _earlier_value(value: ReplacedValue, changed: dict[str, Any]) -> Any:

@@ -37,6 +37,7 @@ class PairedValues:
         """Return the fields that the call sets, and the object as a whole."""
         return Replacements(
             values=[*self._fields, self._whole],
+            noted=self._noted,
             name=self._name,
             reads=(self.read.name,),
             shown_by=self._shown_by,
@@ -75,6 +76,14 @@ class PairedValues:
         name = state.readings()[CURRENT].object if pair.raw else state.call.object_key
         return ReplacedValue(object=name, before=state.guarded, after=unknown, how="removes")
 
+    @cached_property
+    def _noted(self) -> list[ReplacedValue]:
+        """A call without fields, such as one that archives, is approved for the object as a whole."""
+        state = self.state
+        if not (state.is_part and state.call.pair.is_guarded) or self._whole.how != "edits":
+            return []
+        return [replace(self._whole, before=state.guarded)]
+
     def _name(self, value: ReplacedValue) -> str:
         """A status shows this outside `untrusted`, so it comes from the call and not from the object's title."""
         call = self.state.call
@@ -103,6 +112,7 @@ class PairedValues:
 
     def _values_of(self, earlier: ObjectState) -> dict[ReplacedValue, Any]:
         shown = {self._whole: earlier.guarded} if self._whole.how == "removes" else {}
+        shown |= dict.fromkeys(self._noted, earlier.guarded) if self._noted else {}
         matched = {each.path: each for each in earlier.match.fields}
         for value, written in self._fields.items():
             if written.path in matched:

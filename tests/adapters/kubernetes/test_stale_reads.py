@@ -55,6 +55,31 @@ async def test_only_a_change_of_a_replaced_field_stops_a_patch(shop, desk):
         assert runs(await agent.propose("prod_patch", scale(4)))
 
 
+async def test_a_list_counts_as_a_read_of_what_it_shows(shop, desk):
+    def patching(patch):
+        return {"kind": "deploy", "name": "web", "patch": patch}
+
+    image = patching(containers({"name": "web", "image": "web:3"}))
+    label = patching({"metadata": {"labels": {"example.com/tier": "mine"}}})
+    shop.create(deployment(replicas=2))
+    async with connected(desk, "--open", "20") as agent:
+        await agent.read("prod_get", kind="deploy")
+        shop.patch("deployments", "web", {"spec": {"minReadySeconds": 5}})
+        for harmless in (scale(5), image, label, patching({"spec": {"minReadySeconds": 9}})):
+            assert runs(await agent.propose("prod_patch", harmless))
+
+        await agent.read("prod_get", kind="deploy")
+        theirs = containers({"name": "web", "image": "web:2"})
+        theirs["spec"]["replicas"] = 8
+        shop.patch("deployments", "web", theirs | {"metadata": {"labels": {"example.com/tier": "theirs"}}})
+        image = patching(containers({"name": "web", "image": "web:4"}))
+        label = patching({"metadata": {"labels": {"example.com/tier": "other"}}})
+        for stale in (scale(3), image, label):
+            assert (await agent.propose("prod_patch", stale)).get("error_code") == "changed_since_read", stale
+        await agent.read("prod_get", kind="deploy")
+        assert runs(await agent.propose("prod_patch", scale(3)))
+
+
 async def test_a_resource_version_counts_as_a_read(shop, desk):
     def applying(stored, image):
         changed = copy.deepcopy(stored)

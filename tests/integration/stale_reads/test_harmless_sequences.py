@@ -51,6 +51,8 @@ ROWS = {
 }
 MORE = f"{TEXT}four\n"
 WRITE = ("write", "new\n")
+HEAD = ("read", "read_text_file", {"head": 200})
+LISTED = ("read", "list_directory")
 FILES = {
     "nothing has changed": [READ, WRITE],
     "read again": [READ, ("edit", MORE), READ, WRITE],
@@ -64,6 +66,15 @@ FILES = {
     "own new file": [("edit", None), READ, ("write", MORE), WRITE],
     "the same text": [READ, ("edit", "new\n"), WRITE],
     "masked read": [("edit", "url = postgres://app:Zk29xQ7pLm4v@db/x\n"), READ, WRITE],
+    "all lines from the top": [HEAD, WRITE],
+    "all lines, without a last line feed": [("edit", "a\nb"), HEAD, WRITE],
+    "all lines from the end": [("edit", "a\r\nb\n"), ("read", "read_text_file", {"tail": 200}), WRITE],
+    "as many lines as asked for": [("edit", MORE), ("read", "read_text_file", {"head": 3}), WRITE],
+    "own edit after all lines": [HEAD, ("write", "1", "one"), WRITE],
+    "listed": [LISTED, ("read", "list_directory_with_sizes"), ("read", "directory_tree"), ("edit", MORE), WRITE],
+    "own new file after a listing": [("edit", None), LISTED, ("write", MORE), ("write", "1", "one"), WRITE],
+    "read after a listing": [("edit", None), LISTED, ("edit", MORE), READ, WRITE],
+    "own move after a listing": [("edit", None), LISTED, ("move", 39), WRITE],
     "line ends": [("edit", "\ufeffa\r\nb\r\n"), READ, WRITE],
 }
 BODY = ("write", {"body": "New"})

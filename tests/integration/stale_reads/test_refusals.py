@@ -57,6 +57,17 @@ FILES = {
     "among several": [("read", "read_multiple_files"), ("edit", MORE), WRITE],
     "the older tool": [("read", "read_file"), ("edit", MORE), WRITE],
     "behind a partial read": [READ, ("edit", MORE), ("read", "read_text_file", {"head": 1}), WRITE],
+    "all lines from the top": [("read", "read_text_file", {"head": 200}), ("edit", MORE), WRITE],
+    "all lines from the end": [("read", "read_text_file", {"tail": 200}), ("edit", MORE), WRITE],
+    "created after a listing": [("edit", None), ("read", "list_directory"), ("edit", MORE), WRITE],
+    "created after a listing with sizes": [
+        ("edit", None),
+        ("read", "list_directory_with_sizes"),
+        ("edit", MORE),
+        WRITE,
+    ],
+    "created after a tree": [("edit", None), ("read", "directory_tree"), ("edit", MORE), WRITE],
+    "created after a look at its path": [("edit", None), ("read", "get_file_info"), ("edit", MORE), WRITE],
     "created": [("edit", None), READ, ("edit", MORE), WRITE],
     "deleted": [READ, ("edit", None), WRITE],
     "an own edit on top": [READ, ("edit", MORE), ("write", "1", "one"), WRITE],
@@ -123,6 +134,19 @@ async def test_paired_objects(desk, tmp_path):
         assert WARNING in await system.agent.page(await system.write(20, {}, "delete_issue"))
         await system.play(21, [READ, BODY, ("write", {"body": "Bye"}, "add_comment")])
         assert WARNING not in str(await system.write(21, {}, "delete_issue"))
+
+
+async def test_a_call_for_a_whole_object_gets_a_note_that_stops_no_rule(desk, tmp_path):
+    whole = ("write", {"note": "archive"})
+    async with issues(desk, tmp_path / "tracker") as system:
+        done = await system.play(1, [READ, THEIRS, whole])
+        assert (done["state"], done["approval"]["rule"], WARNING in done["warnings"][0]) == ("SUCCESS", "all", True)
+        for number, steps in enumerate(([READ], [THEIRS], [READ, BODY], [READ, THEIRS, READ]), start=2):
+            assert WARNING not in str(await system.play(number, [*steps, whole])), steps
+        await system.play(9, [READ, THEIRS])
+        plan = await system.agent.plan(*(call("bugs_update_issue", issue_number=each, note="x") for each in (8, 9)))
+        assert WARNING in await system.agent.page(plan)
+        assert (await system.agent.approve(plan))["state"] == "SUCCESS"
 
 
 async def test_a_person_decides_on_the_deletion_of_a_changed_row(desk, lite):

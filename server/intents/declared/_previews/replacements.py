@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import posixpath
-import unicodedata
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -19,9 +18,9 @@ from execution.core.events import canonical
 from execution.text._text_pairs import texts_in
 from execution.views.titles import shorten_title
 from server.intents.declared._fields.steady import steady
-from server.intents.declared._objects.filesystem import WHOLE_FILE_READS, files_in_read
 from server.intents.declared._objects.watch import DeclaredWatch, comparable, object_name
 from server.intents.declared._previews.earlier_reads import responses_of
+from server.intents.declared._previews.file_reads import FILE_READS, responses_for_file
 from server.intents.declared._previews.planned_reads import planned_objects, with_other_object
 from server.intents.declared.encoding import build_request
 from server.intents.declared.expressions import BadValue, Scope, render_templates
@@ -125,7 +124,7 @@ class CurrentValue:
     def _may_show_value(self, call: CallTable) -> bool:
         if self.table.then or self.table.instead:  # the value comes from further reads
             return False
-        return call.tool == self.table.tool or bool(self.table.inspector and call.tool in WHOLE_FILE_READS)
+        return call.tool == self.table.tool or bool(self.table.inspector and call.tool in FILE_READS)
 
     def _shown_by(self, read: AgentRead) -> dict[ReplacedValue, Any]:
         shown = [comparable(self.table, each) for each in self._values_in(read)]
@@ -135,7 +134,9 @@ class CurrentValue:
             # A JSON response is kept without its layout.
             document = parse_json(self._present) if isinstance(self._present, str) else None
             is_reworded = document is not None and document in (read.result.get("body"), read.result.get("structured"))
-            return {self._values[0]: self._present if is_reworded or self._present in shown else shown[0]}
+            return {
+                self._values[0]: self._present if is_reworded or self._present in shown else ReplacedValue.one_of(shown)
+            }
         found = {}
         for value in self._values:
             fields = [steady(each.get(value.field), depth=1) if isinstance(each, dict) else None for each in shown]
@@ -153,11 +154,8 @@ class CurrentValue:
         """Return what the preview's own read would have got at that time, if this read tells."""
         declaration = self.reads[read.tool]
         call = declaration.checks[0]
-        if self.table.inspector and call.tool in WHOLE_FILE_READS:
-            if _normal_path(self._object).rpartition("/")[2] not in _normal_path(str(read.arguments)):
-                return []
-            files = files_in_read(read.arguments, responses_of(read.result)[0])
-            return [each for path, each in files.items() if _normal_path(path) == _normal_path(self._object)]
+        if self.table.inspector and call.tool in FILE_READS:
+            return responses_for_file(call.tool, read, self._object, self._present)
         scope = {"args": read.arguments, "place": self.ctx.place, **settings_scope(declaration, self.ctx.settings)}
         return responses_of(read.result) if _request_text(declaration, call, scope) == self._request else []
 
@@ -186,7 +184,3 @@ def _request_text(declaration: Declaration, call: CallTable, scope: Scope) -> st
     except BadValue:
         return None
     return canonical([request.method, request.target, request.body.hex()])
-
-
-def _normal_path(path: str) -> str:
-    return unicodedata.normalize("NFC", posixpath.normpath(path))
