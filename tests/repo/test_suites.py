@@ -3,6 +3,7 @@
 import re
 import subprocess
 import sys
+from types import SimpleNamespace
 
 import pytest
 
@@ -48,6 +49,22 @@ def test_released_homes_and_kills_run_in_every_turn(pattern):
     tests = [f"{file.relative_to(ROOT)}::test_it[{number}]" for file in ROOT.glob(pattern) for number in range(8)]
     assert tests
     assert not any(omitted_tests(tests, turn) for turn in TURNS)
+
+
+@pytest.mark.parametrize(
+    "file",
+    [
+        "tests/server/approvals/test_risks.py",
+        "tests/editorial/test_draft_states.py",
+        "tests/simulation/sagas/test_sagas.py",
+    ],
+)
+def test_the_tables_and_the_generated_sagas_run_in_every_turn_however_late_it_is(file):
+    names = re.findall(r"def (test_(?:each_state|the_risks|generated)\w+)", text(file))
+    tests = [f"{file}::{name}[{number}]" for name in names for number in range(8)]
+    assert tests
+    assert not any(omitted_tests(tests, turn) for turn in TURNS)
+    assert all(suites.always_runs(SimpleNamespace(nodeid=test, fixturenames=())) for test in tests)
 
 
 @pytest.mark.slow

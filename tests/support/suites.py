@@ -230,14 +230,16 @@ ALL_OF_THE_CASES = (
     "tests/crash/test_killed_while_unwinding.py",
     "tests/e2e/test_agent_programs.py",
     "tests/e2e/test_commands.py",
+    "tests/editorial/test_draft_states.py::test_each_state_with_each_decision",
     "tests/editorial/test_killed_edits.py",
     "tests/editorial/test_killed_steps.py",
     "tests/pipelines/test_killed_pipeline.py",
     "tests/repo/",
     "tests/security/",
+    "tests/server/approvals/test_risks.py",
     "tests/simulation/sagas/test_sagas.py",
 )
-"""Releases, kills, attacks, and cases that share a costly setup. CI always runs them.
+"""Releases, kills, attacks, the tables of risks and drafts, and cases that share a costly setup. CI always runs them.
 
 Elsewhere `--sample` runs a third of the cases.
 """
