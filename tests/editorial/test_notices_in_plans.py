@@ -61,3 +61,18 @@ async def test_each_edit_of_a_plan_has_its_own_notices(chain):
     assert (await chain.run(plan))["state"] == "SUCCESS"
 
     assert await texts_of(chain, await chain.room.propose(**ordinary[1], more_edits=ordinary[2:])) == []
+
+
+async def test_a_plan_with_a_tag_that_cannot_be_created_is_refused_before_anyone_is_asked(chain):
+    chain.base = chain.base.replace("[site.blog]\n", "[site.blog]\ncreate_tags = false\n")
+    await chain.restart()
+    await chain.write("tags", name="Plums")
+    posts = [await chain.post() for _ in range(2)]
+    before = [await chain.stored(post) for post in posts]
+    known = await edit_of(chain, posts[0], tags=["Plums"])
+
+    plan = await chain.room.propose(**known, more_edits=[await edit_of(chain, posts[1], tags=["Plums", "Quinces"])])
+    assert plan["state"] == "FAILED", plan
+    assert 'Tag "Quinces" does not exist' in plan["untrusted"]["messages"][0]["text"]
+    assert chain.sql("SELECT approval_id FROM approvals") == []
+    assert [await chain.stored(post) for post in posts] == before

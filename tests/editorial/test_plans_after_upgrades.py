@@ -1,9 +1,12 @@
 """A waiting plan keeps its text. An older one, whose text would now differ, is not reported as someone's edit."""
 
 import asyncio
+from dataclasses import replace
+
+import pytest
 
 from execution.sagas.publishing._content.content import RenderedContent
-from execution.sagas.publishing._planning import edit_text
+from execution.sagas.publishing._planning import edit_plan, edit_text
 from tests.support.wordpress.editing import Site
 from tests.support.wordpress.structured_data import faq, script
 
@@ -40,6 +43,27 @@ async def test_a_plan_writes_the_text_that_was_approved_whatever_is_rendered_lat
     await site.approve(plan)
     for post in posts:
         assert "<strong>Quince</strong>" in (await site.stored(post))["content"]
+
+
+@pytest.mark.parametrize("notices", ["text_notes", "warnings", "hidden", "site_links"])
+async def test_a_plan_that_was_signed_with_fewer_notices_covers_its_calls(room, monkeypatch, notices):
+    site = Site(room)
+    content = "Plum\u202e jam, and [more](/no-such-page/). <script>1</script>\n\nTODO: [insert name]\n\n张*、李*"
+    posts = [await site.post(content="Old text.") for _ in range(2)]
+    edits = [(await room.query(post=str(each)))["edit"]["arguments"] | {"content": content} for each in posts]
+    frozen_edit, dropped = edit_plan.frozen_edit, []
+
+    def without_notices(plan, params, *more):
+        dropped.extend(getattr(params, notices))
+        return frozen_edit(plan, replace(params, **{notices: ()}), *more)
+
+    with monkeypatch.context() as released:
+        released.setattr(edit_plan, "frozen_edit", without_notices)
+        plan = await room.propose(**edits[0], more_edits=edits[1:])
+    assert dropped
+    await site.approve(plan)
+    for post in posts:
+        assert "Plum" in (await site.stored(post))["content"]
 
 
 async def test_erasing_a_plan_erases_the_text_that_it_kept(room):

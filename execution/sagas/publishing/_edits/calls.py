@@ -257,6 +257,7 @@ EDITS_IN_GROUPS: Final = GroupSupport(
     name_of=_post_name,
     compare=_compare,
     # These follow from the content, which is compared. A plan that was signed with fewer still covers its calls.
-    settled_at_turn=("text_notes", "warnings", "hidden", "site_links"),
+    # The hash includes them, and everything else that it includes is compared too.
+    settled_at_turn=("text_notes", "warnings", "hidden", "site_links", "proposal_hash"),
     is_reproducible=lambda proposal, frozen: _frozen_text(proposal, frozen) is not None,
 )
