@@ -362,6 +362,8 @@ class Operations:
         is_new, root_ids = await self._store.transact(apply_revocation)
         if scope.effect is RevocationEffect.HOLD:
             # A revoked key or tenant signals a compromise. Its sagas only pause, because a rollback also writes.
+            for root_id in root_ids:
+                await self._commit_change(root_id, operator, partial(_hold_if_unapproved, restriction, operator))
             return RevocationResult(fresh=is_new, held=root_ids)
         body = {"code": ErrorCode.REVOKED, "scope": restriction, "by": operator, "reason": reason}
 
@@ -576,6 +578,15 @@ def _roots_stopped_by(conn: Connection, scope: RevocationScope) -> tuple[str, ..
         return root_ids
     roots = (registry.find(conn, root_id) for root_id in root_ids)
     return tuple(root.command_id for root in roots if root and find_signed_undo(conn, root) is None)
+
+
+def _hold_if_unapproved(restriction: str, operator: str, saga: SagaState, draft: UnitOfWork) -> None:
+    """A proposal meets its next fence only after the approval, and until then approvers would be asked for it."""
+    root = saga.root
+    if root.is_terminal or root.ending is not None or root.phase is not Phase.PRE_PIVOT:
+        return
+    if not any(each.state in (ApprovalState.APPROVED, ApprovalState.CONSUMED) for each in saga.approvals):
+        draft.block(Blocker.HELD, {"by": operator, "scopes": [restriction]})
 
 
 def _check_reason(reason: str) -> None:

@@ -459,7 +459,10 @@ async def _read_authority(env: WorkerContext, saga: SagaState, now_ms: int) -> t
         # An operator's authorization replaces the grant and overrides a revocation, but not a freeze.
         is_frozen = any(scope.startswith(FREEZING) for scope in restricted)
         return is_frozen, False
-    is_held = any(scope.startswith(HOLDING) for scope in restricted)
+    # A revocation holds a proposal before any fence has refused it. The fence verifies the authorization later.
+    has_authorization = any(act.used_by is None for act in authorizations.acts)
+    is_released = has_authorization and not any(map(_was_refused_at_fence, saga.members))
+    is_held = any(scope.startswith(FREEZING if is_released else HOLDING) for scope in restricted)
     return is_held, has_lapsed
 
 
@@ -513,9 +516,13 @@ def _due_times(env: WorkerContext, saga: SagaState, now_ms: int) -> Iterator[int
 
 def _is_reauthorized(env: WorkerContext, saga: SagaState, row: Command, authorizations: SignedAuthorizations) -> bool:
     """Whether the step was refused at its fence and an operator has since authorized it."""
-    if row.state is not State.QUEUED or row.next_retry_at_ms is None:
+    if not _was_refused_at_fence(row):
         return False
     return authorization_for(env, saga.root, row, authorizations, request_digests(saga, row)) is not None
+
+
+def _was_refused_at_fence(row: Command) -> bool:
+    return row.state is State.QUEUED and row.next_retry_at_ms is not None
 
 
 def _load_blockers(

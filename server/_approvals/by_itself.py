@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from execution.core._calls.risk_kinds import Lists, Risk, RiskKind, withheld_from
+from execution.core.states import Blocker
 from execution.policy.approvers import approvers_needed
 from server._approvals.call_summary import summarize_call
 from server._approvals.plan_screen import PlanApprovalScreen
@@ -59,6 +60,8 @@ def _what_list_would_hide(candidate: Candidate, listing: Lists) -> str:
     if isinstance(shown, PlanApprovalScreen):
         count = len(shown.group.calls)
         return f"A plan of {count} call{'s' * (count != 1)}."
+    if Blocker.HELD in shown.saga.root.blocked_by:
+        return "It is on hold."
     if shown.high_risk:
         return "It is high-risk."
     if shown.kept_run_time_ms is not None:

@@ -62,6 +62,28 @@ async def test_compromise_revocation_blocks_even_compensation(world: World, kind
     assert world.passage.sent == [CREATE, STAGE, CANCEL, TRASH]
 
 
+@pytest.mark.parametrize("release", ["reinstate", "reauthorize"])
+@pytest.mark.parametrize("kind", COMPROMISED)
+async def test_a_held_proposal_asks_for_its_approval_only_once_it_is_released(world, kind, release):
+    command_id = await world.until_approval()
+    await world.reauthorize(command_id)  # its signer did not know of the revocation
+    await revoke(world, kind)
+    for _ in range(3):
+        assert (await world.view(command_id)).state == "HELD"
+        world.clock.move_on(10.0)
+        await world.turn(command_id)
+
+    if release == "reinstate":
+        await world.lift(authority.revocation_key(scope(kind)))
+    else:
+        await world.reauthorize(command_id)
+    await world.turn(command_id)
+    assert (await world.view(command_id)).state == "AWAITING_APPROVAL"
+    await world.approve(command_id)
+    assert (await world.settle(command_id)).state == "SUCCESS"
+    assert len(world.reality().live) == 1
+
+
 async def test_revocation_after_the_pivot_is_reported_and_allows_finish_only_steps(world: World) -> None:
     """`test_authority.py` tries each kind of revocation at this fence."""
     kind = RevocationKind.TOKEN
