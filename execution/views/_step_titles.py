@@ -8,6 +8,7 @@ from execution.core.follow_up import step_link_of
 from execution.core.states import CommandKind
 from execution.store._commands import registry
 from execution.store.connection import Connection
+from execution.text._phrases import added_step_label
 from execution.views.titles import command_title, quoted_title, shorten_title
 
 
@@ -17,7 +18,7 @@ def added_step_title(conn: Connection, saga: SagaState) -> str:
     if link is None or registry.find(conn, link.command_id) is None:
         return command_title(saga)
     article = registry.load_saga(conn, link.command_id)
-    return f"{command_title(article)}: step {link.name}"
+    return f"{command_title(article)}: step {added_step_label(link.name)}"
 
 
 def reviewed_title(conn: Connection, saga: SagaState) -> str:

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from execution.core._plans.groups import calls_of_steps, is_group, listed_calls, progress_of, shown_request
 from execution.core.command import SagaState, parse_params
+from execution.core.follow_up import ADDED_STEPS
 from execution.core.windows import FreezeWindow, FreezeWindows
 from execution.policy.fence import command_scopes
+from execution.store._commands.groups import load_documents
 
 if TYPE_CHECKING:
     from execution.core.definition import SagaDefinition
     from execution.ports import Ports
+    from execution.store.connection import Connection
     from server.installation import Installation
 
 
@@ -25,6 +28,29 @@ def blocking_scopes(at: Installation, saga: SagaState) -> set[str]:
         for step in definition.steps:
             scopes.update(command_scopes(replace(root, site=site), step.action.system))
     return scopes
+
+
+def added_step_scopes(at: Installation, conn: Connection, saga: SagaState) -> set[str]:
+    """Return the scopes whose freeze stops a step that follows the article, or any edit of the plan."""
+    scopes: set[str] = set()
+    for step in _added_steps(conn, saga):
+        intent = at.catalog.intents.get(step["intent"])
+        for write in intent.definition.steps if intent else ():
+            scopes.update(command_scopes(replace(saga.root, site=step["place"]), write.action.system))
+    return scopes
+
+
+def _added_steps(conn: Connection, saga: SagaState) -> Iterator[Mapping[str, Any]]:
+    """Yield the steps that the approver is shown, and so none that was left out."""
+    if not saga.approvals or ADDED_STEPS not in saga.approvals[-1].subject:
+        return
+    subject = parse_params(saga.approvals[-1].subject)
+    previews = [subject]
+    if is_group(saga.root):
+        digests = [call["preview"] for call in subject["steps"] if call.get(ADDED_STEPS)]
+        previews = [document["preview"] for document in load_documents(conn, digests).values()]
+    for preview in previews:
+        yield from preview.get(ADDED_STEPS, {}).get("steps", ())
 
 
 def freeze_windows(at: Installation, saga: SagaState) -> FreezeWindows:

@@ -30,13 +30,16 @@ def freezes_widest_first(found: Iterable[Restriction]) -> tuple[Restriction, ...
 
 
 async def restrictions_blocking(at: Installation, saga: SagaState) -> tuple[Restriction, ...]:
-    """Return the holds and freezes that block any step of this command."""
-    from server._access.freeze_scopes import blocking_scopes  # a list of commands does not need it
+    """Return the holds and freezes that block any step of this command, or a step that is added to it."""
+    from server._access.freeze_scopes import added_step_scopes, blocking_scopes  # a list does not need them
 
     if saga.root.is_terminal:
         return ()
-    scopes = blocking_scopes(at, saga)
     found = await at.store.read(authority.restrictions)
+    if not found:
+        return ()
+    scopes = blocking_scopes(at, saga)
+    scopes |= await at.store.read(lambda conn: added_step_scopes(at, conn, saga))
     return tuple(each for each in found if each.kind is RestrictionKind.FREEZE and each.scope in scopes)
 
 

@@ -372,6 +372,33 @@ async def test_a_plan_lists_the_steps_of_its_edits_and_sends_them_once_it_has_en
     assert len(chain.engines.announced) == 2
 
 
+async def test_a_steps_command_is_titled_in_words(chain):
+    await chain.restart(chain.copy("wechat_draft", '{ title = "${article.title}" }'))
+    await chain.run(await chain.article("fair"))
+    listed = (await chain.room.remit("ls"))["commands"]
+    titles = [(await chain.room.at.status.view(each["command_id"])).short_title for each in listed]
+    assert sorted(titles) == ['Publish "Fair"', 'Publish "Fair": step WeChat draft']
+
+
+async def test_the_approver_is_told_of_a_freeze_that_will_hold_a_step(chain):
+    await chain.restart(chain.mastodon(), chain.indexnow())
+    reads = [await chain.room.query(post=str(await chain.post())) for _ in range(2)]
+    edits = [read["edit"]["arguments"] | TYPO for read in reads]
+    plan = await chain.room.propose(**edits[0], more_edits=edits[1:])
+    article = await chain.article("fair")
+    skipping = await chain.article("market", skip_steps=["indexnow"])
+    key = chain.home / "operators/olivia.pem"
+    await chain.room.remit(f"freeze on --scope system:indexnow --reason stocktaking --operator-key {key}")
+
+    for proposed, is_told in ((article, True), (plan, True), (skipping, False)):
+        page, terminal = await chain.screens(proposed)
+        news = page.partition('id="news"')[2].partition("</ul>")[0]
+        assert ("stocktaking" in news, "stocktaking" in terminal) == (is_told, is_told)
+    await chain.sign(article)
+    view = await chain.until(article, lambda view: "HELD" in [each.state for each in view.nested_sagas])
+    assert (view.live, chain.engines.announced) == (True, [])
+
+
 async def test_a_step_asks_again_if_its_destination_has_changed(chain):
     await chain.restart(chain.mastodon())
     proposed = await chain.article("fair")
