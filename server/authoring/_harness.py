@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 import traceback
+import warnings
 from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AsyncExitStack
@@ -30,7 +31,7 @@ from execution.core._calls.attachments import unsealed_saga
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.outcomes import LookupResult, WriteOutcome
 from execution.core.request import Prepared
-from execution.core.states import SKIPPED, Blocker, CommandKind, EffectClass, Verdict
+from execution.core.states import NOT_RUN, SKIPPED, Blocker, CommandKind, EffectClass, Verdict
 from execution.engine.observer import Observer
 from execution.engine.orchestrator import run_saga
 from execution.policy import signed_acts
@@ -43,6 +44,7 @@ from execution.store._commands.registry import load_saga
 from execution.store.incarnation import establish_identity
 from execution.store.opening import open_store
 from execution.views.status import StatusReader
+from execution.views.summary import shown_state
 from execution.worker import Worker
 from server.intents.ports import StoredArtifacts
 from server.machine import SystemClock, SystemJitter, UlidGenerator
@@ -66,6 +68,7 @@ class Outcome:
         steps: The state of each step and compensation, by name. It is SKIPPED if `run_if` returned False.
         results: Their results.
         reviews: The kinds of the open reviews.
+        not_run: The steps that never started because the command ended first. They are FAILED in `steps`.
     """
 
     command_id: str
@@ -75,10 +78,13 @@ class Outcome:
     steps: Mapping[str, str]
     results: Mapping[str, Result]
     reviews: tuple[str, ...]
+    not_run: tuple[str, ...] = ()
 
 
 class Harness:
     """One worker, one operator and an in-memory journal. Use it with `async with`.
+
+    At the end of that block, it warns of injected faults that never fired.
 
     Args:
         intent: The intent to test.
@@ -125,6 +131,9 @@ class Harness:
 
     async def __aexit__(self, *error: object) -> None:
         await self._stack.aclose()
+        unfired = ", ".join(f'"{step}"' for step, faults in self._faults.pending.items() if faults)
+        if unfired and not any(error):
+            warnings.warn(f"An injected fault never fired, because no request was left for {unfired}.", stacklevel=2)
 
     @property
     def tracebacks(self) -> Mapping[str, str]:
@@ -170,6 +179,10 @@ class Harness:
     def crash_after(self, step: str) -> None:
         """Crash the worker after the step's next request, before it records the response."""
         self._queue_fault_for_step(step, InjectedFault.KILL_AFTER)
+
+    def clear_faults(self) -> None:
+        """Drop the injected faults that have not fired, if your test expects some."""
+        self._faults.pending.clear()
 
     async def run(self, /, **arguments: Any) -> Outcome:
         """Propose, approve, and run until the command ends or needs an operator."""
@@ -284,6 +297,7 @@ def _outcome_of_saga(saga: SagaState) -> Outcome:
         steps={name: _state_of_step(row) for name, row in rows.items()},
         results={name: Result.of(parse_receipt(row.receipt)) for name, row in rows.items() if row.receipt},
         reviews=tuple(review.kind.value for review in reviews),
+        not_run=tuple(name for name, row in rows.items() if shown_state(root, row) == NOT_RUN),
     )
 
 

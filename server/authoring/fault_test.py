@@ -147,6 +147,7 @@ class FaultTest:
                 harness, probe, scenario, await _start_command(harness, arguments)
             )
             await _final_lookups(probe)
+            harness.clear_faults()  # the report names a step that was not reached
             codes = [row.error_code for row in (await harness.saga(outcome.command_id)).members if row.error_code]
         after = await asyncio.to_thread(self.fixtures.counts, arguments)
         twice, writes = scenario.target if scenario.fault is InjectedFault.SENT_TWICE else None, probe.writes.values()

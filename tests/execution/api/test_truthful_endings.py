@@ -261,3 +261,19 @@ async def test_the_log_has_the_line_that_raised_and_only_the_harness_has_the_mes
     assert "KeyError: 'price for " in shown
     assert "s3cret-t0ken" not in shown
     assert shown in capsys.readouterr().err
+
+
+async def test_the_harness_names_the_steps_that_never_ran():
+    async with Harness(order(RECORD, DECLINED, remit.Step("notice", write)), client=[]) as harness:
+        outcome = await harness.run()
+    assert (outcome.state, outcome.not_run) == ("COMPENSATED", ("notice",))
+    assert outcome.steps == {"record": "SUCCESS", "pay": "FAILED", "notice": "FAILED", "undo_record": "SUCCESS"}
+
+
+async def test_the_harness_warns_of_a_fault_that_never_fired():
+    with pytest.warns(UserWarning, match='never fired.*"undo_record"') as warned:  # noqa: PT031 (it warns on exit)
+        async with Harness(order(RECORD, remit.Step("pay", write)), client=[]) as harness:
+            harness.lose_response("record")
+            harness.crash_after("undo_record")
+            assert (await harness.run()).state == "SUCCESS"
+    assert [(each.filename, '"record"' in str(each.message)) for each in warned] == [(__file__, False)]

@@ -77,6 +77,7 @@ class _Run:
                 require("the audit finds nothing in a clean run", is_kept or not findings, findings)
             if view.state == "SUCCESS":
                 await self._undo()
+            harness.clear_faults()
 
     async def _undo(self):
         before = len(self.system.requests)
