@@ -51,6 +51,7 @@ def approve_all(home, receiver, proposed):
     return [re.search(success, receiver.output)[1] for success in successes]
 
 
+@pytest.mark.behaviour("readme.pipeline")
 def test_a_bot_publishes_its_articles_and_refreshes_one(terminal, wordpress):
     blocks = printed("daily-articles.md", "https://blog.example.org", wordpress.url)
     (init,), (add_bot, up), (_install, load, receive), (publish,), (refresh,) = blocks

@@ -164,6 +164,7 @@ def check_that_an_update_names_its_notes(root, installed, monkeypatch):
     assert f"`sudo {installed['admin']} upgrade --check --from 0.9.0`" in updated.stderr
 
 
+@pytest.mark.behaviour("readme.isolation")
 async def test_the_agents_account_can_only_read_and_propose_until_the_service_is_removed(person, monkeypatch):
     upstream, client = await asyncio.to_thread(move_in, person)
     root = Desk(person.root / "anna/remit-home")

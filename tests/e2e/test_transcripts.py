@@ -14,6 +14,7 @@ from tests.e2e.world import Home
 from tests.support.desk import Desk
 
 
+@pytest.mark.behaviour("readme.transcript")
 def test_the_readme_transcript_publishes_only_the_article_of_its_token(terminal):
     replay, home = Replay(terminal), Home(terminal.folder / "remit-home")
     replay.run("remit init")

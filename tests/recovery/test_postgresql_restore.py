@@ -98,6 +98,7 @@ async def test_a_planned_move_to_another_cluster_is_confirmed(pg, hosts, postgre
     assert (view.state, len(view.reviews), hosts.sent()) == ("SUCCESS", 0, (1, 1))
 
 
+@pytest.mark.behaviour("failover.synchronous")
 async def test_vacuum_restart_and_synchronous_failover_need_no_operator(pg, hosts, monkeypatch):
     await hosts.install(url_of(pg))
     a = await hosts.start("a")

@@ -82,6 +82,7 @@ def test_every_simulated_intent_schedule_ends_in_a_consistent_state(world):
     assert {"SUCCESS", "COMPENSATED"} <= {ending.split()[0] for ending in report.endings}
 
 
+@pytest.mark.behaviour("calls.in-order")
 def test_simulated_calls_of_a_wrapped_server_keep_their_order():
     report = run_all_schedules(sampled(6, full=12), world="wrapped", intents=WORLDS)
     assert report.failed == []
@@ -89,6 +90,7 @@ def test_simulated_calls_of_a_wrapped_server_keep_their_order():
     assert {"SUCCESS", "FAILED"} <= {ending.split()[0] for ending in report.endings}
 
 
+@pytest.mark.behaviour("plan.signed-calls")
 def test_simulated_plans_run_once_and_are_rolled_back_and_undone():
     report = run_all_schedules(sampled(9, full=18), world="plans", intents=WORLDS)
     assert report.failed == []
@@ -119,6 +121,7 @@ def test_a_lost_step_with_a_lookup_is_cancelled_after_a_withdrawal(seed):
     assert AddedStepWorld.schedule(SimulationDatabase(), seed).run().violations == ()
 
 
+@pytest.mark.behaviour("outcomes.heard")
 def test_a_simulated_webhook_hears_every_outcome():
     report = run_all_schedules(sampled(4, full=100), world="outcomes", intents=WORLDS)
     assert report.failed == []
@@ -151,6 +154,7 @@ def test_the_database_connector_tells_the_truth_and_repeats_nothing(world, law):
     assert {"SUCCESS", "FAILED"} <= {ending.split()[0] for ending in report.endings}
 
 
+@pytest.mark.behaviour("request.once")
 def test_each_request_has_one_effect_however_it_is_retried():
     report = run_all_schedules(sampled(6, full=60), world="database-requests", intents=WORLDS)
     assert report.failed == []
@@ -158,6 +162,7 @@ def test_each_request_has_one_effect_however_it_is_retried():
     assert {"SUCCESS", "FAILED"} <= {ending.split()[0] for ending in report.endings}
 
 
+@pytest.mark.behaviour("rows.take-turns")
 def test_tickets_for_one_row_take_turns_and_lose_nothing():
     report = run_all_schedules(sampled(4, full=100), world="database-turns", intents=WORLDS)
     assert report.failed == []
@@ -165,6 +170,7 @@ def test_tickets_for_one_row_take_turns_and_lose_nothing():
     assert min(report.kills, *(report.checked[each] for each in laws)) > 0
 
 
+@pytest.mark.behaviour("reads.hold")
 def test_workers_that_read_and_then_write_lose_no_update():
     report = run_all_schedules(sampled(4, full=100), world="database-reads", intents=WORLDS)
     assert report.failed == []
@@ -172,6 +178,7 @@ def test_workers_that_read_and_then_write_lose_no_update():
     assert {"SUCCESS", "FAILED"} <= {ending.split()[0] for ending in report.endings}
 
 
+@pytest.mark.behaviour("readme.bad-night")
 def test_the_undo_of_a_revoked_agents_work_loses_no_edit_and_repeats_nothing():
     report = run_all_schedules(sampled(3, full=100), world="agent-undo", intents=WORLDS)
     assert report.failed == []

@@ -66,6 +66,7 @@ def unknowable(error):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("error", [error for error in OUTAGE_ERRORS if error != "http_502"])
+@pytest.mark.behaviour("outage.heals")
 def test_an_outage_at_each_step_ends_in_success_with_one_effect(error):
     """The next test covers HTTP 502."""
     steps, _ = undisturbed(ApprovalBehaviour.APPROVE)

@@ -686,8 +686,8 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
             source="docs/explanations/security.md#dependencies; threat.48",
         ),
         "readme.front": Behaviour(
-            sentence="Behind the front that the README shows an agent elsewhere reaches the gateway over TLS.",
-            source="README.md",
+            sentence="Behind the front that the manual shows an agent elsewhere reaches the gateway over TLS.",
+            source="docs/guides/several-machines.md#only-the-gateway",
         ),
         "answers.honest": Behaviour(
             sentence="No answer to an agent reads as published when it is not, or as failed when something exists.",
@@ -696,6 +696,90 @@ BEHAVIOURS: Final[Mapping[str, Behaviour]] = MappingProxyType(
         "readme.commands": Behaviour(
             sentence="Every command of the README does what it says.",
             source="README.md",
+        ),
+        "readme.transcript": Behaviour(
+            sentence="The README's transcript publishes its article, and only after the approval.",
+            source="README.md",
+        ),
+        "readme.pipeline": Behaviour(
+            sentence="A bot's approved articles are published and checked, and its webhook gets their URLs.",
+            source="README.md#publish-articles-from-a-pipeline",
+        ),
+        "readme.database": Behaviour(
+            sentence="An approved change of rows runs and is undone, and the owner's password is not kept.",
+            source="README.md#change-a-database-from-a-chat",
+        ),
+        "readme.bad-night": Behaviour(
+            sentence="One approval undoes an agent's work, and its page first lists what stays.",
+            source="README.md#undo-a-bad-night",
+        ),
+        "readme.no-undo": Behaviour(
+            sentence="A change of rows without a key, or of what Kubernetes cannot restore, says that it has no undo.",
+            source="README.md#what-each-system-gets",
+        ),
+        "readme.isolation": Behaviour(
+            sentence="Under an isolated service, the agent's account can only read and propose.",
+            source="README.md#limits",
+        ),
+        "readme.undo-period": Behaviour(
+            sentence="An undo is possible for 30 days.",
+            source="README.md#limits",
+        ),
+        "readme.no-schema-changes": Behaviour(
+            sentence="A statement that changes the schema is refused.",
+            source="README.md#limits",
+        ),
+        "request.once": Behaviour(
+            sentence="A request ID has one effect, however it is retried.",
+            source="docs/explanations/guarantees.md#outcomes",
+        ),
+        "calls.in-order": Behaviour(
+            sentence="An agent's calls of a wrapped server run one at a time and in order.",
+            source="docs/explanations/guarantees.md#order-plans-and-undo",
+        ),
+        "rows.take-turns": Behaviour(
+            sentence="Changes to the same rows take turns.",
+            source="docs/explanations/guarantees.md#order-plans-and-undo",
+        ),
+        "plan.signed-calls": Behaviour(
+            sentence="A plan's signed calls take effect once each and in order, and are undone in reverse.",
+            source="docs/explanations/guarantees.md#order-plans-and-undo",
+        ),
+        "plan.partly-done": Behaviour(
+            sentence="A plan that fails after its point of no return, or whose undo is refused, is not rolled back.",
+            source="docs/explanations/guarantees.md#order-plans-and-undo",
+        ),
+        "undo.keeps-changes": Behaviour(
+            sentence="An undo overwrites no later change, and warns where it cannot tell.",
+            source="docs/explanations/guarantees.md#order-plans-and-undo",
+        ),
+        "mail.resent-by-ruling": Behaviour(
+            sentence="A lost email is sent again once an operator rules that it did not arrive.",
+            source="docs/explanations/guarantees.md#lost-responses-and-late-effects",
+        ),
+        "outage.heals": Behaviour(
+            sentence="After an outage, a command finishes with one effect and without an operator.",
+            source="docs/explanations/guarantees.md#crashes-outages-and-upgrades",
+        ),
+        "outcomes.heard": Behaviour(
+            sentence="An agent's webhook hears how each proposal ended.",
+            source="docs/explanations/guarantees.md#crashes-outages-and-upgrades",
+        ),
+        "failover.synchronous": Behaviour(
+            sentence="A failover to a synchronous standby loses no command.",
+            source="docs/explanations/guarantees.md#the-five-that-matter-most",
+        ),
+        "tenants.apart": Behaviour(
+            sentence="Tenants neither share commands nor wait for each other.",
+            source="docs/explanations/guarantees.md#authorization-and-the-record",
+        ),
+        "reads.hold": Behaviour(
+            sentence="A write does not replace a value that changed since a read which Remit can trace.",
+            source="docs/explanations/guarantees.md#limits",
+        ),
+        "key.lifetime": Behaviour(
+            sentence="A request is resent only while its idempotency key is trusted.",
+            source="docs/explanations/guarantees.md#limits",
         ),
     }
 )

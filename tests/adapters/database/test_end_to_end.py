@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from tests.adapters.database.beds import OWNER_PASSWORD
 from tests.adapters.database.laptop import Laptop, call, reach
 
@@ -14,6 +16,7 @@ INSERT INTO message SELECT n, 1 + n / 13, 'text ' || n FROM generate_series(1, 1
 ALL_ROWS = "SELECT t::text FROM ticket t UNION ALL SELECT m::text FROM message m ORDER BY 1"
 
 
+@pytest.mark.behaviour("readme.database")
 async def test_an_agent_deletes_rows_after_approval_and_undoes_it(pg, postgres_url, tmp_path):
     pg.sql(SUPPORT)
     before = pg.sql(ALL_ROWS)

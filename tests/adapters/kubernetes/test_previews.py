@@ -3,6 +3,8 @@
 import json
 from dataclasses import replace
 
+import pytest
+
 from adapters._kubernetes.objects.fields import ALLOCATED
 from tests.adapters.kubernetes.shop import (
     TOOLS,
@@ -213,6 +215,7 @@ async def test_finalizers_are_named_and_their_removal_is_a_deletion(tools, shop)
     assert await TOOLS["patch"].lookup(call) is not None
 
 
+@pytest.mark.behaviour("readme.no-undo")
 async def test_what_cannot_be_undone_says_so(tools, shop):
     shop.create(config_map(a="1"))
     shop.create(config_map("large", a="x" * 600_000))

@@ -11,6 +11,8 @@ import re
 import sqlite3
 from typing import get_args, get_type_hints
 
+import pytest
+
 from server.cli._setup.demo import demo
 from tests.adapters.database.beds import OWNER_PASSWORD, MysqlBed, PostgresqlBed
 from tests.adapters.database.conftest import mysql_servers
@@ -37,6 +39,7 @@ OTHER_WRAPS = (
 )
 
 
+@pytest.mark.behaviour("readme.commands")
 async def test_every_way_in_gives_the_client_its_tools(cluster, postgres, mysql_servers, tmp_path):
     shown = (block.splitlines() for language, block in blocks("README.md") if language == "sh")
     targets, publishing, (wrap_postgresql, up), (wrap_client, plain_up), undoing = shown

@@ -289,6 +289,7 @@ async def test_versions_that_are_not_above_what_is_live_or_pending_are_refused(w
 
 @pytest.mark.behaviour("threat.6")
 @pytest.mark.behaviour("threat.18")
+@pytest.mark.behaviour("tenants.apart")
 async def test_same_article_in_different_tenants_creates_independent_commands(world: World) -> None:
     ours = await world.accepted()
     theirs = await world.accepted(proposal(site="shop"), replace(PROPOSER, tenant="other"))

@@ -129,6 +129,7 @@ async def test_the_audit_finds_work_that_failed_after_it_had_succeeded():
     ("options", "hours", "requests"),
     [({}, 22, 2), ({}, 23.5, 1), ({}, 26, 1), ({"key_lifetime_s": 600}, 1, 1), ({"key_lifetime_s": math.inf}, 23.5, 2)],
 )
+@pytest.mark.behaviour("key.lifetime")
 async def test_request_is_resent_only_within_the_idempotency_key_lifetime(options, hours, requests):
     sent = []
 

@@ -21,6 +21,7 @@ SLOTS, MANY = 64, 200
 RULES = ThrottleRules(concurrent=4, waiting=8, silent=1_000)
 
 
+@pytest.mark.behaviour("tenants.apart")
 async def test_one_command_of_a_tenant_does_not_wait_for_the_backlog_of_another(tmp_path: Path) -> None:
     cms = system("cms", answers=True)
     async with stage(tmp_path, cms.intent(), slots=4, rules=RULES) as at:

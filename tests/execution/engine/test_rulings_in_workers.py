@@ -54,6 +54,7 @@ async def test_lost_email_ruled_present_completes_the_saga_without_a_resend(worl
     assert (ruled["before"], ruled["after"], ruled["saga"]) == ("NEEDS_REVIEW", "SUCCESS", "RUNNING")
 
 
+@pytest.mark.behaviour("mail.resent-by-ruling")
 async def test_a_lost_mail_ruled_absent_is_sent_once_more_after_quiescence(world: World) -> None:
     command_id = await lost_mail(world, FaultKind.DROP_BEFORE)
     assert len(world.reality().messages) == 0

@@ -139,6 +139,7 @@ async def test_rounds_of_three_leave_the_same_data_and_list_as_one_round(tmp_pat
     assert await undo_random_night(tmp_path / "rounds", seed) == at_once
 
 
+@pytest.mark.behaviour("undo.keeps-changes")
 async def test_the_page_warns_if_a_large_change_that_stays_may_hide_an_edit(desk, lite):
     create_invoices(lite, count=600)
     await wrapped(desk, lite)

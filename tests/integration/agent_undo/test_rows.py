@@ -49,6 +49,7 @@ async def bot(desk, lite):
         yield agent
 
 
+@pytest.mark.behaviour("readme.bad-night")
 async def test_the_page_has_what_stays_then_totals_then_one_diff_for_each_row(bot, lite):
     for price in range(11, 16):
         await bot.sql(set_price(1, price))

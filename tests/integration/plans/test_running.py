@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from tests.integration.plans.conftest import call, items, planning
 from tests.support.administration import issue
 
@@ -32,6 +34,7 @@ async def test_a_plan_says_that_nothing_has_run_while_it_is_previewed(shelf):
     assert ("not completed" in said, "working on it" in said) == (False, False)
 
 
+@pytest.mark.behaviour("plan.partly-done")
 async def test_a_failure_after_the_point_of_no_return_undoes_nothing(shelf):
     shelf.fault("reject-add-c")
     async with planning(shelf.desk) as agent:
@@ -44,6 +47,7 @@ async def test_a_failure_after_the_point_of_no_return_undoes_nothing(shelf):
     assert shelf.effects() == ["add a", "send m", "add b"]
 
 
+@pytest.mark.behaviour("plan.partly-done")
 async def test_a_refused_undo_stops_the_rollback_with_a_review(shelf):
     shelf.fault("reject-add-d")
     shelf.fault("reject-remove-b")

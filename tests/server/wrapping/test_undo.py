@@ -77,6 +77,7 @@ async def test_a_new_conversation_finds_its_change_undoes_it_once_and_is_told_so
         assert (await undo(stranger, done))["code"] == "command_not_found"
 
 
+@pytest.mark.behaviour("undo.keeps-changes")
 async def test_an_undo_never_overwrites_a_later_change(desk, notes):
     (file := notes / "a.md").write_text("old")
     async with serving(desk) as agent:
@@ -133,6 +134,7 @@ async def test_what_cannot_be_restored_is_refused_and_large_files_and_folders_mo
         assert ((await undo(agent, done))["state"], contents(notes)) == ("SUCCESS", start)
 
 
+@pytest.mark.behaviour("readme.undo-period")
 async def test_saved_values_expire_and_are_erased_with_their_command(desk, notes):
     (first := notes / "a.md").write_text("first\n" + "filler\n" * 20 + "far from the edit")
     (second := notes / "b.md").write_text("a private line")

@@ -53,6 +53,7 @@ async def test_a_check_on_a_column_with_a_collation_is_left_to_sqlite(lite):
 
 
 @on_all_databases
+@pytest.mark.behaviour("readme.no-schema-changes")
 async def test_refused_statements_say_what_to_do_instead(db):
     writer = Writer(db, "CREATE TABLE job (id integer PRIMARY KEY, state text)")
     for sql, part in {

@@ -234,6 +234,7 @@ async def test_cycles_deferred_keys_and_shifted_unique_values_are_restored(db):
 
 
 @on_all_databases
+@pytest.mark.behaviour("readme.no-undo")
 async def test_rows_without_a_key_are_shown_but_cannot_be_undone(db):
     writer = Writer(db, "CREATE TABLE log (a integer, b text); INSERT INTO log VALUES (1, 'x'), (1, 'x'), (2, NULL)")
     updated = await writer.run(("UPDATE log SET b = 'y' WHERE a = 1", 2))
