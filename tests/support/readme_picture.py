@@ -22,6 +22,7 @@ from tests.support.browser import browser
 from tests.support.console.browsing import Threaded, browsing
 from tests.support.desk import Desk
 from tests.support.pictures import data_url, png_of_rows
+from tests.support.wordpress.correcting import report_worker
 from tests.testbeds.postgres_cluster import private_postgres
 from tests.testbeds.shared_server import shared_server
 
@@ -66,6 +67,7 @@ async def take_article(folder, images):
     await sandbox.start()
     try:
         async with newsroom(folder, sandbox.url, "editor1", "sandbox-editor1") as room:
+            await report_worker(room)
             await room.token("--site blog", agent="ann.bot.nightly")
             proposed = await room.propose(
                 site="blog",
