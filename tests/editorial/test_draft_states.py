@@ -17,7 +17,6 @@ from tests.editorial.steps import swap
 from tests.server.console.visitor import Visitor, forms, text
 from tests.support.console.signing import selection
 from tests.support.pictures import data_url, png
-from tests.support.sampling import sampled
 from tests.support.wordpress.correcting import report_worker
 from tests.support.wordpress.editing import Site
 
@@ -238,7 +237,7 @@ async def test_each_state_with_each_decision(room, kind, decision, monkeypatch):
 @pytest.mark.services
 @pytest.mark.parametrize(("kind", "decision"), TABLE)
 async def test_each_state_with_each_decision_in_wordpress(real_room, wordpress, kind, decision, monkeypatch):
-    states = sampled(["autosaved"], full=list(HEADINGS))
+    states = list(HEADINGS)
     public = await check_table(real_room, kind, decision, states, monkeypatch, wordpress)
     assert public == expected_public(decision, states)
 
