@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from adapters.wordpress import _site
+from execution.api._undo.requests import undo_request
 from server.console.app import console_app
 from tests.e2e.real import fresh_name
 from tests.editorial.steps import applied, approve, edit, new_article, stored
@@ -127,6 +128,25 @@ async def test_erasing_the_earlier_text_erases_its_saved_copy_and_the_undo_gives
     assert Site(room).sql("SELECT size FROM artifacts WHERE instr(CAST(content AS TEXT), 'Boil the plums')") == []
     refused = await room.propose(undo=command)
     assert (refused["code"], "revisions" in refused["fix"]) == ("not_undoable", True)
+
+
+async def test_an_edit_can_be_undone_after_30_days_and_after_its_archive_is_restored(room):
+    site = Site(room)
+    post = await site.post()
+    before = await site.stored(post)
+    _, done = await applied(room, await edit(room, post, title="Pears"))
+    command = done["command_id"]
+    in_40_days = room.at.clock.now_ms() + 40 * 86_400_000
+    assert (await room.at.store.read(lambda conn: undo_request(conn, room.at.catalog, command, in_40_days))).calls
+
+    _, later = await applied(room, await edit(room, post, title="Quinces"))  # a post's latest change is never archived
+    await applied(room, await room.propose(undo=later["command_id"]))
+    assert (await room.remit("archive --older-than 0s"))["commands"] == 2
+    refused = await room.propose(undo=command)
+    assert (refused["code"], "remit archive restore" in refused["fix"]) == ("not_undoable", True)
+    await room.remit(f"archive restore {command}")
+    await applied(room, await room.propose(undo=command))
+    assert await site.stored(post) == before
 
 
 @pytest.mark.parametrize("by", ["agent", "operator"])

@@ -37,7 +37,10 @@ _RESTORE: Final = "restore"
 """The member of an undo's base with the `post` to go back to, the `stamps` to expect, and how fields are `shown`."""
 _BY_NAME: Final = (*TEXTS, "slug", "meta_description")
 """An undo writes any other field by its stored value, such as a list of term IDs."""
-_ERASED: Final = "The text of this change was erased or archived. Restore the post from its revisions."
+_ERASED: Final = (
+    "The text of this change was erased or archived. If it was archived, first run `remit archive restore COMMAND`. "
+    "Otherwise restore the post from its revisions."
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
