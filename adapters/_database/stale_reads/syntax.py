@@ -8,6 +8,7 @@ from functools import cache, lru_cache
 from typing import Any, Final, NamedTuple
 
 from sqlglot import Dialect, exp
+from sqlglot.errors import SqlglotError
 
 from adapters._database.privacy.value_flow import parser_dialect
 from adapters._database.stale_reads.documents import Path
@@ -16,6 +17,8 @@ from adapters._database.statement.text import Lexer, fold
 Node = Any
 """A node of the parser's tree, whose children are not typed."""
 _PARSED_MAX: Final = 512
+_PARSER_ERRORS: Final = (SqlglotError, RecursionError, AttributeError, LookupError, TypeError, ValueError)
+"""The parser raises plain errors for some functions with unexpected arguments."""
 _STEP: Final = re.compile(r'\.(?:([^\s."\[*\\]+)|"([^"\\]*)")|\[(\d+)\]')
 _PLAIN_ELEMENT: Final = re.compile(r'\s*(?:"([^"\\]*)"|([^"\\{}]+?))\s*')
 _FROM_END: Final = re.compile(r"-\d+")
@@ -34,7 +37,7 @@ def parse(sql: str, kind: str) -> Node | None:
     try:
         tokens = Lexer.of(kind)().tokenizer().tokenize(sql)
         trees = _parser_class(kind)(dialect=parser_dialect(kind)).parse(tokens, sql)
-    except Exception:  # noqa: BLE001 (a function with unexpected arguments can raise any error in the parser)
+    except _PARSER_ERRORS:
         return None
     return trees[0] if trees else None
 
