@@ -70,6 +70,8 @@ def schema_accepts(option: _Schema, text: str) -> bool:
     """Rules compare a string as it is, and any other value as canonical JSON."""
     from jsonschema import Draft202012Validator  # slow to import, and most commands that load rules validate nothing
 
+    if text == "null" and option.get("nullable") is True:
+        return True
     readings: list[Any] = [text]
     with suppress(ValueError):
         if not isinstance(value := json.loads(text), str) and canonical(value) == text:

@@ -12,6 +12,8 @@ from collections.abc import Mapping
 from typing import Any, Final
 from urllib.parse import unquote
 
+from server.agent_api._texts.nullable import nullable
+
 Schema = dict[str, Any]
 
 DEPTH_MAX: Final = 24
@@ -81,7 +83,7 @@ class _Flattener:
         for part in schema.get("allOf", ()):
             flat = _merged(flat, self.flatten(part, root, path))
         self._enclosing.pop()
-        return flat
+        return _with_declared_null(flat, schema)
 
     def _members(self, schema: Mapping[str, Any], root: Mapping[str, Any], path: tuple[str, ...]) -> Schema:
         flat: Schema = {}
@@ -146,7 +148,12 @@ def _resolve(reference: str, root: Any) -> Any:
 
 
 def _outline(schema: Mapping[str, Any]) -> Schema:
-    return {"type": schema["type"]} if "type" in schema else {}
+    return _with_declared_null({"type": schema["type"]} if "type" in schema else {}, schema)
+
+
+def _with_declared_null(flat: Schema, original: Mapping[str, Any]) -> Schema:
+    """Say in JSON Schema's own terms what OpenAPI's `nullable` says."""
+    return nullable(flat) if original.get("nullable") is True else flat
 
 
 def _own_keywords(schema: Mapping[str, Any]) -> Schema:

@@ -10,12 +10,14 @@ import textwrap
 from collections.abc import Collection, Mapping
 from typing import Final
 
-SERVERS_CHARS_MAX: Final = 2_700
+SERVERS_CHARS_MAX: Final = 2_660
 """The room for all servers' instructions, with their headings."""
 _NAMES_CHARS_MAX: Final = 120
 _ASK_FOR_THE_REST: Final = (
     '\n\nFirst call query_command_status with detail="detailed" for other servers\' instructions.'
 )
+_ONLY_TOOLS: Final = "\n\nServers' resources and prompts are not passed on."
+"""A server's instructions may tell the model to list or read them."""
 
 
 def joined_instructions(own: str, servers: Mapping[str, str]) -> str:
@@ -25,7 +27,7 @@ def joined_instructions(own: str, servers: Mapping[str, str]) -> str:
     names = textwrap.shorten(", ".join(servers), _NAMES_CHARS_MAX, placeholder=" …")
     late = servers_left_out(servers)
     text = f"Tools of {names}: query_* reads, propose_* writes.\n{own}"
-    text += _sections(servers, [name for name in servers if name not in late])
+    text += _with_limits(_sections(servers, [name for name in servers if name not in late]))
     return text + _ASK_FOR_THE_REST if late else text
 
 
@@ -42,7 +44,12 @@ def servers_left_out(servers: Mapping[str, str]) -> list[str]:
 
 def instructions_left_out(servers: Mapping[str, str]) -> str | None:
     """Return the instructions that `joined_instructions` has no room for."""
-    return _sections(servers, servers_left_out(servers)).strip() or None
+    return _with_limits(_sections(servers, servers_left_out(servers))).strip() or None
+
+
+def _with_limits(sections: str) -> str:
+    """The note comes first, where it cannot pass for a part of a server's own text."""
+    return _ONLY_TOOLS + sections if sections else ""
 
 
 def _sections(servers: Mapping[str, str], names: Collection[str]) -> str:

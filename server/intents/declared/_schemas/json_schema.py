@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Final
 
 from capabilities.strict_json import canonical
@@ -17,17 +17,20 @@ MESSAGE_CHARS_MAX: Final = 400
 _DO_NOT_INVENT: Final = ". If the task gives no value for it, ask the user instead of inventing one"
 _MAPS: Final = ("properties", "patternProperties", "$defs", "definitions", "dependentSchemas", "dependencies")
 _DATA: Final = ("const", "default", "enum", "example", "examples")
+_MAY_REFUSE_NULL: Final = ("type", "enum", "const", "$ref", "$dynamicRef", "allOf", "anyOf", "oneOf", "not", "if")
 
 
 class JsonSchema:
     """A schema, as JSON text at `key` of a file. The library is imported on first use. Raises InvalidDeclaration.
 
     With `trusts_defaults`, a required property may be left out if it has a default. MCP servers that generate their
-    schemas list such properties as required, and fill them in themselves.
+    schemas list such properties as required, and fill them in themselves. `"nullable": true` allows null,
+    as in OpenAPI 3.0, whatever the keywords beside it say.
     """
 
     def __init__(self, key: str, text: str, *, trusts_defaults: bool = False) -> None:
         self._key = key
+        self._has_nullable = '"nullable"' in text
         self._keywords: dict[str, Any] = {"pattern": _check_pattern}
         if trusts_defaults:
             self._keywords["required"] = _check_required
@@ -64,7 +67,7 @@ class JsonSchema:
         from referencing.exceptions import Unresolvable
 
         try:
-            error = best_match(filter(None, [next(self._validator_for_draft.iter_errors(value), None)]))
+            error = best_match(filter(None, [self._first_error(value)]))
         except re.error:  # a name pattern that Python cannot read is left to the system
             return value
         except (RecursionError, Unresolvable, OverflowError):
@@ -81,6 +84,25 @@ class JsonSchema:
         """Return a copy for use at that JSON pointer of another schema, with its local references adjusted."""
         own = {name: member for name, member in self.document.items() if name not in ("$schema", "$id")}
         return dict(_relocate_references(own, str(self.document.get("$id", "")).rstrip("#"), pointer))
+
+    def _first_error(self, value: Any) -> Any:
+        """`nullable` must only add values, although it could refuse some inside a `not` or an `if`."""
+        error = next(self._validator_for_draft.iter_errors(value), None)
+        if error is None or not self._has_nullable:
+            return error
+        return next(self._nullable_validator.iter_errors(value), None)
+
+    @cached_property
+    def _nullable_validator(self) -> Any:
+        """The schema is not rewritten, so that its references and its digest stay as they are."""
+        from jsonschema import validators
+        from referencing import Registry
+
+        strict = self._validator_for_draft
+        checks = {name: strict.VALIDATORS[name] for name in _MAY_REFUSE_NULL if name in strict.VALIDATORS}
+        extend: Any = validators.extend  # it has no type annotations
+        draft = extend(type(strict), {name: partial(_check_nullable, name, check) for name, check in checks.items()})
+        return draft(strict.schema, registry=Registry())
 
     @cached_property
     def _validator_for_draft(self) -> Any:
@@ -100,6 +122,24 @@ class JsonSchema:
             except SchemaError as error:
                 errors.append(f"{error.json_path}: {error.message[:MESSAGE_CHARS_MAX]}")
         raise InvalidDeclaration(self._key, f"is not a valid JSON Schema at {errors[0]}", "Correct the schema.")
+
+
+def _check_nullable(
+    keyword: str, check: Callable[..., Any], validator: Any, rule: Any, value: object, schema: Mapping[str, Any]
+) -> Any:
+    if value is None and schema.get("nullable") is True:
+        return ()
+    if keyword == "oneOf" and _has_null(value):  # `nullable` can make a second branch match
+        return validator.VALIDATORS["anyOf"](validator, rule, value, schema)
+    return check(validator, rule, value, schema)
+
+
+def _has_null(value: object) -> bool:
+    if isinstance(value, dict):
+        return any(map(_has_null, value.values()))
+    if isinstance(value, list):
+        return any(map(_has_null, value))
+    return value is None
 
 
 def _check_pattern(validator: Any, pattern: str, value: object, schema: Mapping[str, Any]) -> Iterator[Exception]:
