@@ -468,8 +468,9 @@ class BoundIntent:
         if isinstance(value, CannotTell):
             return _sanitize_outcome(_as_retryable_lookup(value), secrets_of(ctx.settings), check.name)
         if isinstance(value, Result):
-            receipt = replace(value, output=None).receipt()
-            return redact(receipt, secrets_of(ctx.settings), check.name)
+            from execution.api._previews.signed_masks import redacted_as_signed  # only workers get here
+
+            return redacted_as_signed(ctx, replace(value, output=None).receipt(), check.name)
         if not value:
             return (CheckFinding(code=check.name, where=context.params["object_id"], detail=check.message),)
         if value is True:

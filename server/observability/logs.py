@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import logging
+import re
 import sys
 import traceback
 from collections.abc import Collection, Iterable, Iterator
@@ -30,6 +31,7 @@ MESSAGE_CHARS_MAX: Final = 4_000
 SECRET_CHARS_MIN: Final = 6
 EXPORT_S_MAX: Final = 5
 _FRAMES_MAX: Final = 12
+_MEMBER: Final = re.compile(r"""["']\s?:""")
 _STANDARD: Final = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
 _TOLD: Final = frozenset({"at", "level", "from", "message"})
 _LOGS_VALUES: Final = ("httpx", "httpcore", "httpx2", "httpcore2", "aiosqlite", "authlib", "mcp.client")
@@ -44,7 +46,7 @@ _NOISY: Final = (
 
 
 class JsonFormatter(logging.Formatter):
-    """A record as one JSON line. Secrets that were registered never appear in it."""
+    """A record as one JSON line. It loses the same secrets, in the same encodings, as a wrapped tool's result."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -73,9 +75,17 @@ class JsonFormatter(logging.Formatter):
         return json.dumps(line, ensure_ascii=True)
 
     def _redact_and_truncate(self, text: str) -> str:
-        for secret in sorted(self._secrets, key=len, reverse=True):
+        secrets = sorted(self._secrets, key=len, reverse=True)
+        for secret in secrets:
             text = text.replace(secret, HIDDEN)
-        return redact(text)[:MESSAGE_CHARS_MAX]
+        text = redact(text)
+        quotes_document = _MEMBER.search(text, 0, MESSAGE_CHARS_MAX) is not None
+        if secrets or quotes_document:
+            # Many commands have no secret, and do not load these modules otherwise.
+            from execution.api.redaction import mask_secrets, with_secret_patterns
+
+            text = mask_secrets(text, with_secret_patterns(secrets) if quotes_document else secrets)
+        return text[:MESSAGE_CHARS_MAX]
 
 
 class TerminalFormatter(JsonFormatter):

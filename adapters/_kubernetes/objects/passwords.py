@@ -13,6 +13,8 @@ from remit import CREDENTIAL_MASK, Rejected, find_secrets
 
 Mask = Callable[[str], str]
 """Takes a secret, and returns the text that replaces it."""
+Route = tuple[str | int, ...]
+"""The keys and list indexes that lead to a value."""
 _OBJECT_NAME: Final = re.compile(r"[a-z0-9][a-z0-9.-]{0,252}")
 _FLAG: Final = re.compile(r"--?[\w.-]+")
 
@@ -21,34 +23,46 @@ def _mask(secret: str) -> str:
     return CREDENTIAL_MASK
 
 
-def mask_text(text: str, name: str = "", mask: Mask = _mask) -> str:
+def mask_text(text: str, name: str = "", mask: Mask = _mask, route: Route = ()) -> str:
     """Mask the secrets in a log, a message or a configuration file. All of them count as data, and not as prose."""
     parts = []
     position = 0
-    for start, end in find_secrets(text, name=name or "text"):
+    for start, end in find_secrets(text, name=name or "text", path=route):
         parts += [text[position:start], mask(text[start:end])]
         position = end
     return "".join([*parts, text[position:]])
 
 
-def mask_value(value: Any, name: str = "", mask: Mask = _mask) -> Any:
+def mask_value(value: Any, name: str = "", mask: Mask = _mask, route: Route = ()) -> Any:
     """Mask the secrets in a JSON value. `name` is the field, variable or flag that the value belongs to."""
     if isinstance(value, dict):
-        masked = {key: mask_value(value[key], field_name(value, key, name), mask) for key in sorted(value, key=str)}
+        masked = {}
+        for key in sorted(value, key=str):
+            masked[key] = mask_value(value[key], field_name(value, key, name), mask, field_route(value, key, route))
         return {key: masked[key] for key in value}
     if isinstance(value, list):
         flags = [name, *(each if _FLAG.fullmatch(str(each)) else name for each in value)]
         names = ("" if str(each)[:2] == "--" else flag for flag, each in zip(flags, value, strict=False))
-        return _with_masked_logins([mask_value(*each, mask) for each in zip(value, names, strict=True)], mask)
+        items = [mask_value(*each, mask, (*route, 0)) for each in zip(value, names, strict=True)]
+        return _with_masked_logins(items, mask)
     if type(value) is int:
-        return mask(str(value)) if find_secrets(str(value), name=name or "text") else value
-    return mask_text(value, name, mask) if isinstance(value, str) else value
+        return mask(str(value)) if find_secrets(str(value), name=name or "text", path=route) else value
+    return mask_text(value, name, mask, route) if isinstance(value, str) else value
 
 
 def field_name(fields: Object, key: str, parent: str = "") -> str:
     """Return the name by which a field is judged. The `value` of a variable has the variable's name."""
     label = fields.get("name") or fields.get("key")
     return str(key) if key != "value" else label if isinstance(label, str) else parent
+
+
+def field_route(fields: Object, key: str, parent: Route) -> Route:
+    """Return the route to a field. A `value` that is a document is reached through the name of its variable."""
+    label = field_name(fields, key)
+    is_document = isinstance(fields[key], dict | list) or str(fields[key]).startswith(("{", "["))
+    if key == "value" and label and is_document:
+        return (*parent, label)
+    return (*parent, str(key))
 
 
 def mask_rows(rows: list[Object]) -> list[Object]:

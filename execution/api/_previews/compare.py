@@ -49,16 +49,25 @@ def compare(ctx: Context[Any, Any], current: object, proposed: object, *, unread
     Example:
         >>> Check("file_changed", lambda ctx: compare(ctx, ctx.client.read(ctx.args.path), ctx.args.text))
     """
-    from execution.api._previews.lossy_writes import lost_text_fields, refuse_cut_text  # only workers get here
+    from execution.api._previews.lossy_writes import refuse_cut_text  # only workers get here
+    from execution.api._previews.signed_masks import with_signed_masks
     from execution.core._stale_reads.replacements import report_comparison
 
     if not unreadable:
         report_comparison(current, proposed)
-    before = _as_diffable_text(current)
     reading = Reading.unreadable() if unreadable else Reading.decoded(current if isinstance(current, str) else None)
-    reading = reading if reading.missing else Reading.of(before)
+    reading = reading if reading.missing else Reading.of(_as_diffable_text(current))
     require_safe_write(ctx, reading, _as_diffable_text(proposed))
     refuse_cut_text(current, proposed)
+    return with_signed_masks(ctx, partial(_comparison, ctx, current, proposed, reading, unreadable=unreadable))
+
+
+def _comparison(
+    ctx: Context[Any, Any], current: object, proposed: object, reading: Reading, *, unreadable: bool
+) -> Result:
+    from execution.api._previews.lossy_writes import lost_text_fields  # only workers get here
+
+    before = _as_diffable_text(current)
     digest = hashlib.sha256(json.dumps([ctx.key, current is None, before]).encode()).hexdigest()
     secrets = secrets_of(ctx.settings)
     label = "current (missing or unreadable)"
@@ -101,6 +110,12 @@ def _shown_fields(ctx: Context[Any, Any], current: object, proposed: object, lab
 
 def plain_diff(ctx: Context[Any, Any], current: object, proposed: object) -> Result:
     """Return only the diff, for two values that are known to be exact."""
+    from execution.api._previews.signed_masks import with_signed_masks  # only workers get here
+
+    return with_signed_masks(ctx, partial(_exact_diff, ctx, current, proposed))
+
+
+def _exact_diff(ctx: Context[Any, Any], current: object, proposed: object) -> Result:
     sides = (secrets_of(ctx.settings), current, proposed, "current (does not exist)")
     diff = cut_diff(_whole_diff(*sides), DIFF_CHARS_MAX)  # a waiting undo must get the diff that it has signed
     signed = _signed_preview(ctx).diff

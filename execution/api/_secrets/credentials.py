@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import hashlib
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 from functools import cache
 from itertools import repeat
 from operator import eq
@@ -17,37 +19,53 @@ NEW_VALUE_MASK: Final = f"{CREDENTIAL_MASK} (new value)"
 
 _LONG_TEXT_CHARS: Final = 32_768
 _REMEMBERED_SPANS_MAX: Final = 10_000
-_recent_scans: Final[deque[tuple[bytes, str, tuple[Span, ...]]]] = deque(maxlen=16)
-"""The digest, name and spans of the latest long texts. The texts are not kept, because they may hold secrets."""
+_recent_scans: Final[deque[tuple[bytes, tuple[str | int, ...], tuple[Span, ...]]]] = deque(maxlen=16)
+"""The digest, name, path and spans of the latest long texts. The texts are not kept, because they may hold secrets."""
+_ignores_nesting: Final = ContextVar("ignores_nesting", default=False)
 
 
-def find_secrets(text: str, *, name: str = "") -> list[tuple[int, int]]:
+def find_secrets(text: str, *, name: str = "", path: Sequence[str | int] = ()) -> list[tuple[int, int]]:
     """Return the start and end of each secret in a value or a document, in order and without overlaps.
 
     Args:
         text: A single value, or a document such as JSON, YAML, a configuration file, a command line or a log.
         name: The column, setting or variable that holds the text. With a name, the text counts as data, where a plain
             word can be a password and a long random value is a secret. Without one, it may be prose or source code.
+        path: The keys and list indexes that lead to the text, if it is a value of a parsed document. The value at
+            `("passwords", "admin")` is a secret, although its own name does not say so.
     """
-    return _merged(_scan(text, name))
+    return _merged(_scan(text, name, path))
 
 
-def _scan(text: str, name: str) -> Iterable[Span]:
+@contextmanager
+def without_nesting() -> Iterator[None]:
+    """Judge each value by its own name only, to reproduce a preview that a release up to 0.11.0 has signed."""
+    token = _ignores_nesting.set(True)
+    try:
+        yield
+    finally:
+        _ignores_nesting.reset(token)
+
+
+def _scan(text: str, name: str, path: Sequence[str | int] = ()) -> Iterable[Span]:
     """Scan a long text only once, although its preview, its write and its undo each ask several times."""
+    if _ignores_nesting.get():
+        return _scanner()(text, name, None)
     if len(text) < _LONG_TEXT_CHARS:
-        return _scanner()(text, name)
+        return _scanner()(text, name, path)
     digest = hashlib.sha256(text.encode(errors="surrogatepass")).digest()
-    for known_digest, known_name, spans in _recent_scans.copy():  # another thread may append
-        if known_digest == digest and known_name == name:
+    place = (name, *path)
+    for known_digest, known_place, spans in _recent_scans.copy():  # another thread may append
+        if known_digest == digest and known_place == place:
             return spans
-    spans = tuple(_scanner()(text, name))
+    spans = tuple(_scanner()(text, name, path))
     if len(spans) <= _REMEMBERED_SPANS_MAX:
-        _recent_scans.append((digest, name, spans))
+        _recent_scans.append((digest, place, spans))
     return spans
 
 
 @cache
-def _scanner() -> Callable[[str, str], Iterable[Span]]:
+def _scanner() -> Callable[[str, str, Sequence[str | int] | None], Iterable[Span]]:
     """Its patterns take long to compile, and most commands scan nothing."""
     from execution.api._secrets.scan import secret_spans
 

@@ -15,6 +15,10 @@ KEYWORD: Final = re.compile(
 )
 """Every name that suggests a secret has one of these in lower case, so a scan can skip all other text."""
 
+SECOND_FACTOR: Final = (
+    r"(two|second|multi|[a-z]*2)_?fa(ctor)?|(two|2)_?step|[mt]fa|[th]otp|g(oogle)?_?auth|authenticator"
+)
+_OF_SECOND_FACTOR: Final = rf"({SECOND_FACTOR}|otp|factor)_?(auth_?)?((backup|recovery|scratch)_?)?(key|seed|code)s?"
 _KEY_PURPOSES: Final = (
     "api|access|secret|private|priv|signing|signature|encryption|session|auth|activation|hmac|master|client|consumer"
     "|webhook|recovery|reset|verification|confirmation|license|stream|shared|integration|service|mfa|2fa|factor"
@@ -27,7 +31,7 @@ _CODE_PURPOSES: Final = (
 _SECRET_WORDS: Final = (
     r"pass(words?|wd|phrase|code|hash)?|password(hash|salt|digest)|pwd?|secrets?|tokens?|salt|credentials?"
     r"|[th]?otp|jwt|cvv|cvc|dsn|(en)?crypted|ciphertext|(access|refresh|auth|api)token|(client|app)secret"
-    rf"|({_KEY_PURPOSES})_?keys?|({_CODE_PURPOSES})_codes?|(mfa|2fa|factor)_seed|key_(hash|digest|auth)|hashed_key"
+    rf"|({_KEY_PURPOSES})_?keys?|({_CODE_PURPOSES})_codes?|{_OF_SECOND_FACTOR}|key_(hash|digest|auth)|hashed_key"
     r"|(remember|reset|activation|session)_(digest|hash)|code_verifier|session_data|connection_string|database_url"
     r"|authorization(_header)?$|request_headers"
 )
@@ -64,7 +68,7 @@ _PASSWORD_END: Final = re.compile(
 )
 _SECRET_END: Final = re.compile(
     rf"(secret|token|({_KEY_PURPOSES}|account|app|admin)_?key|api_?keys)$"
-    rf"|(^|_)(credentials?|[th]?otp|cv[vc]|pepper|({_CODE_PURPOSES})_codes?|(mfa|2fa|factor)_seed|code_verifier)$"
+    rf"|(^|_)(credentials?|[th]?otp|cv[vc]|pepper|({_CODE_PURPOSES})_codes?|{_OF_SECOND_FACTOR}|code_verifier)$"
 )
 _VARIANT: Final = re.compile(
     r"(_(live|test|sandbox|prod|production|old|new|value|hash|digest|base|base_?64|b_?64|json|pem|v?\d++)|\d++){1,4}$"

@@ -117,7 +117,7 @@ def place_of(column: str, table: str, neighbours: tuple[str, ...], *, is_key: bo
     if is_secret_table(table) and column.endswith(("ref", "reference")) and not is_key:
         return Place.PLAIN
     is_about_access = is_secret_table(table) or bool(_ACCESS_TABLE.search(table))
-    if _is_explained(column) and not (is_about_access and column == "slug"):
+    if is_explained(column) and not (is_about_access and column == "slug"):
         return Place.EXPLAINED
     if is_about_access and _CODE_COLUMN.search(column):
         return Place.ACCESS
@@ -147,7 +147,8 @@ def _place_of_id(column: str, table: str, others: list[str]) -> Place:
     return Place.EXPLAINED
 
 
-def _is_explained(column: str) -> bool:
+def is_explained(column: str) -> bool:
+    """Return whether a name says that its value refers to something else, is public, or is prose."""
     if any(each.search(column) for each in (_IDENTIFIER, _OTHER_ROW, _PUBLIC_VALUE, _PROSE, _CATEGORY_CODE)):
         return True
     return naming_of(column) is Naming.HARMLESS and not _DIGEST.fullmatch(column)

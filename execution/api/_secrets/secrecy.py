@@ -13,6 +13,7 @@ from execution.api._secrets.credentials import find_secrets
 from execution.api._secrets.formats import PASSWORD_HASH
 from execution.api._secrets.names import (
     NAME_CHARS_MAX,
+    SECOND_FACTOR,
     Naming,
     is_lock_token,
     is_secret_column,
@@ -53,7 +54,7 @@ _SESSION_TABLE: Final = re.compile(r"sessions?(_(ids?|keys?|store|storage|data|s
 _BEARER_TABLE: Final = re.compile(r"(tokens?|invites?|invitations?|(auth|authorization|login)_(codes?|tickets?))$")
 """The ID of such a row is often what its holder presents."""
 _ROW_IDS: Final = ("id", "sid", "identifier")
-_SECOND_FACTOR: Final = re.compile(r"(^|_)(two_?fa(ctor)?|[2mt]fa|[th]otp|g_?auth|authenticator)")
+_SECOND_FACTOR: Final = re.compile(rf"(^|_)({SECOND_FACTOR})")
 _SEED: Final = re.compile(r"(?=.*[2-7]|.{16}$|.{32}$)[A-Z2-7]{16,}=*")
 _LOGIN_LINK: Final = re.compile(
     r"(^|_)(magic|(auto)?login|sign_?in|reset|recovery|invit\w+|verif\w+|confirm\w*|activation)_?(link|ur[il])$"

@@ -86,4 +86,9 @@ def _is_suspect_secret(name: str, value: str, *, is_data: bool) -> bool:
     if name.endswith("community"):  # the password of SNMP, or the name of a forum
         return is_data and bool(_LETTERS_AND_DIGITS.fullmatch(value))
     is_login = name.endswith(("auth", "creds")) and _LOGIN.fullmatch(value)
-    return is_data and bool(is_login or _CHOSEN_PASSWORD.fullmatch(value) or is_generated_key(value, 12))
+    return is_data and bool(is_login or is_chosen_or_generated(value))
+
+
+def is_chosen_or_generated(value: str) -> bool:
+    """Return whether a value has the form of a strong password or of a key, which no name has."""
+    return bool(_CHOSEN_PASSWORD.fullmatch(value)) or is_generated_key(value, 12)
