@@ -12,6 +12,7 @@ from adapters._database.privacy.secret_names import words
 from adapters._database.settings import Settings
 from adapters._database.setup.followed_state import NEW_SCHEMA
 from adapters._database.setup.leave_out import all_names, matching_names
+from adapters._database.setup.nouns import is_same_noun
 from adapters._database.setup.renames import Outline
 from adapters._database.setup.survey import Relation
 
@@ -105,5 +106,5 @@ def _resembles(table: Relation, original: Relation) -> bool:
 
 def _contains(name: str, part: str) -> bool:
     """Whether a name has all words of another, in the singular or the plural."""
-    own = {word.removesuffix("s") for word in words(name).split("_")}
-    return all(word.removesuffix("s") in own for word in words(part).split("_"))
+    own = words(name).split("_")
+    return all(any(is_same_noun(word, each) for each in own) for word in words(part).split("_"))

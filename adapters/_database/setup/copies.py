@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
 from adapters._database.privacy.column_types import TableName, Types
 from adapters._database.privacy.secret_names import can_hold_text, words
 from adapters._database.settings import Settings
+from adapters._database.setup.nouns import is_same_noun, singulars
 
 ColumnName = tuple[str, str, str]
 
@@ -25,6 +26,10 @@ _ABOUT_THE_CHANGE: Final = re.compile(
     r"(^|_)(id|op|operation|action|event|type|kind|label|table|schema|name|user|by|role|addr|ip|oid|relid)$"
 )
 HISTORY_WORDS: Final = r"(?:audit(?:s|_?logs?|_trail)?|histor(?:y|ies|ical)|versions?|revisions?|logs?|archive|backup)"
+_HISTORY_MARKS: Final = (
+    re.compile(rf"_{HISTORY_WORDS}$|^{HISTORY_WORDS}_|historical"),
+    re.compile(rf"(?<=.)_?{HISTORY_WORDS}$"),  # PostgreSQL folds SalaryHistory into one word
+)
 _HISTORY_TABLE: Final = re.compile(r"audit|histor|(^|_)(versions?|revisions?|activity_log|logged_actions)$")
 _RECORD_COLUMN: Final = re.compile(
     r"object(_changes)?|(audited_|recorded_)?changes(_text)?|serialized_data|row_data|changed_fields|(old_)?record"
@@ -84,13 +89,10 @@ class DataFlow:
 
     def _in_history_tables(self, hidden: Mapping[TableName, set[str]]) -> Iterator[ColumnName]:
         """An application can keep a history without triggers, so only the names tell."""
-        by_name: defaultdict[str, set[str]] = defaultdict(set)
-        for (_, name), columns in hidden.items():
-            by_name[_singular(words(name))] |= columns
+        originals = Originals(hidden)
         for table, types in self.types.items():
             name = words(table[1])
-            original = re.sub(rf"_{HISTORY_WORDS}$|^{HISTORY_WORDS}_|historical", "", name)
-            repeated = by_name[_singular(original)] - {"id"} if original != name else set()
+            repeated = {column for each in originals.of(table) for column in hidden[each]} - {"id"}
             is_history = _HISTORY_TABLE.search(name) or _HISTORY_TABLE.search(words(table[0]))
             for column, type_name in types.items():
                 holds_records = is_history and _RECORD_COLUMN.fullmatch(words(column)) and can_hold_text(type_name)
@@ -98,8 +100,27 @@ class DataFlow:
                     yield (*table, column)
 
 
-def _singular(name: str) -> str:
-    return name.removesuffix("s")
+class Originals:
+    """Finds the tables after which a history table is named, as `salary_history` is after `salaries`."""
+
+    def __init__(self, tables: Iterable[TableName]) -> None:
+        self._by_last_word: defaultdict[str, list[tuple[TableName, list[str]]]] = defaultdict(list)
+        for table in tables:
+            own = words(table[1]).split("_")
+            for form in singulars(own[-1]):
+                self._by_last_word[form].append((table, own))
+
+    def of(self, history: TableName) -> set[TableName]:
+        """Return those in any schema, or none if the name is not that of a history."""
+        name = words(history[1])
+        found = set()
+        for original in {mark.sub("", name) for mark in _HISTORY_MARKS} - {name}:
+            wanted = original.split("_")
+            for form in singulars(wanted[-1]):
+                for table, own in self._by_last_word.get(form, ()):
+                    if len(own) == len(wanted) and all(map(is_same_noun, own, wanted)):
+                        found.add(table)
+        return found
 
 
 def tables_by_name(types: Types) -> Mapping[str, Sequence[TableName]]:

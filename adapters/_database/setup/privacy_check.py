@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
 
 from adapters._database.connection.client import Database
-from adapters._database.privacy.column_types import Types
+from adapters._database.privacy.column_types import Types, types_by_table
 from adapters._database.privacy.masks import with_pseudonyms
 from adapters._database.privacy.samples import SampleSql
 from adapters._database.privacy.screening import SecretColumns
-from adapters._database.settings import quoted
+from adapters._database.settings import Settings, quoted
+from adapters._database.setup.copies import Originals
 from adapters._database.setup.notes import name_list
+from adapters._database.setup.renames import Outline
 from adapters._database.setup.sampling import QUERY_TIMEOUT_S, Sampling
 from remit import Rejected, Secrecy, Unavailable
 
@@ -57,9 +60,35 @@ async def sample_warnings(client: Database) -> list[Rejected]:
         )
         for name, reason in sampling.reasons(Secrecy.SECRET).items()
     ]
+    if copies := name_list(map(label, _readable_copies(settings, types_by_table(row[:4] for row in listed)))):
+        problem = f"Agents can read these, which may hold a copy of something that is left out: {copies}."
+        fix = f"{_AGAIN} to leave them out, or with --include to keep them."
+        warnings.append(Rejected("secret_column_readable", f"{problem} {fix}"))
     if skipped := name_list(label(".".join(table)) for table in sorted(sampling.skipped)):
         warnings.append(Rejected("check_incomplete", f"No sample could be read from {skipped} to look for secrets."))
     return warnings
+
+
+def _readable_copies(settings: Settings, readable: Types) -> Iterator[str]:
+    """Yield the columns of history tables that a new setup would leave out.
+
+    The reader's catalog can lack what is left out, so the settings and their outline stand in for it.
+    """
+    outline = Outline(settings.schema_outline)
+    left_out = {entry.lower() for entry in settings.leave_out}
+    included = {entry.lower() for entry in settings.include}
+    names = (entry.split(".") for entry in settings.leave_out)
+    originals = Originals({(name[0], name[1]) for name in names if len(name) > 1})
+    for table, columns in readable.items():
+        labels = [".".join(each) for each in originals.of(table)]
+        for column in columns:
+            name = ".".join((*table, column))
+            if column.lower() == "id" or settings.hides(*table, column) or name.lower() in included:
+                continue
+            is_of_column = any(f"{label}.{column}".lower() in left_out for label in labels)
+            is_of_table = any(label.lower() in left_out and outline.has_column(label, column) for label in labels)
+            if is_of_column or is_of_table:
+                yield name
 
 
 async def _broken_masks(client: Database, types: Types) -> list[Rejected]:
