@@ -176,7 +176,8 @@ def mask_both(old: str, new: str, secrets: Collection[str]) -> tuple[str, str]:
 def _all_secrets(secrets: Collection[str]) -> list[str]:
     """Add inner and protected credentials. A plain word, such as the password `postgres`, would hide ordinary text."""
     inner = (each for secret in secrets for each in _inner_secrets(secret))
-    derived = (credential for recent in _DERIVED.values() for credential in recent)
+    clients = [reference() for reference in _DERIVED.keyrefs()]  # copies, because any thread can log
+    derived = (credential for each in clients if each is not None for credential in tuple(_DERIVED[each]))
     return [*secrets, *(each for each in inner if not re.fullmatch("[a-z]{1,12}", each)), *derived]
 
 
