@@ -2,7 +2,7 @@
 
 import json
 
-PASSWORD = "Tulip-road42"
+PASSWORD = "Tulip!road42"
 KEY = "q7Lm2Xv9Rt4Bn8Kc" + "3Wd6Zp1Hs5Jf0YgA"
 DIGITS = "9b2f6c1d0e8a47b3" * 2
 SEED = "JBSWY3DPEHPK3PXP"
@@ -23,6 +23,7 @@ _SECRET = """
 {"password": {"data": {"value": §}}}
 {"api_keys": {"prod": §}}
 {"api_keys": {"stripe": {"live": §}}}
+{"api_keys": {"stripe": {"app": §}}}
 {"api_keys": [{"name": "prod", "value": §}]}
 {"api_key": {"current": §}}
 {"client_secrets": {"web_app": §}}
@@ -50,6 +51,7 @@ _ORDINARY = """
 {"tokens": [{"text": "Hello", "lemma": "hello"}]}
 {"api_keys": [{"id": "k-20240105-7", "owner": "ann@example.org", "scopes": ["read:orders"], "created": "2024-01-05"}]}
 {"api_keys": {"prod": {"key_id": "3f2b8c1e-7a4d-4e9b-b6c5-0d1e2f3a4b5c", "team": "platform-eng"}, "count": 3}}
+{"api_keys": {"prod": {"customer": "cus_Nf3x8Kq2Lm7Zp1", "owner": "3f2b8c1e-7a4d-4e9b-b6c5-0d1e2f3a4b5c"}}}
 {"credentials": {"username": "svc_reports01", "host": "db01.example.org", "region": "eu-west-1"}}
 {"private_key": {"algorithm": "ECDSA", "encoding": "PKCS8", "rotation_policy": "Always"}}
 {"service_account_token": {"audience": "sts.example.org", "expiration_seconds": 3607, "path": "token"}}

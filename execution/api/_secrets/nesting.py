@@ -14,8 +14,10 @@ from typing import Final, NamedTuple
 
 from execution.api._secrets.names import NAME_CHARS_MAX, Naming, is_secret_name, naming_of, words
 from execution.api._secrets.places import is_explained
+from execution.api._secrets.randomness import UUID, has_public_start, is_random
 from execution.api._secrets.values import is_chosen_or_generated, is_secret_value
 
+_KEY_CHARS_MIN: Final = 12
 _PASSWORD: Final = re.compile(r"(passw(or)?d|passphrase|passcode|pwd)s?$")
 _RECORD_IN_PLURAL: Final = re.compile(r"(credentials|creds|headers|settings|options|details|ss)$")
 _HOLDS_THE_VALUE: Final = re.compile(
@@ -91,7 +93,9 @@ class Nesting(NamedTuple):
         if self.container == "tokens" and _NUMBER.fullmatch(value):  # a language model's unit
             return False
         if self.role is _Role.REFERENCE:
-            return is_chosen_or_generated(value) and is_secret_value("secret", value, is_data=False)
+            is_id = bool(UUID.fullmatch(value)) or has_public_start(value)
+            is_strong = is_chosen_or_generated(value) or (is_random(value, _KEY_CHARS_MIN) and not is_id)
+            return is_strong and is_secret_value("secret", value, is_data=False)
         if _ADDRESS.fullmatch(value) or (self.role is _Role.FIELD and _is_name(value)):
             return False
         # A plain word is a secret only where nothing else can be meant.
