@@ -30,7 +30,7 @@ _BRACKET: Final = re.compile(r"[\[\]{}]")
 _OPENING_MEMBER: Final = re.compile(r"""(["'])(?P<key>[\w.-]{1,200}+)\1\s{0,8}+:\s{0,128}+(?=[\[{])""")
 _DOCUMENT_PART: Final = re.compile(
     r"""[\s,:]++|[\[\]{}]|-?\d[\d.eE+-]*+|[Tt]rue|[Ff]alse|null|None"""
-    r"""|"(?:[^"\\\n]++|\\.)*+(?:"|\\?\Z)|'(?:[^'\\\n]++|\\.)*+(?:'|\\?\Z)"""
+    r"""|"(?:[^"\\\n]++|\\.)*(?:"|\\?\Z)|'(?:[^'\\\n]++|\\.)*(?:'|\\?\Z)"""
 )
 _PYTHON_CONSTANTS: Final = {"True": "true", "False": "false", "None": "null"}
 

@@ -12,7 +12,7 @@ from execution.api._secrets.nesting import OUTSIDE, Nesting
 _KEY: Final = r"""["']?(?P<key>[\w.@/-]{1,200}+)["']?:"""
 _OPENING_LINE: Final = re.compile(rf"^(?P<indent> *+(?:- ++)?){_KEY} *+\r?\n", re.MULTILINE)
 _LINE: Final = re.compile(rf"(?P<indent> *+)(?P<dash>- ++)?(?:{_KEY}(?: ++|(?=\r?\n|\Z)))?(?P<rest>[^\r\n]*+)\r?\n?")
-_SCALAR: Final = re.compile(r"""(?:"([^"]++)"|'([^']++)'|([^\s"'#&*!|>\[{]\S*+(?: ++[^\s#]\S*+)*+)) *+(?:#.*)?""")
+_SCALAR: Final = re.compile(r"""(?:"([^"]++)"|'([^']++)'|([^\s"'#&*!|>\[{]\S*+(?: ++[^\s#]\S*+)*)) *+(?:#.*)?""")
 
 
 def nested_yaml_values(text: str) -> Iterator[tuple[Span, Nesting]]:
