@@ -6,8 +6,9 @@
     anything else after the text        Lost, and never resent automatically
 
 If a recipient is rejected permanently (5xx), the others still get the message and the receipt lists the rejected ones.
-If one is deferred (4xx), nothing is sent and all are retried together. Each message has its own connection, because a
-late 250 would be taken for the response to the next command.
+If one is deferred (4xx), nothing is sent and all are retried together. A message is never split, so nothing is sent
+if the relay takes fewer recipients. Each message has its own connection, because a late 250 would be taken for the
+response to the next command.
 """
 
 from __future__ import annotations
@@ -19,11 +20,13 @@ import re
 import socket
 import struct
 from dataclasses import dataclass, field
+from email.charset import BASE64, Charset
 from email.message import EmailMessage
 from email.policy import SMTP as SMTP_POLICY
 from email.policy import SMTPUTF8
 from email.utils import formatdate
 from enum import StrEnum
+from itertools import repeat
 from typing import Final
 
 import aiosmtplib
@@ -35,6 +38,7 @@ from aiosmtplib import (
 )
 
 from _remit.error_codes import ErrorCode
+from _remit.progress import timed_request
 from _remit.tls import client_tls_context
 from adapters.oauth import AccessTokens
 from adapters.transport.network import is_certificate_error
@@ -44,7 +48,8 @@ from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import MailMessage, Severity, Symptom
 
-CONNECT_S: Final = 10.0
+CONNECT_S: Final = 20.0
+"""Some relays delay their greeting to deter spammers. The engine gives a connection no longer than this."""
 QUIT_S: Final = 1.0
 RECIPIENTS_MAX: Final = 100
 TEXT_CHARS_MAX: Final = 1024 * 1024
@@ -54,7 +59,10 @@ _LOCAL_PART: Final = re.compile(r"[A-Za-z0-9.!#$%&'*+/=?^_`{|}~\xa1-\U0010ffff-]
 _DOMAIN: Final = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9.-]{0,252}[A-Za-z0-9])?")
 _MESSAGE_ID: Final = re.compile(r"<([A-Za-z0-9.!#$%&'*+/=?^_`{|}~-]+)@(.+)>")
 _LEADING_DOT: Final = re.compile(rb"(?m)^\.")
-_UNFIT_FOR_A_HEADER: Final = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
+_UNFIT_FOR_A_HEADER: Final = re.compile(r"[\x00-\x08\x0a-\x1f\x7f\ud800-\udfff]")
+_PLAIN_SUBJECT: Final = re.compile(r"([!-~]+( [!-~]+)*)?")
+_PLAIN_SUBJECT_CHARS_MAX: Final = 998 - len("Subject: ")
+_ENCODED_WORD_CHARS_MAX: Final = 76 - len("Subject: ")
 _ABORT: Final = struct.pack("ii", 1, 0)
 _FIXES: Final = {
     "certificate_invalid": "The relay's certificate is not valid for host. For a private CA, set ca_file in [mail].",
@@ -66,6 +74,11 @@ _FIXES: Final = {
     "tls_or_login_not_offered": "The relay lacks this encryption or login. Check tls, auth and port in [mail].",
 }
 _SERVICE_GOES_AWAY: Final = 421
+_TOO_MANY_RECIPIENTS: Final = re.compile(
+    r"^[45]\.5\.3\b|too many (recipients|rcpt)|recipients? limit|max(imum|\.)? (number of )?recipients", re.IGNORECASE
+)
+"""The code is 452, or 552 on older relays (RFC 5321 §4.5.3.1.10). Both also stand for a full disk or mailbox."""
+_RATE_LIMIT: Final = re.compile(r"\b(rate|minutes?|hour(s|ly)?|day|daily|today)\b", re.IGNORECASE)
 _PASSWORDS_DISABLED: Final = re.compile(r"basic authentication is (not supported|disabled)", re.IGNORECASE)
 """Microsoft 365 still offers a password login, and then refuses it with 5.7.30 or 5.7.139."""
 
@@ -163,7 +176,7 @@ class SmtpMail:
             tls_context=self._tls,
         )
         try:
-            async with asyncio.timeout(self._connect_s):
+            async with timed_request(self._connect_s):
                 await self._greet_and_start_tls(client)
                 if self._login is not None:
                     await _log_in(client, self._login, token)
@@ -282,7 +295,7 @@ class SmtpWrite:
             try:
                 await client.rcpt(recipient, encoding="utf-8")
             except SMTPRecipientRefused as error:
-                if not 500 <= error.code <= 599:
+                if _has_too_many_recipients(error) or not 500 <= error.code <= 599:
                     return _classify_smtp_error(error, ErrorCode.RECIPIENT_DEFERRED)
                 reason = _response_text(error)
                 refused.append(recipient)
@@ -338,10 +351,14 @@ def encode_message(message: MailMessage, sender: str, recipients: tuple[str, ...
     if len(message.text) > TEXT_CHARS_MAX:
         raise Unprepared(FailureClass.BUSINESS, "message_too_long")
     to = _to_header(message, sender, recipients)
-    mail = EmailMessage(policy=SMTP_POLICY if (sender + to).isascii() else SMTPUTF8)
+    policy = SMTP_POLICY if (sender + to).isascii() else SMTPUTF8
+    mail = EmailMessage(policy=policy.clone(refold_source="none"))
     mail["From"] = sender
     mail["To"] = to
-    mail["Subject"] = message.subject
+    if message.has_former_subject:
+        mail["Subject"] = message.subject
+    else:
+        mail.set_raw("Subject", _subject_header(message.subject))
     mail["Message-ID"] = _message_id(message.message_id)
     if message.date_ms is not None:
         mail["Date"] = formatdate(message.date_ms / 1000, usegmt=True)
@@ -350,6 +367,20 @@ def encode_message(message: MailMessage, sender: str, recipients: tuple[str, ...
     # Added by hand, because the email package would encode a long value and a search could no longer find it.
     marker = f"{MARKER_HEADER}: {_message_id(message.marker)}\r\n" if message.marker else ""
     return marker.encode() + mail.as_bytes()
+
+
+def _subject_header(subject: str) -> str:
+    """Return a value that every reader decodes to exactly the subject.
+
+    The email package adds or drops spaces where it folds between encoded and plain words. So a subject is either one
+    plain line, or encoded as a whole with its spaces.
+    """
+    if len(subject) <= _PLAIN_SUBJECT_CHARS_MAX and _PLAIN_SUBJECT.fullmatch(subject) and "=?" not in subject:
+        return subject
+    charset = Charset("utf-8")
+    charset.header_encoding = BASE64
+    words = charset.header_encode_lines(subject, repeat(_ENCODED_WORD_CHARS_MAX))
+    return "\r\n ".join(filter(None, words))
 
 
 def _to_header(message: MailMessage, sender: str, recipients: tuple[str, ...]) -> str:
@@ -386,8 +417,18 @@ def _response_text(response: aiosmtplib.SMTPResponse | SMTPResponseException) ->
     return f"{response.code} {response.message}"
 
 
+def _has_too_many_recipients(response: aiosmtplib.SMTPResponse | SMTPResponseException) -> bool:
+    """Whether the relay limits the recipients of one message. A temporary limit for a period passes by itself."""
+    if response.code < 500 and _RATE_LIMIT.search(response.message):
+        return False
+    return response.code >= 400 and _TOO_MANY_RECIPIENTS.search(response.message) is not None
+
+
 def _classify_smtp_error(response: aiosmtplib.SMTPResponse | SMTPResponseException, name: str) -> WriteOutcome:
     message = _response_text(response)
+    if _has_too_many_recipients(response):
+        message = f"The message has too many recipients for the relay, and was sent to nobody: {message}"
+        return Refused(failure=FailureClass.PERMANENT, code="no_or_too_many_recipients", message=message)
     if 400 <= response.code <= 499:
         return Refused(failure=FailureClass.TRANSIENT, code=name, message=message)
     if 500 <= response.code <= 599:

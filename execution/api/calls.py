@@ -260,6 +260,7 @@ class BoundIntent:
             command_id=context.root_id,
             attempt=context.attempt_number,
             accepted_at_ms=context.accepted_at_ms,
+            approved_at_ms=await _approved_at_ms(ports, context),
             expected_version=context.expected_version,
             is_resend=context.unproven > 0,
             sent_digests=context.attempt_digests,
@@ -520,6 +521,14 @@ class BoundIntent:
 def _was_only_ruled_present(receipt: Receipt) -> bool:
     """Whether an operator ruled the step present without a lookup, so that its object's ID is unknown."""
     return receipt.resource_id == "ruled" and bool(receipt.data.get("ruled"))
+
+
+async def _approved_at_ms(ports: Ports, context: command.StepContext) -> int | None:
+    if context.approved_at_ms is not None or context.first_attempt_at_ms is None or ports.journal is None:
+        return context.approved_at_ms
+    from execution.api._approval_time import approval_time_ms  # few approvals lapse after an attempt
+
+    return await ports.journal.read(partial(approval_time_ms, context.root_id, context.first_attempt_at_ms))
 
 
 def _unknown_results(context: command.StepContext) -> frozenset[str]:

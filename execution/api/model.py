@@ -196,6 +196,7 @@ class Context(Generic[ArgsT, ClientT]):
         command_id: The ID that the agent and operators see.
         attempt: 1 for the first attempt.
         accepted_at_ms: When the proposal was accepted. Unlike the clock, it is the same on every attempt.
+        approved_at_ms: When the command was approved, or None. It is the same on every attempt of a step.
         expected_version: The version that an operator rebased on or, in a compensation, that its step left.
         failed_sagas: The names of the nested sagas that the command continues without.
         is_resend: Whether an earlier attempt of this step may have taken effect or still be running.
@@ -214,6 +215,7 @@ class Context(Generic[ArgsT, ClientT]):
     command_id: str
     attempt: int = 1
     accepted_at_ms: int = 0
+    approved_at_ms: int | None = None
     expected_version: str | None = None
     failed_sagas: frozenset[str] = frozenset()
     is_resend: bool = False

@@ -419,3 +419,7 @@ class StepContext:
     """The saga's compensations that have made no attempt, by command type."""
     is_audit: bool = False
     """The lookup is for an audit or a review, so its result decides nothing by itself."""
+    approved_at_ms: int | None = None
+    """When the approval in force was given. None if there is none, or if it is newer than the step's first attempt."""
+    first_attempt_at_ms: int | None = None
+    """When the step was first attempted, if the saga has asked for an approval."""

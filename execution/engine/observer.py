@@ -21,7 +21,7 @@ from execution.core.command import Command, SagaState, StepContext, parse_receip
 from execution.core.definition import Action, SagaDefinition
 from execution.core.identity import BusinessKey, marker
 from execution.core.outcomes import CannotTell, LookupResult, Receipt
-from execution.core.states import CommandKind, EffectClass
+from execution.core.states import ApprovalState, CommandKind, EffectClass
 from execution.engine.performer import Performer
 from execution.engine.throttle import SystemPaused, Throttle
 from execution.ports import Clock, Ports
@@ -37,6 +37,8 @@ def step_context(
     if saga.sealed:
         plan = unsealed_plan(saga)
     link = link_of(saga.root)
+    attempts = saga.attempts_of(command_id)
+    first_attempt_at_ms = attempts[0].fenced_at_ms if attempts and saga.approvals else None
     return StepContext(
         installation=installation,
         tenant=row.tenant,
@@ -61,9 +63,20 @@ def step_context(
         pivot_at_ms=next(
             (step.completed_at_ms for step in saga.members if step.effect_class is EffectClass.PIVOT), None
         ),
-        attempt_digests=tuple(attempt.request_digest for attempt in saga.attempts_of(command_id)),
+        attempt_digests=tuple(attempt.request_digest for attempt in attempts),
         unsent_compensations=_unsent_compensations(saga),
+        approved_at_ms=_approved_at_ms(saga, first_attempt_at_ms),
+        first_attempt_at_ms=first_attempt_at_ms,
     )
+
+
+def _approved_at_ms(saga: SagaState, first_attempt_at_ms: int | None) -> int | None:
+    for approval in reversed(saga.approvals):
+        is_given = approval.state in (ApprovalState.APPROVED, ApprovalState.CONSUMED)
+        at_ms = approval.decided_at_ms
+        if is_given and at_ms is not None and (first_attempt_at_ms is None or at_ms <= first_attempt_at_ms):
+            return at_ms
+    return None
 
 
 def _unsent_compensations(saga: SagaState) -> frozenset[str]:

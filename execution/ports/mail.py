@@ -16,7 +16,8 @@ class MailMessage:
     message_id: `<local@domain>`. date_ms: the Date header in Unix milliseconds, taken from the journal so that every
     attempt sends the same bytes; None omits the header. marker: the X-Remit-Message-ID header, which identifies the
     message after a relay such as Amazon SES has replaced its Message-ID. to_empty_group: with several recipients,
-    the To header is `undisclosed-recipients:;` instead of the sender.
+    the To header is `undisclosed-recipients:;` instead of the sender. has_former_subject: the subject is folded as in
+    releases up to 0.11.0, which can add or drop spaces.
     """
 
     message_id: str
@@ -26,6 +27,7 @@ class MailMessage:
     date_ms: int | None = None
     marker: str = ""
     to_empty_group: bool = False
+    has_former_subject: bool = False
 
 
 class MailSender(Protocol):

@@ -18,6 +18,7 @@ from execution.core.outcomes import Receipt, require_value
 from execution.core.request import Prepared
 from execution.core.states import EffectClass, ResendPolicy
 from execution.ports import MailMessage, Ports, WebhookEvent
+from execution.ports._attempted_mail import prepare_as_attempted
 
 MAIL: Final = "mail"
 WEBHOOK: Final = "webhook"
@@ -48,12 +49,8 @@ def prepare_mail(ports: Ports, context: StepContext, message: MailMessage) -> Pr
     """
     relay = require_value(ports.mail, "mail_not_configured")
     dated = replace(message, date_ms=context.pivot_at_ms or context.accepted_at_ms, marker=message.message_id)
-    if context.attempt_digests:
-        for form in (message, dated):
-            earlier = relay.send(replace(form, to_empty_group=True))
-            if earlier.request_digest in context.attempt_digests:
-                return earlier
-    return relay.send(dated)
+    former = (replace(message, to_empty_group=True), replace(dated, to_empty_group=True), dated)
+    return prepare_as_attempted(relay, dated, former, context.attempt_digests)
 
 
 def mail_step(

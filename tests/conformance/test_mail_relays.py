@@ -1,5 +1,6 @@
 """Mail through a real SMTP server that is configured like the relays people use."""
 
+import asyncio
 import base64
 import json
 import time
@@ -197,3 +198,65 @@ def test_mail_that_a_release_has_attempted_keeps_its_bytes(digest):
     mail = MailMessage(message_id="<1@x.test>", recipients=("a@x.test", "b@x.test"), subject="Hello", text="Hello")
     context = SimpleNamespace(attempt_digests=(digest,), pivot_at_ms=1000)
     assert prepare_mail(SimpleNamespace(mail=Relay().client("r@x.test")), context, mail).request_digest == digest
+
+
+def test_a_subject_that_release_0_11_has_attempted_keeps_its_bytes():
+    digest = "e4fbdf574e8cdb03e60e2dddc55e5f2a2433daeb538390e0f23b87a9a5b8dfa3"
+    mail = MailMessage(
+        message_id="<1@x.test>", recipients=("a@x.test", "b@x.test"), subject="Вышла статья про Remit", text="Hello"
+    )
+    ports = SimpleNamespace(mail=Relay().client("r@x.test"))
+    fresh = prepare_mail(ports, SimpleNamespace(attempt_digests=(), pivot_at_ms=1000), mail).request_digest
+    assert fresh != digest
+    for attempted in (digest, fresh):
+        context = SimpleNamespace(attempt_digests=(attempted,), pivot_at_ms=1000)
+        assert prepare_mail(ports, context, mail).request_digest == attempted
+
+
+async def test_a_relay_may_greet_after_15_seconds(monkeypatch):
+    loop = asyncio.get_running_loop()
+    now = loop.time
+
+    class LateGreeting(SMTP):
+        async def push(self, status):
+            if status.startswith("220 "):
+                monkeypatch.setattr(loop, "time", lambda: now() + 15)
+                for _ in range(5):  # lets the client's timeouts fire
+                    await asyncio.sleep(0)
+            await super().push(status)
+
+    relay = Relay()
+    async with await loop.create_server(lambda: LateGreeting(relay, hostname="relay"), "127.0.0.1", relay.port):
+        (symptom,) = await relay.client().probe()
+    assert symptom.code == "relay_ready"
+
+
+@pytest.mark.parametrize(
+    ("response", "code"),
+    [
+        ("452 too many recipients", "no_or_too_many_recipients"),
+        ("452 4.5.3 Domain policy size per transaction exceeded", "no_or_too_many_recipients"),
+        ("552 Too many recipients", "no_or_too_many_recipients"),
+        ("550 5.5.3 Not so many", "no_or_too_many_recipients"),
+        ("452 4.3.1 Insufficient system storage", "recipient_deferred"),
+        ("452 4.2.2 The mailbox is over its quota", "recipient_deferred"),
+        ("452 Too many recipients received this hour", "recipient_deferred"),
+        ("552 5.2.2 Mailbox full", None),
+    ],
+)
+async def test_a_message_with_too_many_recipients_is_neither_split_nor_retried(monkeypatch, response, code):
+    async def take_two(self, server, session, envelope, address, options):
+        if len(envelope.rcpt_tos) == 2:
+            return response
+        envelope.rcpt_tos.append(address)
+        return "250 OK"
+
+    monkeypatch.setattr(Relay, "handle_RCPT", take_two, raising=False)
+    with running() as relay:
+        outcome = await carry_out(relay.client().send(message(recipients=("a@x.test", "b@x.test", "c@x.test"))))
+    if code is None:
+        assert (outcome.receipt.data["refused_recipients"], len(relay.envelopes)) == ("c@x.test", 1)
+        return
+    failure = FailureClass.TRANSIENT if code == "recipient_deferred" else FailureClass.PERMANENT
+    assert (outcome, relay.envelopes) == (Refused(failure=failure, code=code), [])
+    assert response in outcome.message

@@ -22,6 +22,7 @@ _FIXES: Final = {
         "machine's clock."
     ),
     "mail_not_configured": "Add a [mail] section to remit.toml.",
+    "no_or_too_many_recipients": "The relay takes fewer recipients in one message. Divide [notify.{name}] into lists.",
     "recipients_refused": "The relay rejected at least one address. Check recipients in [notify.{name}].",
 }
 _OTHERWISE: Final = "Check [notify.{name}] and its secret files, then run `remit doctor`."

@@ -18,6 +18,7 @@ from execution.core._calls.read_back import NOTICE
 from execution.core.outcomes import Landed, WriteOutcome
 from execution.core.request import Prepared, WrappedRequest
 from execution.ports import MailMessage, Severity, Symptom
+from execution.ports._attempted_mail import prepare_as_attempted
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.configuration.settings import MailSection
 from server.intents._shipped.messages import replaces_nothing
@@ -115,9 +116,10 @@ async def _send(config: Config, ctx: Call) -> Prepared:
         recipients=tuple(ctx.args.to),
         subject=ctx.args.subject,
         text=ctx.args.text,
-        date_ms=ctx.accepted_at_ms,
+        date_ms=ctx.approved_at_ms or ctx.accepted_at_ms,
     )
-    return _Delivery(_relay(config).send(message))
+    former = replace(message, date_ms=ctx.accepted_at_ms)
+    return _Delivery(prepare_as_attempted(_relay(config), message, [former], ctx.sent_digests))
 
 
 def intent(config: Config) -> Intent:
