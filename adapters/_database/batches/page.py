@@ -15,7 +15,8 @@ from adapters._database.batches.terms import Terms, called_code_digest, schema_d
 from adapters._database.batches.undo_outlook import keyless_insert_obstacle, obstacle, space_note
 from adapters._database.connection.client import Database
 from adapters._database.markers import Marker
-from adapters._database.preview.forecast import Forecast
+from adapters._database.preview.explicit_ids import ExplicitIds, with_cautions
+from adapters._database.preview.forecast import Forecast, broken_value_warnings
 from adapters._database.preview.overwritten_columns import overwrite_notes
 from adapters._database.preview.time_limit import ATTEMPT_S, query_timeout_s
 from adapters._database.preview.trigger_guard import BATCHES_GUARD
@@ -78,7 +79,8 @@ async def _describe(
     writes = list(zip(found.writes, found.samples, strict=True))
     reason = next(filter(None, (_undo_obstacle(write, sample, found.undo_bytes) for write, sample in writes)), "")
     lists = [await _list(database, write, sample, reason, is_for_agent=is_for_agent) for write, sample in writes]
-    warnings = [NOT_ATOMIC, *found.warnings]
+    sampled = [effect for sample in found.samples for effect in (sample if is_for_agent else sample.unmasked).effects]
+    warnings = [*broken_value_warnings(dialect, sampled, is_sample=True), NOT_ATOMIC, *found.warnings]
     undo_limits = []
     for write, sample in writes:
         warnings += [*write.warnings, *map(_for_batches, sample.effects[0].warnings)]
@@ -107,7 +109,21 @@ async def _describe(
         timeout_s=_attempt_timeout_s(database, effect.rows),
     )
     unrestored = "" if reason else found.scope.unrestored_note(dialect, effect.events)
-    return replace(preview, changes=found.scope.applied_to(preview.changes, unrestored))
+    changes = with_cautions(preview.changes, await _id_cautions(database, found))
+    return replace(preview, changes=found.scope.applied_to(changes, unrestored))
+
+
+async def _id_cautions(database: Database, found: Assessment) -> list[str]:
+    """The database has found the lowest and the highest new number of all rows."""
+    ids = ExplicitIds(found.target.source.dialect)
+    for write in found.writes:
+        for name, figures in write.survey.figures.items():
+            for end in ("new min", "new max"):
+                ids.add_value(write.target.table, name, figures.get(end))
+    if ids.is_empty:
+        return []
+    async with database.reading_markers() as session:
+        return await ids.cautions(session)
 
 
 def _attempt_timeout_s(database: Database, count: int) -> float:

@@ -105,6 +105,11 @@ class MysqlDialect(Dialect):
     def show(self, value: str, column: Column) -> str | int | float | bool:
         return type_of(column).show(value)
 
+    def content(self, value: str, column: Column) -> bytes | None:
+        if column.is_text or column.base.endswith(("json", "blob", "binary")):
+            return type_of(column).to_bytes(value)
+        return None
+
     def varies(self, text: Fragment, column: Column | None = None) -> bool:
         if text.words & _VARYING_WORDS or text.calls & _VARYING_FUNCTIONS:
             return True

@@ -9,8 +9,9 @@ from typing import Any, Final
 
 from adapters._database.connection.rounds import ask_all
 from adapters._database.connection.session import Rows, Session
+from adapters._database.postgresql import sequences
 from adapters._database.postgresql.arrays import unnested
-from adapters._database.rows.catalog import Column
+from adapters._database.rows.catalog import Column, Table
 from adapters._database.rows.dialect import CLOCK_WORDS, Dialect, Stored, shown_integer
 from adapters._database.rows.geometry import as_coordinates
 from adapters._database.settings import literal
@@ -19,6 +20,7 @@ from remit import DecimalText
 
 _ATTEMPT_TIMEOUT_MS: Final = 5000
 _ARRAY_ROWS_MIN: Final = 100
+_NEXT_NUMBER: Final = re.compile(r"\(?nextval\('.+'::regclass\)(\)::\w+)?")
 
 
 class PostgresqlDialect(Dialect):
@@ -56,6 +58,17 @@ class PostgresqlDialect(Dialect):
 
     def show(self, value: str, column: Column) -> str | int | float | bool:
         return _converter(column.base)(value)
+
+    def content(self, value: str, column: Column) -> bytes | None:
+        if column.base == "bytea" and value.startswith("\\x"):
+            return bytes.fromhex(value[2:])
+        return value.encode() if column.is_text or column.base in ("json", "jsonb") else None
+
+    def has_sequence(self, column: Column) -> bool:
+        return column.is_serial or _NEXT_NUMBER.fullmatch(column.default) is not None
+
+    async def coming_numbers(self, session: Session, table: Table, column: str) -> range:
+        return await sequences.coming_numbers(session, table, column)
 
     def varies(self, text: Fragment, column: Column | None = None) -> bool:
         if text.words & self._WORDS or str(text).lower() == "user" or any(map(self._FUNCTIONS.fullmatch, text.calls)):

@@ -8,6 +8,7 @@ from typing import Final
 from adapters._database.preview.prediction import Effect
 from adapters._database.rows.changes import RowChange
 from adapters._database.rows.dialect import Dialect
+from adapters._database.rows.php_serialized import SERIALIZED_ADVICE
 from remit import Rejected, is_cut_copy
 
 _SHORT_CHARS: Final = 100
@@ -15,7 +16,7 @@ _END_CHARS: Final = 60
 _ADVICE: Final = (
     "The write contains a value that was cut when it was read, so the rest of that value would be lost. Change only "
     "the passage that differs, with replace(column, 'old words', 'new words') or a JSON function. To copy a value, "
-    "select it in the statement."
+    f"select it in the statement. {SERIALIZED_ADVICE}"
 )
 
 

@@ -13,7 +13,9 @@ from typing import Final
 from adapters._database.connection.client import Database
 from adapters._database.connection.rounds import both
 from adapters._database.preview.baseline import Baseline
+from adapters._database.preview.broken_values import BrokenValues
 from adapters._database.preview.deferred_keys import judge_deferred_keys
+from adapters._database.preview.explicit_ids import ExplicitIds, with_cautions
 from adapters._database.preview.masked_values import Unmasked, unmask
 from adapters._database.preview.nullable_keys import nullable_keys
 from adapters._database.preview.overwritten_columns import overwrite_notes
@@ -183,7 +185,40 @@ def _shown_rows(effects: Sequence[Effect]) -> list[RowChange]:
     return rows + [change for effect in effects if effect.patterns for change in effect.patterns.examples()]
 
 
-def describe(found: Forecast, earlier: Overlay, *, is_brief: bool = False, advises_batches: bool = False) -> Preview:
+def explicit_ids(found: Forecast) -> ExplicitIds:
+    """Return the numbers that the call gives to columns with a sequence."""
+    ids = ExplicitIds(found.dialect)
+    for effect in found.effects:
+        if effect.ids:
+            ids.merge(effect.ids)
+        elif any(found.dialect.has_sequence(effect.table.columns[name]) for name in (*effect.written, *effect.updated)):
+            for change in effect.changes:
+                ids.add(change)
+    return ids
+
+
+def broken_value_warnings(dialect: Dialect, effects: Sequence[Effect], *, is_sample: bool = False) -> list[str]:
+    """Return the warnings about the documents that these statements leave unreadable."""
+    listed = BrokenValues(dialect)
+    listed.add_in_turn(change for effect in effects if effect.mode is Mode.LISTED for change in effect.changes)
+    warnings = listed.warnings(is_sample=is_sample)
+    for effect in effects:
+        if effect.broken:
+            sample = BrokenValues(dialect)  # only the sample has the values of masked columns
+            for change in effect.changes:
+                sample.add(change)
+            warnings += effect.broken.warnings() or sample.warnings(is_sample=True)
+    return warnings
+
+
+def describe(
+    found: Forecast,
+    earlier: Overlay,
+    cautions: Sequence[str] = (),
+    *,
+    is_brief: bool = False,
+    advises_batches: bool = False,
+) -> Preview:
     """Return what the approver sees. `earlier` has the changes of a plan's earlier calls.
 
     A brief description has one row for each table and action. It serves a check whose result nobody reads.
@@ -195,7 +230,8 @@ def describe(found: Forecast, earlier: Overlay, *, is_brief: bool = False, advis
             for part in parts
         ]
     listed = list_changes(parts, found.labels, is_proposal=True, proposed=_proposed_strings(found))
-    warnings = []
+    listed = with_cautions(listed, cautions)
+    warnings = broken_value_warnings(found.dialect, found.unmasked.effects)
     notes = display.trigger_notes(found.scope.others)
     for index, effect in enumerate(found.effects):
         subject = f"Statement {index + 1}" if len(parts) > 1 else "The statement"

@@ -13,7 +13,9 @@ from functools import lru_cache
 from typing import Final
 
 from adapters._database.connection.rounds import together_by_key
+from adapters._database.preview.broken_values import BrokenValues
 from adapters._database.preview.derivation import Derivation, SearchDerivation, Underivable
+from adapters._database.preview.explicit_ids import ExplicitIds
 from adapters._database.preview.inserts import derive
 from adapters._database.preview.screening import Screened, writable_column
 from adapters._database.preview.secret_conditions import without_secret_conditions
@@ -74,6 +76,8 @@ class Effect:
         has_exact_counts: Whether `counts` covers every cascade.
         reason: Why the rows are unknown.
         patterns: If the rows are counted for a page, what they have in common.
+        broken: If the rows are counted for a page, the values that it breaks in any of them.
+        ids: If the rows are counted for a page, the IDs that it gives any of them.
         updated: The columns that ON CONFLICT DO UPDATE assigns.
         adjusted: The assigned columns in which, as the page says, a trigger may store another value.
         notes: Sentences for the approver.
@@ -95,6 +99,8 @@ class Effect:
     has_exact_counts: bool = True
     reason: str = ""
     patterns: Patterns | None = None
+    broken: BrokenValues | None = None
+    ids: ExplicitIds | None = None
     updated: tuple[str, ...] = ()
     adjusted: set[str] = field(default_factory=set)
     notes: list[str] = field(default_factory=list)
@@ -284,6 +290,9 @@ async def count_rows(derivation: Derivation, rows: int) -> Effect:
     sampled = {index * (rows - 1) // (SAMPLE_ROWS - 1) for index in range(SAMPLE_ROWS)}
     if derivation.source.finds_patterns:
         effect.patterns = Patterns(derivation.source.dialect)
+        effect.broken = BrokenValues(derivation.source.dialect)
+        effect.ids = ExplicitIds(derivation.source.dialect)
+    tallies = [each for each in (effect.patterns, effect.broken, effect.ids) if each is not None]
     found = 0
 
     def collect(change: RowChange) -> None:
@@ -295,8 +304,8 @@ async def count_rows(derivation: Derivation, rows: int) -> Effect:
             effect.checked = tuple(name for name in names if not isinstance(change.row[name], Unknown))
         if found - 1 in sampled:
             effect.changes.append(change)
-        if effect.patterns:
-            effect.patterns.add(change)
+        for tally in tallies:
+            tally.add(change)
         digest.add(signature(change))
         outcome.add(pick(change.row, effect.checked))
 

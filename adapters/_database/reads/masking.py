@@ -17,6 +17,7 @@ from adapters._database.privacy.settings_tables import name_columns, settings_ta
 from adapters._database.privacy.value_flow import may_copy_secrets, parser_dialect
 from adapters._database.reads.results import CUT, DATABASE_WARNED, Result, listed_result, with_notes
 from adapters._database.reads.setting_values import SettingValues, extracted_keys, setting_values
+from adapters._database.rows.php_serialized import SERIALIZED_ADVICE
 from adapters._database.settings import Settings
 from remit import CREDENTIAL_MASK, Rejected
 
@@ -24,7 +25,7 @@ _WARNED_VALUE: Final = re.compile(rf"({re.escape(DATABASE_WARNED)}[^']*)'.*", re
 _Column = tuple[str | None, ...]
 _NOTE: Final = (
     f"{CREDENTIAL_MASK} stands for a secret, and a write cannot contain it. "
-    "To change another part of such a document, use replace() or a JSON function."
+    f"To change another part of such a document, use a JSON function or replace(). {SERIALIZED_ADVICE}"
 )
 
 

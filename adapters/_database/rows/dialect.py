@@ -99,6 +99,18 @@ class Dialect(Part):
         """Run a query of stored expressions. Its failure does not end the transaction."""
         return await ask(session, query)
 
+    def has_sequence(self, column: Column) -> bool:
+        """Whether it is numbered by a counter that an explicit value does not advance."""
+        return False
+
+    async def coming_numbers(self, session: Session, table: Table, column: str) -> range:
+        """Return the span of the numbers that such a counter can still give out. The session is the writer's."""
+        return range(0)
+
+    @abstractmethod
+    def content(self, value: str, column: Column) -> bytes | None:
+        """Return the bytes of a text, a JSON document or a binary value, and None for other types. Text is in UTF-8."""
+
     @abstractmethod
     def lock(self, alias: str) -> str:
         """Return the clause that locks the rows of one of a query's tables."""

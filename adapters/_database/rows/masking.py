@@ -14,6 +14,7 @@ from adapters._database.privacy.value_flow import may_write_secrets
 from adapters._database.rows.catalog import Column
 from adapters._database.rows.changes import Masked, Row, RowChange, Value, by_table
 from adapters._database.rows.dialect import Dialect
+from adapters._database.rows.php_serialized import SERIALIZED_ADVICE
 from remit import CREDENTIAL_MASK, Rejected
 
 _CHANGED: Final = " (changed)"
@@ -21,7 +22,7 @@ _REMEMBERED_ROWS_MAX: Final = 200
 _PART_CHARS_MIN: Final = 8
 _MASK_WRITTEN: Final = (
     f"The write contains {CREDENTIAL_MASK}, which would replace the real value. Change only the other parts, with "
-    "replace() or a JSON function, or ask the user for the value."
+    f"replace() or a JSON function, or ask the user for the value. {SERIALIZED_ADVICE}"
 )
 
 

@@ -77,6 +77,11 @@ class SqliteDialect(Dialect):
             case _:
                 return text
 
+    def content(self, value: str, column: Column) -> bytes | None:
+        if value[0] == "t":
+            return value[1:].encode()
+        return bytes.fromhex(value[1:]) if value[0] in "bx" else None
+
     def varies(self, text: Fragment, column: Column | None = None) -> bool:
         if text.words & CLOCK_WORDS or text.calls & self._FUNCTIONS:
             return True

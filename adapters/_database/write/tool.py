@@ -15,7 +15,7 @@ from adapters._database.markers import Marker, Record
 from adapters._database.preview.baseline import Baseline
 from adapters._database.preview.earlier_calls import after_earlier_calls
 from adapters._database.preview.footprint import footprint_of
-from adapters._database.preview.forecast import Forecast, describe, forecast
+from adapters._database.preview.forecast import Forecast, describe, explicit_ids, forecast
 from adapters._database.preview.former_forecast import former_forecast
 from adapters._database.preview.masked_values import Unmasked
 from adapters._database.preview.pinning import Pinning
@@ -61,12 +61,13 @@ async def _preview(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | 
     found = current.rewound(_baseline(call, current))
     async with call.client.reading_markers() as session:
         marker = Marker(session, call.write_key, undo_key=call.undo_key)
-        reads = both(session, learned.with_findings(session, current), marker.record())
-        (with_findings, lost), _ = await both(session, reads, ask_all(session, session.rollback_statements))
+        findings = both(session, learned.with_findings(session, current), explicit_ids(current).cautions(session))
+        reads = both(session, findings, marker.record())
+        ((with_findings, cautions), lost), _ = await both(session, reads, ask_all(session, session.rollback_statements))
     # The last check before the write compares only the state, so nobody reads its page.
     is_brief = call.stage == "write" and bool(call.memo) and _is_long(found)
     advises_batches = await _advises_batches(call, found, is_divisible)
-    shown = describe(with_findings, earlier, is_brief=is_brief, advises_batches=advises_batches)
+    shown = describe(with_findings, earlier, cautions, is_brief=is_brief, advises_batches=advises_batches)
     shown = replace(shown, state=found.signed_state, former_state=found.state)
     shown = _with_memo(shown, found, pinning)
     if call.stage != "write":
@@ -112,9 +113,10 @@ async def _dry_run(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | 
     """Return the page's content for an agent, which is without the real values of masked columns."""
     found, earlier = await _forecast_after_earlier_calls(call, Pinning(None, call.planned))
     async with call.client.reading_markers() as session:
-        found = await learned.with_findings(session, found)
+        ids = explicit_ids(found)
+        found, cautions = await both(session, learned.with_findings(session, found), ids.cautions(session))
     masked = replace(found, unmasked=Unmasked(found.effects))
-    return describe(masked, earlier, advises_batches=await _advises_batches(call, found, is_divisible))
+    return describe(masked, earlier, cautions, advises_batches=await _advises_batches(call, found, is_divisible))
 
 
 def _lost_command_warning(lost: Record) -> str:
