@@ -4,16 +4,14 @@ import asyncio
 import base64
 import json
 import time
-from contextlib import contextmanager
 from email import message_from_bytes
 from types import SimpleNamespace
 from urllib.parse import parse_qs
 
 import pytest
-from aiosmtpd.controller import Controller
 from aiosmtpd.smtp import SMTP, AuthResult
 
-from adapters.mail import SmtpLogin, SmtpMail, SmtpSecurity
+from adapters.mail import SmtpLogin, SmtpSecurity
 from adapters.oauth import AccessTokens
 from execution.core.outcomes import FailureClass, Landed, Refused, Unsent
 from execution.ports import MailMessage
@@ -21,41 +19,9 @@ from execution.sagas.notifications import prepare_mail
 from tests.adapters.raw_server import answering, reply, self_signed, serving
 from tests.conformance.beds import carry_out
 from tests.support.intents.built_in import SENDER, message
-from tests.support.services import free_port
+from tests.support.mail_relay import Relay, running
 
 OAUTH_ONLY = {"auth_require_tls": False, "auth_exclude_mechanism": ["LOGIN", "PLAIN"]}
-
-
-class Relay:
-    def __init__(self):
-        self.port, self.token, self.envelopes, self.greetings = free_port(), "t1", [], []
-
-    def client(self, sender=SENDER, security=SmtpSecurity.NONE, **options):
-        return SmtpMail("127.0.0.1", self.port, sender, security=security, **options)
-
-    async def handle_EHLO(self, server, session, envelope, hostname, responses):
-        session.host_name = hostname
-        self.greetings.append(hostname)
-        return ["421 4.7.0 Try again later"] if hostname == "localhost" else responses
-
-    async def auth_XOAUTH2(self, server, args):
-        expected = f"user={SENDER}\x01auth=Bearer {self.token}\x01\x01"
-        return AuthResult(success=base64.b64decode(args[1]).decode() == expected, handled=False)
-
-    async def handle_DATA(self, server, session, envelope):
-        self.envelopes.append(envelope)
-        return "250 OK"
-
-
-@contextmanager
-def running(**options):
-    relay = Relay()
-    controller = Controller(relay, hostname="127.0.0.1", port=relay.port, **options)
-    controller.start()
-    try:
-        yield relay
-    finally:
-        controller.stop()
 
 
 async def test_ehlo_name_defaults_to_the_sender_domain_and_a_rejection_is_reported():
@@ -217,12 +183,16 @@ async def test_a_relay_may_greet_after_15_seconds(monkeypatch):
     loop = asyncio.get_running_loop()
     now = loop.time
 
+    async def run_ready_callbacks():
+        for _ in range(50):
+            await asyncio.sleep(0)
+
     class LateGreeting(SMTP):
         async def push(self, status):
             if status.startswith("220 "):
+                await run_ready_callbacks()  # the client now waits for the greeting
                 monkeypatch.setattr(loop, "time", lambda: now() + 15)
-                for _ in range(5):  # lets the client's timeouts fire
-                    await asyncio.sleep(0)
+                await run_ready_callbacks()
             await super().push(status)
 
     relay = Relay()

@@ -9,9 +9,9 @@ import pytest
 
 from server.intents._shipped import mail as mail_intent
 from server.machine import SystemClock
-from tests.conformance.test_mail_relays import Relay, running
 from tests.server.wrapping.profiled import approved, serving
 from tests.support.intents.shipped import enable, propose
+from tests.support.mail_relay import Relay, running
 from tests.support.services import wait_until
 
 MESSAGE = {
