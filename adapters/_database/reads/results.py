@@ -29,8 +29,6 @@ async def listed_result(found: Rows, settings: Settings) -> Result:
     return await bounded_result(_rows_of(found), settings)
 
 
-
-
 def with_notes(result: Result, notes: Sequence[str]) -> Result:
     """Put notes for the agent before those that the result has."""
     return result | {"note": " ".join([*notes, result.get("note", "")]).strip()} if notes else result

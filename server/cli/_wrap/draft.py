@@ -34,7 +34,7 @@ from server.wrapping._client_settings.model import Limit
 from server.wrapping._pairing.changes import TableChange, with_changes
 from server.wrapping._pairing.chosen import PairChoice
 from server.wrapping._pairing.gaps import Gaps, is_chosen, is_plain_read
-from server.wrapping._pairing.notes import ability_lines, promised_abilities, uncertain_abilities
+from server.wrapping._pairing.notes import abilities, ability_lines, uncertain_abilities
 from server.wrapping._pairing.unoffered import tables_for_pairing, with_api_details
 from server.wrapping._source import AdviceNote, RoutineNote, ToolSource, name_list
 from server.wrapping._widening import dropped_setting_notes
@@ -219,8 +219,8 @@ class ServerDraft:
         prefix = _PREFIXES.get(choice.mode)
         offered_as = prefix and f"{prefix}_{self.name}_{choice.name}"
         note = choice.note_for(choice.mode)
-        abilities = {"gets": promised_abilities(table), "may_get": uncertain_abilities(table)}
-        return {"name": choice.name, "mode": choice.mode, "offered_as": offered_as, "note": note, **abilities}
+        listed = {"gets": abilities(table), "uncertain": uncertain_abilities(table)}
+        return {"name": choice.name, "mode": choice.mode, "offered_as": offered_as, "note": note, **listed}
 
     def _build(self, *, asks_about_server: bool, asks_about_undo: bool) -> Preview:
         saved = tomllib.loads(self.before or "")

@@ -40,6 +40,7 @@ from server.wrapping._client_settings.model import MODES, Limit, Restrictions, T
 from server.wrapping._client_settings.search import restrictions_of
 from server.wrapping._client_source import secrets_of, server_name, source_from_client
 from server.wrapping._directory import contains_home
+from server.wrapping._pairing.notes import promised_in_result
 from server.wrapping._source import RoutineNote, ToolSource
 
 DraftServer = Callable[[str, ToolSource, Mapping[str, Limit]], ServerDraft]
@@ -96,7 +97,7 @@ class _Result:
         modes = Counter(tool["mode"] for tool in self.tools)
         tools = ", ".join(f"{modes[mode]} {mode}" for mode in ("read", "ask", "off") if modes[mode])
         previews = self.previews["with_preview"] if self.previews else 0
-        if counts := ability_counts([tool.get("gets", ()) for tool in self.tools], previews):
+        if counts := ability_counts([promised_in_result(tool) for tool in self.tools], previews):
             tools += f"; {counts}"
         result = f"wrapped as {self.server}" if self.status == "moved" else f"{self.status}, left as it was"
         return self.entry.name, result, tools or (self.reason if self.status != "failed" else "see below")

@@ -514,7 +514,7 @@ def _wrap_server(
 ) -> None:
     from server.cli._wrap.login import offer_start_at_login, print_next_step
     from server.cli._wrap.pairs import preview_summary
-    from server.wrapping._pairing.notes import ONLY_WITH_FIELDS
+    from server.wrapping._pairing.notes import ONLY_WITH_FIELDS, promised_in_result
     from server.wrapping._source import RoutineNote, name_list
 
     draft = _draft_server(name, server, patterns, home)
@@ -523,9 +523,9 @@ def _wrap_server(
         _ask_questions(draft)
     result = draft.save()
     notes = result["notes"]
-    rows = [(tool["name"], tool["mode"], ", ".join(tool["gets"]), tool["note"]) for tool in result["tools"]]
+    rows = [(tool["name"], tool["mode"], ", ".join(promised_in_result(tool)), tool["note"]) for tool in result["tools"]]
     shown = [render_table(("tool", "mode", "gets", "note"), rows)]
-    if uncertain := [tool["name"] for tool in result["tools"] if tool["may_get"]]:
+    if uncertain := [tool["name"] for tool in result["tools"] if tool["uncertain"]]:
         condition = f"Remit can recover or undo {name_list(uncertain, 20)} {ONLY_WITH_FIELDS}."
         shown.append(text_line(f"{condition} Each approval page says what applies."))
     elif any("recovery" in tool["gets"] for tool in result["tools"]):

@@ -66,6 +66,11 @@ def promised_abilities(table: Table) -> list[str]:
     return [word for word in abilities(table) if word not in uncertain]
 
 
+def promised_in_result(tool: Table) -> list[str]:
+    """Return the same for a tool of setup's JSON result, whose `gets` includes what is `uncertain`."""
+    return [word for word in tool.get("gets", ()) if word not in tool.get("uncertain", ())]
+
+
 def _pair_abilities(table: Table, pair: Table) -> Iterator[str]:
     action = pair.get("action", "")
     if action == "update" and not sets_fields(pair):

@@ -106,8 +106,8 @@ def test_setup_says_which_mode_is_missing_and_then_what_each_tool_gets(desk, tmp
     assert "pair_needs_read" in desk.remit("doctor", "--offline").stdout
     done = desk.wrap("notes", "--yes", "--read", "get_note")
     gets = [" ".join(each["gets"]) for each in done.document["tools"]]
-    assert gets == ["", "name diff", "name diff copy"]
-    assert [each["may_get"] for each in done.document["tools"]] == [[], ["recovery", "undo"], []]
+    assert gets == ["", "name diff recovery undo", "name diff copy"]
+    assert [each["uncertain"] for each in done.document["tools"]] == [[], ["recovery", "undo"], []]
     desk.modes("notes", "--off", "get_note")
     assert paired(desk) == set()
 

@@ -25,7 +25,7 @@ def tasks(tmp_path):
 def test_setup_promises_neither_recovery_nor_undo(desk, tasks):
     for options in ((), ("--undo", "task_edit")):
         _, edit = desk.wrap("tasks", "--yes", *options, command=tasks.command).document["tools"]
-        assert (edit["gets"], edit["may_get"]) == (["name", "diff"], ["recovery", "undo"])
+        assert edit["uncertain"] == ["recovery", "undo"]
     shown = " ".join(desk.remit("wrap", "tasks", "--yes", as_json=False).stdout.split())
     assert ("diff, recovery" in shown, "can recover or undo task_edit only if" in shown) == (False, True)
 
