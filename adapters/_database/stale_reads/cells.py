@@ -86,7 +86,7 @@ def stated_values(column: Column, view: View, constants: Sequence[Constant], pre
     """Return the values that meet a condition. A list of them can show a change, but never the present value."""
     if view != View(path=view.path) or view.path == ():
         return []
-    values = []
+    values: list[Any] = []
     for constant in constants:
         if not _is_comparable(column, view, constant, present):
             return []
@@ -142,7 +142,7 @@ def _is_whole(present: Any) -> bool:
 def _member_forms(cell: str) -> list[str | None]:
     """A member comes as JSON or as plain text, and some databases print a truth value as a digit or a letter."""
     document = parse_document(cell)
-    forms = [cell] if document is NOT_JSON else [form_of(document), cell]
+    forms: list[str | None] = [cell] if document is NOT_JSON else [form_of(document), cell]
     return [*forms, _TRUTHS[cell]] if cell in _TRUTHS else forms
 
 

@@ -58,7 +58,9 @@ class UndoFunctions(Functions):
             if name not in ignored
         }
 
-    @signature({"types": ["object"]}, *[{"types": ["array-string"]}] * 3)
+    @signature(
+        {"types": ["object"]}, {"types": ["array-string"]}, {"types": ["array-string"]}, {"types": ["array-string"]}
+    )
     def _func_created_fields(
         self, item: dict[str, Any], ignored: list[str], references: list[str], maps: list[str]
     ) -> dict[str, Any]:
