@@ -2,6 +2,7 @@
 
 import asyncio
 from datetime import UTC, datetime, timedelta
+from functools import partial
 
 import pytest
 
@@ -130,14 +131,17 @@ async def test_erasing_the_earlier_text_erases_its_saved_copy_and_the_undo_gives
     assert (refused["code"], "revisions" in refused["fix"]) == ("not_undoable", True)
 
 
-async def test_an_edit_can_be_undone_after_30_days_and_after_its_archive_is_restored(room):
+async def test_edits_and_new_articles_can_be_undone_after_30_days_and_an_archive_can_be_restored(room):
     site = Site(room)
     post = await site.post()
     before = await site.stored(post)
     _, done = await applied(room, await edit(room, post, title="Pears"))
     command = done["command_id"]
+    new, _ = await publish(room, **new_article())
     in_40_days = room.at.clock.now_ms() + 40 * 86_400_000
-    assert (await room.at.store.read(lambda conn: undo_request(conn, room.at.catalog, command, in_40_days))).calls
+    for each in (command, new):
+        request = partial(undo_request, catalog=room.at.catalog, root_id=each, now_ms=in_40_days)
+        assert (await room.at.store.read(request)).calls
 
     _, later = await applied(room, await edit(room, post, title="Quinces"))  # a post's latest change is never archived
     await applied(room, await room.propose(undo=later["command_id"]))
