@@ -21,17 +21,17 @@ from tests.adapters.database.writing import Writer, dump, hiding
 SEED = "JBSWY3DPEHPK3PXPK5QXE3LFNZ2GK4TB"
 DIGEST = "9c48db6ecce9c1477b0174dc5c7bffe8"
 USERS = """
-CREATE TABLE users (id integer PRIMARY KEY, name text, twofa_key text, note text);
+CREATE TABLE users (id integer PRIMARY KEY, name text, pairing_key text, note text);
 CREATE TABLE device (id integer PRIMARY KEY, user_id integer REFERENCES users ON DELETE CASCADE, pairing_key text);
-CREATE VIEW people AS SELECT name, twofa_key AS extra FROM users;
+CREATE VIEW people AS SELECT name, pairing_key AS extra FROM users;
 INSERT INTO users (id, name) VALUES (1, 'Ann'), (2, 'Bob'), (3, 'Cy');
 """
-FIRST_SEED = f"UPDATE users SET twofa_key = '{SEED}', note = 'Calls on Fridays' WHERE id = 1"
+FIRST_SEED = f"UPDATE users SET pairing_key = '{SEED}', note = 'Calls on Fridays' WHERE id = 1"
 SEED_READS = (
     "SELECT * FROM users",
-    "SELECT twofa_key AS name FROM users",
-    "SELECT /* Ann's */ lower(twofa_key) FROM users WHERE name = 'Ann'",
-    "WITH t AS (SELECT max(twofa_key) AS k FROM users) SELECT k FROM t",
+    "SELECT pairing_key AS name FROM users",
+    "SELECT /* Ann's */ lower(pairing_key) FROM users WHERE name = 'Ann'",
+    "WITH t AS (SELECT max(pairing_key) AS k FROM users) SELECT k FROM t",
 )
 
 
@@ -48,21 +48,21 @@ async def test_the_first_secret_in_an_empty_column_is_not_returned(db):
     writer = Writer(db, USERS, mask_credentials=True)
     assert await read(writer.client, "SELECT * FROM users WHERE id = 1") == [["1", "Ann", None, None]]
     db.sql(FIRST_SEED)
-    for sql in (*SEED_READS, "SELECT id FROM users WHERE twofa_key LIKE 'J%'"):
+    for sql in (*SEED_READS, "SELECT id FROM users WHERE pairing_key LIKE 'J%'"):
         assert await read(writer.client, sql) == "left_out", sql
     assert await read(writer.client, "SELECT note FROM users WHERE id = 1") == [["Calls on Fridays"]]
     restarted = db.connect(mask_credentials=True)
     through_view = await read(restarted, "SELECT extra FROM people WHERE name = 'Ann'")
     assert through_view == ([[MASK]] if db.is_mysql else "left_out")
-    included = db.connect(mask_credentials=True, include=(f"{db.schema}.users.twofa_key",))
-    assert await read(included, "SELECT twofa_key FROM users WHERE id = 1") == [[SEED]]
+    included = db.connect(mask_credentials=True, include=(f"{db.schema}.users.pairing_key",))
+    assert await read(included, "SELECT pairing_key FROM users WHERE id = 1") == [[SEED]]
 
 
 @on_all_databases
 async def test_a_write_neither_copies_nor_shows_a_first_secret(db):
     writer = Writer(db, USERS, mask_credentials=True)
     db.sql(f"{FIRST_SEED}; INSERT INTO device VALUES (1, 1, '{DIGEST}')")
-    assert (await writer.refused(writer.propose("UPDATE users SET note = twofa_key WHERE id = 1"))).code == "left_out"
+    assert (await writer.refused(writer.propose("UPDATE users SET note = pairing_key WHERE id = 1"))).code == "left_out"
     before = dump(db)
     done = await writer.run("DELETE FROM users WHERE id = 1")
     undone = await done.undo()
@@ -79,14 +79,14 @@ async def test_a_first_secret_beyond_the_sampled_rows_is_masked(db, monkeypatch)
     for sql in (*SEED_READS, "SELECT extra FROM people"):
         rows = str(await read(writer.client, sql))
         assert (SEED in rows.upper(), MASK in rows) == (False, True), sql
-    done = await writer.run("UPDATE users SET note = twofa_key WHERE id = 1")
+    done = await writer.run("UPDATE users SET note = pairing_key WHERE id = 1")
     assert SEED not in str([done.preview, done.result])
 
 
 @pytest.mark.services
 async def test_functions_partitions_and_new_columns_are_judged(pg):
     pg.sql(f"""{USERS}
-        CREATE FUNCTION extra() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN max(twofa_key) FROM users; END $$;
+        CREATE FUNCTION extra() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN max(pairing_key) FROM users; END $$;
         CREATE TABLE visit (id integer, entry_key text) PARTITION BY RANGE (id);
         CREATE TABLE visit_1 PARTITION OF visit DEFAULT""")
     client = pg.connect(mask_credentials=True)
@@ -100,11 +100,11 @@ async def test_functions_partitions_and_new_columns_are_judged(pg):
 
 async def test_a_default_in_many_rows_does_not_clear_a_column(lite):
     rows = ", ".join(f"({number}, 'none')" for number in range(4, 60))
-    lite.sql(f"{USERS} INSERT INTO users (id, twofa_key) VALUES {rows}")
+    lite.sql(f"{USERS} INSERT INTO users (id, pairing_key) VALUES {rows}")
     client = lite.connect(mask_credentials=True)
-    assert await read(client, "SELECT max(twofa_key) FROM users") == [["none"]]
+    assert await read(client, "SELECT max(pairing_key) FROM users") == [["none"]]
     lite.sql(FIRST_SEED)
-    assert await read(client, "SELECT twofa_key FROM users") == "left_out"
+    assert await read(client, "SELECT pairing_key FROM users") == "left_out"
 
 
 async def test_a_warm_search_is_one_request(db, monkeypatch):
