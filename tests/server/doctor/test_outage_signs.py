@@ -76,7 +76,7 @@ async def test_a_missing_worker_is_named_everywhere_until_one_runs(world, office
 @pytest.mark.parametrize("status", [503, 401])
 async def test_a_command_that_waits_for_its_system_is_counted_and_names_a_missing_worker_too(world, gateway, status):
     metrics = await started_metrics(gateway)
-    world.arm("GET /wp-json", FaultKind.STATUS_BEFORE, status=status)
+    world.arm("GET /wp-json", FaultKind.STATUS_BEFORE, left=0, status=status)
     command_id = await world.accepted()
     await world.turn(command_id)
     assert NO_WORKER not in (await gateway.status.view(command_id)).say_to_user
