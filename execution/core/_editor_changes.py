@@ -18,6 +18,8 @@ REWRITTEN: Final = "rewritten"
 """A key of a revision: the texts that are signed without the block editor's rewriting, which the draft has."""
 UNAPPLIED: Final = "unapplied"
 """A key of a revision: the fields that were changed in the draft, but are not written to the post."""
+KEPT: Final = "kept"
+"""A key of a revision: the settings that a new post keeps from its draft, in words. Remit does not write them."""
 _NOT_CORRECTIONS: Final = ("status", "slug", "protected", SCHEDULE)
 """A draft's own visibility. Publishing it in WordPress changes these, and corrects nothing."""
 _PROPOSAL_NAMES: Final = {"featured_media": "featured_image", "meta.footnotes": "footnotes"}

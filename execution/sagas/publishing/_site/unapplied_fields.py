@@ -1,6 +1,6 @@
 """Names the fields that an editor has saved in the draft of an existing post, and that the post will not get.
 
-The draft of a new article becomes the post, so it keeps every field.
+The draft of a new article becomes the post, so it keeps them: see `kept_settings`.
 """
 
 from __future__ import annotations

@@ -41,7 +41,7 @@ from execution.sagas.publishing._site.search.guard import (
 )
 from execution.sagas.publishing._site.search.head_check import ExpectedHead
 from execution.sagas.publishing._site.search.support import settings_of
-from execution.sagas.publishing._site.target import NEW_POST, PUBLISH, resolved_params, site_of
+from execution.sagas.publishing._site.target import PUBLISH, site_of
 from execution.sagas.publishing._site.unapplied_fields import FURTHER_STAMPS, further_stamps
 from execution.sagas.publishing.params import (
     CHECK_FIELDS,
@@ -143,8 +143,7 @@ async def with_rendering(ports: Ports, context: StepContext, seen: LookupResult)
             seen = _with_receipt_data(
                 seen, stamps=json.dumps({name: field_hash(name, values.get(name)) for name in sorted(names)})
             )
-            if resolved_params(context).mode not in NEW_POST:
-                seen = _with_receipt_data(seen, **{FURTHER_STAMPS: json.dumps(further_stamps(values, names))})
+            seen = _with_receipt_data(seen, **{FURTHER_STAMPS: json.dumps(further_stamps(values, names))})
     if context.params.get("shared"):
         seen = _with_receipt_data(
             seen, **await record_draft(site_of(ports, context), context, seen.receipt.resource_id)

@@ -18,7 +18,7 @@ from html import unescape
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.core._editor_changes import REWRITTEN, SCHEDULE, UNAPPLIED
+from execution.core._editor_changes import KEPT, REWRITTEN, SCHEDULE, UNAPPLIED
 from execution.core.command import StepContext
 from execution.core.outcomes import CannotTell, Present
 from execution.ports import Article, Ports, WordPress
@@ -27,6 +27,7 @@ from execution.ports._post_fields import FOOTNOTES, VISIBILITY, changed_fields, 
 from execution.ports._search import DEFAULTS
 from execution.sagas.publishing._content.pictures import library_label
 from execution.sagas.publishing._site.draft_state import accepts_draft_status
+from execution.sagas.publishing._site.kept_settings import kept_settings
 from execution.sagas.publishing._site.search.guard import REPORTED, current_values, recorded_stamps
 from execution.sagas.publishing._site.target import NEW_POST, rebased_version, resolved_params, site_of
 from execution.sagas.publishing._site.unapplied_fields import unapplied_fields
@@ -63,8 +64,11 @@ async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any
     if isinstance(is_dated, CannotTell):
         return is_dated
     changed += (SCHEDULE,) if is_dated else ()
-    unapplied = [] if params.mode in NEW_POST else unapplied_fields(draft, values, stamps)
-    if not changed and not unapplied:
+    further = unapplied_fields(draft, values, stamps)
+    is_new = params.mode in NEW_POST
+    unapplied = [] if is_new else further
+    kept = kept_settings(further, values, sets_date=is_dated or "date_gmt" in stamps) if is_new else {}
+    if not changed and not unapplied and not kept:
         return {}
     text = await text_to_sign(ports, context, values, changed)
     changed = tuple(name for name in changed if name not in text.untouched)
@@ -72,7 +76,7 @@ async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any
     if isinstance(post, CannotTell):
         return post
     revision: dict[str, Any] = {
-        "changed": list(changed),
+        "changed": [*changed, *kept],
         "version": values["version"],
         "raw_hash": values["raw_hash"],
         "values": {name: values.get(name) for name in changed if name not in _NOT_COPIED},
@@ -82,6 +86,8 @@ async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any
         revision[REWRITTEN] = list(text.rewritten)
     if unapplied:
         revision[UNAPPLIED] = unapplied
+    if kept:
+        revision[KEPT] = kept
     _add_term_names(revision, post, values, context)
     if "content" in changed:
         revision["content_ref"] = artifact_ref(hashlib.sha256(text.content.encode()).hexdigest())
@@ -137,7 +143,7 @@ def approved_params(context: StepContext) -> PublishParams:
 def revised_subject(subject: Mapping[str, Any]) -> dict[str, Any]:
     """Return an approval's subject with the editor's values in place of the proposed ones, for display."""
     revision = subject.get("revision") or {}
-    values = {**revision.get("values", {}), **subject.get("revised_names", {})}
+    values = {**revision.get("values", {}), **revision.get(KEPT, {}), **subject.get("revised_names", {})}
     shown = {name: revision[name] for name in ("content_ref", "categories", "tags") if name in revision}
     shown |= {name: unescape(values.pop(name)) for name in ("title", "excerpt") if name in values}
     if PRIMARY_CATEGORY in revision:
