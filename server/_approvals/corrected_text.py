@@ -1,7 +1,8 @@
 """Prepares a text and its corrected version for a diff that shows words and pictures instead of markup.
 
 Markup that both have is reduced to its bare element. Where they differ, each attribute or block setting that only one
-has is written out in angle brackets, except for those that the block editor gives every new block of a kind.
+has is written out in angle brackets, except for those that the block editor gives every new block of a kind. An
+element is named there too if its change would not alter the readable text.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from typing import Final
 from urllib.parse import unquote
 
 from execution.text._articles.reading.saved_blocks import Token, matching_ranges, normalized_tokens
+from server._approvals.html_text import readable_lines
 
 _SHOWN_BY_THEIR_HTML: Final = frozenset(
     {"code", "heading", "image", "list", "list-item", "paragraph", "quote", "separator", "table"}
@@ -27,6 +29,20 @@ _ROUTINE: Final = re.compile(
 )
 _LIBRARY_ID: Final = re.compile(r"class=wp-image-\d+|id=\d+")
 _FOOTNOTE_LINK: Final = re.compile(r"#[0-9a-f-]{36}")
+_SHOWN_BY_THEIR_ITEMS: Final = frozenset({"ol", "ul"})
+_ELEMENT_NAMES: Final = {
+    "br": "line break",
+    "em": "italic",
+    "figcaption": "caption",
+    "p": "paragraph",
+    "s": "strikethrough",
+    "strong": "bold",
+    "tbody": "table body",
+    "td": "cell",
+    "th": "header cell",
+    "thead": "table header",
+    "tr": "row",
+}
 _PICTURE_DISTANCE_MAX: Final = 4
 """An image block's start, its figure and a link precede the picture."""
 
@@ -48,13 +64,25 @@ def readable_change(before: str, after: str) -> ReadableChange:
     old_writer = _Writer(old, names, own_pictures=old_sources - new_sources)
     new_writer = _Writer(new, names, own_pictures=new_sources - old_sources)
     for is_same, old_range, new_range in matching_ranges(old, new):
-        old_writer.add(old_range, old[old_range] if is_same else new[new_range])
-        new_writer.add(new_range, new[new_range] if is_same else old[old_range])
+        is_hidden = not is_same and _bare_lines(old[old_range]) == _bare_lines(new[new_range])
+        old_writer.add(old_range, old[old_range] if is_same else new[new_range], names_elements=is_hidden)
+        new_writer.add(new_range, new[new_range] if is_same else old[old_range], names_elements=is_hidden)
     return ReadableChange(
         before="".join(old_writer.parts),
         after="".join(new_writer.parts),
         pictures=old_writer.pictures | new_writer.pictures,
     )
+
+
+def _bare_lines(tokens: Sequence[Token]) -> list[str]:
+    """Return the readable text of the tokens without their attributes."""
+    parts = []
+    for token in tokens:
+        if token.kind in ("text", "source"):
+            parts.append(escape(token.value, quote=False))
+        elif token.kind in ("tag", "end_tag"):
+            parts.append(f"<{'/' if token.kind == 'end_tag' else ''}{token.value}>")
+    return readable_lines("".join(parts))
 
 
 def _attribute(token: Token, name: str) -> str:
@@ -87,7 +115,7 @@ class _Writer:
         self._own_pictures = own_pictures
         self._link_ends: list[str] = []
 
-    def add(self, positions: slice, others: Sequence[Token]) -> None:
+    def add(self, positions: slice, others: Sequence[Token], *, names_elements: bool) -> None:
         """Write these tokens. Each is compared with the next of its kind among those that the other version has."""
         waiting: dict[tuple[str, str], list[Token]] = {}
         for each in reversed(others):
@@ -96,7 +124,10 @@ class _Writer:
             token = self._tokens[at]
             alike = waiting.get((token.kind, token.value))
             other = alike.pop() if alike else None
-            if remarks := self._remarks(at, other):
+            remarks = self._remarks(at, other)
+            if names_elements and other is None and token.kind == "tag" and token.value not in _SHOWN_BY_THEIR_ITEMS:
+                remarks.insert(0, _ELEMENT_NAMES.get(token.value, token.value))
+            if remarks:
                 self._add_text(f"⟨{', '.join(remarks)}⟩")
             self._add_token(token, other)
 

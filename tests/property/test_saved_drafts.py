@@ -114,6 +114,19 @@ def test_other_differences_are_changes_and_are_shown(one, other):
     assert shown(one, other, "ins") + shown(one, other, "del")
 
 
+@pytest.mark.parametrize(
+    ("one", "other", "remark"),
+    [
+        ("<table><tr><th>a</th></tr></table>", "<table><tr><td>a</td></tr></table>", "⟨cell⟩"),
+        ("<p>So **much** jam</p>", "<p>So <strong>much</strong> jam</p>", "⟨bold⟩"),
+        ("<p>a</p>", "<p>a</p><p></p>", "⟨paragraph⟩"),
+    ],
+)
+def test_markup_that_leaves_the_words_as_they_are_is_shown_beside_a_corrected_word(one, other, remark):
+    inserted = shown(f"<p>1 2 3</p><hr>{one}", f"<p>1 9 3</p><hr>{other}", "ins")
+    assert (inserted[0], remark in "".join(inserted)) == ("9", True)
+
+
 def test_a_new_picture_is_shown_without_markup():
     picture = (
         '<!-- wp:image {"id":9,"sizeSlug":"large","linkDestination":"none"} -->\n'
