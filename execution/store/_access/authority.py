@@ -10,7 +10,7 @@ root), `revoked:token:ISS JTI`, `revoked:decision:D`, `revoked:agent:A`, `revoke
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import astuple, dataclass, fields
 from enum import StrEnum
 from operator import attrgetter
@@ -180,6 +180,12 @@ def tokens_used(conn: Connection, iss: str, *, since_ms: int, limit: int) -> tup
     t = schema.TOKEN_USES.c
     wanted = select(t.jti).where(t.iss == iss, t.first_use_at_ms >= since_ms).order_by(t.first_use_at_ms.desc())
     return tuple(conn.execute(wanted.limit(limit)).scalars())
+
+
+def keys_of_tokens(conn: Connection, iss: str, jtis: Sequence[str]) -> list[tuple[str, str]]:
+    """Return each of these tokens that has proposed a command, with the ID of a key that signed it."""
+    wanted = select(_G.jti, _G.kid).where(_G.iss == iss, _G.jti.in_(jtis)).distinct()
+    return [(jti, kid) for jti, kid in conn.execute(wanted)]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -470,6 +470,11 @@ async def test_doctor_reports_an_accepted_token_missing_from_the_issuer_log(worl
     assert "1 accepted tokens are not in the issuer's log: tok_of_a_thief" in alarm["detail"]
     assert "revoke key" in alarm["fix"]
 
+    await office.asks("revoke", "key", PROPOSER.key_id, "--reason", "leaked")
+    alarm = found(await office.asks("doctor", "--offline"))["token_never_issued"]
+    assert (alarm["severity"], "tok_of_a_thief" in alarm["detail"]) == ("warning", True)
+    assert "revoke key" not in alarm["fix"]
+
 
 def test_the_processes_and_files_of_remit_up_are_recognized(desk: Desk) -> None:
     tokens = desk.home / "tokens"
