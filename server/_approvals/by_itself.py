@@ -16,7 +16,10 @@ from server._approvals.revisions import RevisionComparison
 
 OUT_OF_DATE: Final = "out_of_date"
 _OWN_LOOK: Final = "needs_own_look"
-_NOT_LOW: Final = "Its agent's access or [policy] rates it above low risk. Select several in the console instead."
+_NOT_LOW: Final = (
+    "Its agent's access, [policy] or the `risk` of its intent or site rates it above low risk. "
+    "Select several in the console instead."
+)
 
 
 @dataclass(frozen=True, slots=True)
