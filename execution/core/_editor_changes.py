@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from html import unescape
 from typing import Any, Final
 
@@ -22,6 +22,7 @@ KEPT: Final = "kept"
 """A key of a revision: the settings that a new post keeps from its draft, in words. Remit does not write them."""
 _NOT_CORRECTIONS: Final = ("status", "slug", "protected", SCHEDULE)
 """A draft's own visibility. Publishing it in WordPress changes these, and corrects nothing."""
+_TEXTS: Final = frozenset({"title", "content", "excerpt"})
 _PROPOSAL_NAMES: Final = {"featured_media": "featured_image", "meta.footnotes": "footnotes"}
 
 
@@ -42,6 +43,12 @@ def corrected_fields(revision: Mapping[str, Any]) -> tuple[str, ...]:
     """Name the fields that the editor changed, as a proposal names them."""
     changed = (name for name in revision.get("changed", ()) if name not in _NOT_CORRECTIONS)
     return tuple(_PROPOSAL_NAMES.get(name, name) for name in changed)
+
+
+def as_of_the_proposal(texts: Iterable[str], revision: Mapping[str, Any]) -> list[str]:
+    """Mark a proposal's warnings and notes once an editor has changed its text, because they may no longer hold."""
+    is_corrected = not _TEXTS.isdisjoint(revision.get("changed", ()))
+    return [f"Before the correction: {text}" if is_corrected else text for text in texts]
 
 
 def corrected_title(saga: SagaState) -> str:

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.core._calls.undo import UNDOES
-from execution.core._editor_changes import corrected_fields, corrected_title, latest_revision
+from execution.core._editor_changes import as_of_the_proposal, corrected_fields, corrected_title, latest_revision
 from execution.core._host_obstacles import FIREWALL, HOST_ADVICE, UNSTORABLE
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.definition import AGENT_ADVICE
@@ -413,9 +413,9 @@ def article_warnings(saga: SagaState) -> tuple[str, ...]:
                     *_shown_to_approver(saga, "site_warnings"),
                     *_shown_to_approver(saga, "stays"),
                     *_shown_to_approver(saga, "picture_notes"),
-                    *_frozen_plan(saga).get("warnings", ()),
+                    *as_of_the_proposal(_frozen_plan(saga).get("warnings", ()), latest_revision(saga)),
                     *_appendix_notes(saga),
-                    *_frozen_plan(saga).get("text_notes", ()),
+                    *as_of_the_proposal(_frozen_plan(saga).get("text_notes", ()), latest_revision(saga)),
                 ),
             )
         )

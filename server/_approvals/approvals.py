@@ -226,12 +226,18 @@ def _correction_risks(at: Installation, conn: Connection, screen: RequestScreen)
     has_earlier = saga.root.object_version > 1 and not undoes(saga.root)
     if not has_earlier and "revision" not in screen.subject:
         return []
-    from server._approvals.editor_changes import outdated_structured_data, read_editor_changes, unapplied_changes
+    from server._approvals.editor_changes import (
+        new_shortcodes,
+        outdated_structured_data,
+        read_editor_changes,
+        unapplied_changes,
+    )
     from server._approvals.reverted_changes import reverted_changes
 
     changes = read_editor_changes(at, conn, saga)
     return [
         *risks_of_kind(RiskKind.NOT_APPLIED, unapplied_changes(saga)),
+        *risks_of_kind(RiskKind.CONTENT, new_shortcodes(changes)),
         *risks_of_kind(RiskKind.REVERTED, reverted_changes(at, conn, screen) if has_earlier else []),
         *risks_of_kind(RiskKind.OUTDATED_DATA, outdated_structured_data(changes, screen.proposed)),
     ]

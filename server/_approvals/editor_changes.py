@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
@@ -21,7 +22,8 @@ from execution.text._articles.json_ld.documents import (
     without_plain_scripts,
 )
 from execution.text._articles.json_ld.page_text import readable
-from execution.text._articles.notices import quote_excerpt
+from execution.text._articles.lint import running_shortcodes
+from execution.text._articles.notices import notice_listing, quote_excerpt
 from execution.text._articles.reading.saved_blocks import normalized_html
 from server._approvals.diff import GONE
 from server._approvals.html_text import readable_lines
@@ -85,6 +87,19 @@ def unapplied_changes(saga: SagaState) -> list[str]:
     for name in latest_revision(saga).get(UNAPPLIED, ()):
         labels.append(_UNAPPLIED_LABELS.get(name) or added_field_label(name) or name.replace(META, "custom field ", 1))
     return [f"{', '.join(labels)}. Change that in the article itself after the approval."] if labels else []
+
+
+def new_shortcodes(changes: Mapping[str, ValueChange]) -> list[str]:
+    """Name the shortcodes that run only since the correction. The editor decodes the brackets of a changed block."""
+    if "content" not in changes:
+        return []
+    before = Counter(running_shortcodes(changes["content"].before))
+    after = Counter(running_shortcodes(changes["content"].after))
+    message = (
+        "The site will now run these shortcodes, whose output this page does not show: {}. "
+        "To show one as text, double its brackets in WordPress."
+    )
+    return [notice.message for notice in notice_listing(after - before, "shortcode", message)]
 
 
 def _values_kept_by_edit(subject: Mapping[str, Any]) -> dict[str, Any]:

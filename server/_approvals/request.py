@@ -19,7 +19,7 @@ from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import undoes
 from execution.core._decisions.schedules import RENEWS_UNTIL
 from execution.core._draft_state import DraftState
-from execution.core._editor_changes import SCHEDULE
+from execution.core._editor_changes import SCHEDULE, as_of_the_proposal
 from execution.core._plans.groups import Reversibility
 from execution.core._plans.same_finding import has_only_own_fields
 from execution.core.command import Approval, SagaState
@@ -541,8 +541,10 @@ class ApprovalScreen(RequestScreen):
             for text in self.subject.get(name) or ():
                 if kind is RiskKind.SEARCH:
                     yield Risk(kind, reworded_for_people(text))
-                elif not (kind is RiskKind.CONTENT and is_claim_warning(text)):  # see `_claim_warnings`
+                elif kind not in (RiskKind.CONTENT, RiskKind.TEXT_NOTE):
                     yield Risk(kind, text)
+                elif not (kind is RiskKind.CONTENT and is_claim_warning(text)):  # see `_claim_warnings`
+                    yield from risks_of_kind(kind, as_of_the_proposal([text], self.subject.get("revision", {})))
 
     def hides_content(self, listing: Lists) -> bool:
         """The inbox shows the pictures of which Remit has a copy. A terminal shows none, and names the featured one."""

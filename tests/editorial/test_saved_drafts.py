@@ -232,6 +232,37 @@ async def test_the_page_names_the_saved_fields_that_the_post_will_not_get(real_r
     assert (await site.stored(post)).items() >= {"content": "<p>Pears.</p>", "sticky": False}.items()
 
 
+@pytest.mark.services
+async def test_the_page_names_the_settings_that_a_new_article_keeps_from_its_draft(real_room):
+    site = await watched(real_room)
+    proposed = await real_room.propose(**new_article(content=ARTICLE))
+    draft = await site.draft(proposed)
+    await site.write(f"posts/{draft}", sticky=True, format="aside", date="2020-02-02T10:00:00")
+    await open_page(site, proposed)
+    for screen in await site.screens(proposed):
+        assert [word for word in ("sticky", "aside", "2020-02-02 10:00") if word not in screen.lower()] == []
+        assert "Nothing changed" not in screen
+    assert (await approve(site, proposed))["editor_changes"] == ["date", "format", "sticky"]
+    assert (await site.stored(draft)).items() >= {"status": "publish", "sticky": True}.items()
+    await site.write(f"posts/{draft}", sticky=False)  # other tests read this site's home page
+
+
+async def test_warnings_follow_a_correction_that_makes_a_shortcode_run(any_room):
+    site = await watched(any_room)
+    proposed = await any_room.propose(**new_article(content=LITERAL))
+    draft = await site.draft(proposed)
+    await save(site, draft, "recieve", "receive")
+    assert "will now run" not in await open_page(site, proposed)
+
+    await save(site, draft, "to show", "to list")
+    await open_page(site, proposed)
+    stale = "Before the correction: This is shown as text"
+    for screen in await site.screens(proposed):
+        assert ("will now run" in screen, stale in screen) == (True, True)
+    warnings = (await approve(site, proposed))["warnings"]
+    assert [each.startswith(stale) for each in warnings if "shown as text" in each] == [True]
+
+
 async def upload(site, name, number, **parameters):
     headers = {"Content-Disposition": f"attachment; filename={name}", "Content-Type": "image/png"}
     content = png(number, 90, 40)

@@ -61,6 +61,11 @@ def lint(html: str, content_format: str) -> tuple[ContentNotice, ...]:
     )
 
 
+def running_shortcodes(html: str) -> list[str]:
+    """Return the shortcodes that the site will replace. It does so in code too."""
+    return re.findall(rf"(?<!\[)\[{_SHORTCODE}", html)
+
+
 def is_image_reference(source: str) -> bool:
     """Whether an image source names a stored file or a media library item."""
     return bool(STORED_IMAGE.fullmatch(source) or LIBRARY_IMAGE.fullmatch(source))
