@@ -16,7 +16,9 @@ _SENTENCES: Final = {
     RiskKind.DELETION: "It deletes.",
     RiskKind.NO_UNDO: "Remit cannot undo it.",
     RiskKind.UNKNOWN_EFFECT: "Remit cannot show what it replaces or deletes.",
-    RiskKind.LIMITED_UNDO: "A field that its read omits is neither shown nor put back.",
+    RiskKind.LIMITED_UNDO: (
+        "A field that its read omits is neither shown nor put back. Some updates, such as renames, have no undo."
+    ),
     RiskKind.DOUBT: "If that read shows no lasting ID, a call may reach another object.",
 }
 

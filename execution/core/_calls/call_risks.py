@@ -37,6 +37,7 @@ STATUS_WARNINGS: Final = CHECK_WARNINGS | {
 _FINAL: Final = "Cannot be undone."
 _STORED_KINDS: Final = {
     RiskKind.BLIND: "Remit could not read what this call replaces or deletes.",
+    RiskKind.ALTERED_READ: "Remit may not have read all of a value that this call replaces.",
     RiskKind.LASTING_HARM: "It may do harm that an undo does not repair.",
 }
 """The kinds that a preview can store for its cautions, each with a text in case it has no caution."""

@@ -69,6 +69,7 @@ _CUT: Final = Refusal("the write ends a text where a read cuts it")
 _MASKED: Final = Refusal("the arguments have a mask or a cut text that Remit cannot compare")
 _UNDECLARED: Final = Refusal("the call has an argument that the tool does not declare")
 _UNREAD: Final = Refusal("Remit could not read what the call replaces or deletes")
+_ALTERED: Final = Refusal("the server seems to mask or shorten a value that the call replaces, so there is no undo")
 _FINAL: Final = Refusal("the change cannot be undone")
 _PROVISIONAL: Final = Refusal("the preview is provisional")
 _HARMS: Final = Refusal("the change may do harm that an undo does not repair, such as by granting access")
@@ -122,6 +123,7 @@ class RiskKind(StrEnum):
     DECLARED_FINAL = "declared_final", _IRREVERSIBLE, _ALL, _APPROVES, ""  # an intent says it of its own calls
     CAUTION = "caution", _DESTRUCTIVE, _ALL, _APPROVES, ""  # any caution whose preview stores no kind
     BLIND = "blind", _DESTRUCTIVE, _ALL, _UNREAD, ""
+    ALTERED_READ = "altered_read", _DESTRUCTIVE, _ALL, _ALTERED, ""
     LASTING_HARM = "lasting_harm", _DESTRUCTIVE, _ALL, _HARMS, ""
     LOST_VALUE = "lost_value", _DESTRUCTIVE, _NONE, _APPROVES, ""
     CUT_OFF = "cut_off", _UNUSUAL, _ALL, _CUT, ""
@@ -211,7 +213,9 @@ _GRAVITY_IN_PLAN: Final = {
 
 NOT_IN_STEPS: Final = frozenset({RiskKind.DOUBT, RiskKind.DECLARED_FINAL, RiskKind.UNDECLARED})
 """These follow from the tool and the templates that an operator has chosen, so every article would have them."""
-OF_REPLACED_VALUES: Final = frozenset({RiskKind.LOST_VALUE, RiskKind.CAUTION, RiskKind.EXCEPTION})
+OF_REPLACED_VALUES: Final = frozenset(
+    {RiskKind.LOST_VALUE, RiskKind.CAUTION, RiskKind.ALTERED_READ, RiskKind.EXCEPTION}
+)
 """A step does not have these if it replaces only what steps have written, as in a file for the latest article."""
 
 SIGNED_IN_ARTICLES: Final = {

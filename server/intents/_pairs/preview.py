@@ -36,6 +36,7 @@ from server.intents._pairs.promises import first_terms, renewed_terms
 from server.intents._pairs.reach import doubt_about_reach
 from server.intents._pairs.replacements import UNREAD_OBJECT, PairedValues
 from server.intents._pairs.responses import FAILED, NotShown
+from server.intents._pairs.restore import altered_labels
 from server.intents._pairs.state import NAME, NAME_LABEL, ObjectState
 from server.intents._pairs.surroundings import location_labels
 from server.intents._pairs.unsent import diff_sides, unsent_notes
@@ -230,7 +231,7 @@ def _guarded(
         state_digest=reading.digest,
         kept_digests=_field_digests(state, earlier.loose),
         doubt=wording.renumbering(state) or None,
-        caution_kind=RiskKind.BLIND.value if _has_text_for_fields(state) else None,
+        caution_kind=_caution_kind(state),
         follows_earlier_calls=earlier.may_interfere or None,
         outlook_json=outlook_json(inverse.outlook(state) if is_saved else UndoOutlook(kind="final")),
         changes_json=_as_json(changes, ctx),
@@ -244,6 +245,16 @@ def _guarded(
         preview = preview.with_warning(mask_secrets(warning, secrets_of(ctx.settings)), WarningKind.LOSS)
     preview = preview.with_warning(wording.shifted_positions(state, earlier), WarningKind.CAUTION)
     return replace(preview, guard_terms=state.call.terms.to_document(), name_digest=readings[NAME].digest)
+
+
+def _caution_kind(state: ObjectState) -> str | None:
+    """A deletion or a partial write has no undo whatever its read shows, and a rule's signer is told so."""
+    if _has_text_for_fields(state):
+        return RiskKind.BLIND.value
+    sets_fields = not (state.is_deletion or state.is_part or state.call.pair.raw)
+    if sets_fields and altered_labels(state):
+        return RiskKind.ALTERED_READ.value
+    return None
 
 
 def _has_text_for_fields(state: ObjectState) -> bool:

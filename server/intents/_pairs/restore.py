@@ -56,11 +56,19 @@ def inexact_reason(state: ObjectState) -> str:
         return f"The server's read is a text for people, so Remit cannot rely on it for the exact {listed(reported)}."
     if converted := [each.label for each in state.match.fields if each.is_converted]:
         return f"The server shows {listed(converted)} in another form than the write takes."
+    if altered := altered_labels(state):
+        return f"The server seems to mask or shorten {listed(altered[:1])}."
+    return ""
+
+
+def altered_labels(state: ObjectState) -> list[str]:
+    """Return the labels of the replaced values that the read seems to mask or shorten."""
     values = {each.label: each.stored for each in state.match.fields if not each.is_reference}
+    labels = []
     for label, value in (state.before if state.is_deletion or state.is_part else values).items():
         if any(_looks_altered(text) for _, text in nested_strings(value)):
-            return f"The server seems to mask or shorten {listed([label])}."
-    return ""
+            labels.append(label)
+    return labels
 
 
 def unknown_content(state: ObjectState) -> list[str]:

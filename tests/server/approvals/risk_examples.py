@@ -106,6 +106,7 @@ EXAMPLES = {
     RiskKind.DECLARED_FINAL: call({"irreversible": SAID}),
     RiskKind.CAUTION: call({"caution": SAID}),
     RiskKind.BLIND: call({"caution": SAID}, caution_kind="blind"),
+    RiskKind.ALTERED_READ: CallExample(result=checked(caution_kind="altered_read"), says="may not have read all"),
     RiskKind.LASTING_HARM: call({"caution": SAID}, caution_kind="lasting_harm"),
     RiskKind.LOST_VALUE: call(lost_text_json=f'[["", "{SAID}"]]'),
     RiskKind.CUT_OFF: CallExample(result=checked(is_cut_off=True), says="where a read cuts it"),

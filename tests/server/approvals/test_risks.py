@@ -45,10 +45,11 @@ from tests.support.engine.proposals import flood
 NEVER_BY_RULE = {
     *("stale_held", "possible_loss", "warning", "placeholder", "cut_off", "provisional", "irreversible"),
     *("undeclared", "blind", "lasting_harm", "corrected", "visibility_change", "site_drops", "search"),
+    "altered_read",
 }
 OFFERED_WARNINGS = {
     *("undo_doubt", "irreversible", "declared_final", "caution", "blind", "lasting_harm", "cut_off", "exception"),
-    *("text_note", "server_restarted"),
+    *("text_note", "server_restarted", "altered_read"),
 }
 
 

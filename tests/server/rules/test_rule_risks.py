@@ -54,3 +54,18 @@ async def test_a_rule_still_approves_what_follows_from_the_pair(desk, tracker):
         assert "despite these risks Remit cannot show which part" in text(await operator.command(part))
         tracker.set(failing_reads=9)
         assert (await agent.propose(*comment(2)))["state"] == DONE
+
+
+async def test_a_rule_leaves_the_update_of_a_shortened_value_to_a_person(desk, tracker):
+    body = "The only copy of the minutes, to be continued... [truncated]"
+    for number in (1, 2, 3):
+        tracker.edit(number, body=body)
+    assert (await add(desk, "--intent", "bugs")).code == 0
+    async with serving(desk, "--allow-rules") as agent:
+        status = await agent.propose(*update(1, body="Gone"))
+        assert (status["state"], tracker.issue(1)["body"]) == (WAITS, body)
+        assert "mask or shorten" in status["approval"]["why_manual"]
+        for call in (update(2, state="closed"), comment(2), delete(3)):
+            assert (await agent.propose(*call))["state"] == DONE, call
+    listed = " ".join((await desk.asks("rule", "ls", as_json=False)).stdout.split())
+    assert "Some updates, such as renames, have no undo." in listed
