@@ -95,7 +95,9 @@ async def _run_checks(
             assert finding is not None
             receipts[gate.name] = found
             if not has_samples or PreviewData.of(finding.data).state_digest:
-                _record(problems, gate.name, finding, await writes.without_own_losses(finding, finding.risks()))
+                warnings = await writes.without_own_losses(finding, finding.risks())
+                labels = finding.labels_of_loss(warnings, has_undo=step.intent.undo is not None)
+                _record(problems, gate.name, finding, [*warnings, *labels])
         elif isinstance(found, CannotTell):
             problems.doubts.append(_UNCHECKED)
             return

@@ -97,7 +97,7 @@ def steps_of_calls(signed: Mapping[int, Mapping[str, Any]]) -> StepsView | None:
 
 def _risks_of(step: ShownStep) -> list[Risk]:
     """A list may offer an article only if it could offer each of its steps alone."""
-    risks = [Risk(_KINDS.get(code, RiskKind.WARNING), text) for code, text in step.risks]
+    risks = [Risk(_KINDS.get(code, RiskKind.WARNING), text, is_of_step=True) for code, text in step.risks]
     said = {risk.text for risk in risks}
     problems = (text for text in (*step.losses, *step.doubts) if text not in said)
     return [*risks, *risks_of_kind(RiskKind.STEP_PROBLEM, problems)]

@@ -6,10 +6,14 @@ import sys
 
 import pytest
 
+from server.console.app import console_app
 from tests.adapters.database.beds import SqliteBed
 from tests.e2e.world import environment
+from tests.server.console.visitor import Visitor
 from tests.support.added_steps import chain_at, states
+from tests.support.wrapping.tracker import ISSUE
 from tests.testbeds.third_party.servers import installed
+from tests.testbeds.tracker_mcp import Tracker
 
 NOT_TEXT = b"caf\xe9\xff\n"
 DRAFT = '{ title = "${article.title}" }'
@@ -176,3 +180,48 @@ async def test_a_custom_intent_that_compares(chain, tmp_path):
     banner.write_text("Theirs")
     await asking(chain, together[2], "banner")
     assert banner.read_text() == "Theirs"
+
+
+async def wrapped_tracker(chain, tmp_path):
+    tracker = Tracker(tmp_path / "tracker")
+    tracker.folder.mkdir()
+    tracker.store({"issues": dict.fromkeys("123", ISSUE)})
+    await wrap(chain, "bugs", "--", *tracker.command)
+    return tracker
+
+
+@pytest.mark.parametrize("kind", ["deletion", "altered_read", "blind"])
+async def test_a_loss_without_an_undo_is_a_warning_of_the_article(chain, tmp_path, kind):
+    tracker = await wrapped_tracker(chain, tmp_path)
+    tracker.edit(1, body="The only copy, to be continued... [truncated]")
+    if kind == "deletion":
+        await chain.restart(step("tidy", "bugs.delete_issue", "{ issue_number = 1 }"))
+    else:
+        await chain.restart(step("tidy", "bugs.update_issue", '{ issue_number = 1, body = "${article.title}" }'))
+    tracker.set(failing_reads=99 if kind == "blind" else 0)
+
+    article = await chain.article("tea", title="Tea")
+    found = await warnings(chain, article)
+    assert found.keys() >= {kind, "no_undo"}
+    for screen in await chain.screens(article):
+        assert "tidy: cannot be undone." in screen.lower()
+    visitor = Visitor(console_app(chain.room.at))
+    await visitor.logs_in()
+    assert ">warning<" in (await visitor.get("/")).text
+    assert states(await chain.run(article)) == {"tidy": "SUCCESS"}
+
+
+async def test_ordinary_steps_without_an_undo_neither_warn_nor_ask(chain, tmp_path):
+    tracker = await wrapped_tracker(chain, tmp_path)
+    teaser = "${article.title} is our latest article, and this teaser is long enough to seem cut where it ends..."
+    await chain.restart(
+        step("comment", "bugs.add_comment", '{ issue_number = 1, body = "${article.title}" }'),
+        step("teaser", "bugs.update_issue", f'{{ issue_number = 2, body = "{teaser}" }}'),
+    )
+    for names in (("tea", "jam"), ("figs",)):
+        together = [await chain.article(name, title=name) for name in names]
+        for article in together:
+            assert await warnings(chain, article) == {}
+        for article in together:
+            assert set(states(await chain.run(article)).values()) == {"SUCCESS"}
+    assert tracker.issue(2)["body"].startswith("figs")

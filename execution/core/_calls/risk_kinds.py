@@ -200,7 +200,7 @@ class RiskKind(StrEnum):
 
     @property
     def gravity_in_plan(self) -> Gravity:
-        """How serious it is in one of a plan's calls."""
+        """How serious it is in one of a plan's calls, or in an added step."""
         return _GRAVITY_IN_PLAN.get(self, self.gravity)
 
 
@@ -240,12 +240,14 @@ class Risk:
     """One risk of a change.
 
     call: in a plan, the position of the call that has it. own_heading: replaces that of its kind.
+    is_of_step: an article's added step has it. Like a plan's call, a step is not what the title describes.
     """
 
     kind: RiskKind
     text: str
     call: int | None = None
     own_heading: str = ""
+    is_of_step: bool = False
 
     @property
     def heading(self) -> str:
@@ -253,7 +255,9 @@ class Risk:
 
     @property
     def gravity(self) -> Gravity:
-        return self.kind.gravity if self.call is None else self.kind.gravity_in_plan
+        if self.call is not None or self.is_of_step:
+            return self.kind.gravity_in_plan
+        return self.kind.gravity
 
     @property
     def sentence(self) -> str:

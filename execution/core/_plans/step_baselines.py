@@ -15,6 +15,7 @@ from execution.core._calls.changes import ChangeAction
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.readings import Reading
 from execution.core._calls.risk_kinds import NOT_IN_STEPS, Risk, RiskKind
+from execution.core._calls.shown_values import is_on_request
 from execution.core._calls.signed_changes import signed_changes
 from execution.core._stale_reads.comparison import is_unchanged
 from execution.core._stale_reads.own_writes import VALUES_MAX, has_digest, key_of, pack_changes, unpack_changes
@@ -63,6 +64,23 @@ class StepFinding:
             if risk.gravity.is_warning and risk.kind not in NOT_IN_STEPS:
                 risks.append(risk)
         return risks
+
+    def labels_of_loss(self, warnings: Sequence[Risk], *, has_undo: bool) -> list[Risk]:
+        """Return what the same call says alone about its deletions and its missing undo, if it destroys something.
+
+        They are only shown. A step never asks because of them, since they can follow from its tool.
+        warnings: those that the page shows of this finding. has_undo: whether the step's intent has any undo.
+        """
+        outlook = PreviewData.of(self.data).outlook
+        undo = outlook.get("kind", "" if has_undo else "final")
+        note = outlook.get("note", "")
+        if undo != "final" or is_on_request(note):
+            return []
+        call = SignedCall(intent=self.intent, arguments=self.arguments, results=[self.data], undo=undo, undo_note=note)
+        labels = [risk for risk in call_risks(call) if risk.kind in (RiskKind.DELETION, RiskKind.NO_UNDO)]
+        deletes = any(risk.kind is RiskKind.DELETION for risk in labels)
+        has_loss = any(risk.gravity.is_grave for risk in warnings)
+        return labels if deletes or has_loss else []
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
