@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Final
@@ -33,6 +33,9 @@ _TERMINAL: Final = "terminal"
 """Who asks, because showing a proposal needs no operator's key."""
 _NOT_COMPARED: Final = "Remit could not check just now whether these changes are still current. Is `remit up` running?"
 _STILL_COMPARING: Final = "Remit is still checking whether these changes are current. It checks again before it writes."
+_NOT_IN_SELECTION: Final = (
+    "Remit could not check this diff just now, so it may be out of date. It checks again before it writes."
+)
 _DRAFT_NOT_READ: Final = "Remit could not read the draft just now, so this may lack changes made in WordPress."
 _NOT_READ: Final = (
     "Remit could not read the system just now to check whether these changes are still current. "
@@ -71,9 +74,7 @@ async def with_current_notes(installation: Installation, shown: RequestScreen) -
     """Compare a proposal for a terminal, which cannot update itself later and so must say if no answer came."""
     if editable_draft_id(shown.saga):
         return await _with_current_draft(installation, shown)
-    if not isinstance(shown, CustomApprovalScreen) or not shown.can_be_outdated():
-        return shown
-    if runs_in_batches(shown.saga):  # its approval sets limits, and does not depend on the present values
+    if not _has_comparable_diff(shown):
         return shown
     store, clock, root = installation.store, installation.clock, shown.saga.root
     problem = _NOT_COMPARED
@@ -82,6 +83,12 @@ async def with_current_notes(installation: Installation, shown: RequestScreen) -
         problem = await _wait_for_result(installation, root, _TERMINAL_WAIT_S)
     notes = await store.read(lambda conn: approval_notes(conn, shown.saga, clock.now_ms(), installation.config))
     return replace(shown, notes=(*notes, problem) if problem else notes)
+
+
+def _has_comparable_diff(shown: RequestScreen) -> bool:
+    if not isinstance(shown, CustomApprovalScreen) or not shown.can_be_outdated():
+        return False
+    return not runs_in_batches(shown.saga)  # its approval sets limits, and does not depend on the present values
 
 
 async def _with_current_draft(installation: Installation, shown: RequestScreen) -> RequestScreen:
@@ -98,25 +105,42 @@ async def _with_current_draft(installation: Installation, shown: RequestScreen) 
     return replace(shown, notes=tuple(notes))
 
 
-async def recheck_selection(installation: Installation, command_ids: Sequence[str], operator: str = _TERMINAL) -> None:
-    """Compare as many proposals as a few seconds allow. They take turns, because dry runs can lock the same rows."""
+async def recheck_selection(
+    installation: Installation, command_ids: Sequence[str], operator: str = _TERMINAL
+) -> set[str]:
+    """Compare as many proposals as a few seconds allow, and return the IDs of those whose diffs were compared.
+
+    They take turns, because dry runs can lock the same rows.
+    """
     store, clock = installation.store, installation.clock
+    compared: set[str] = set()
     if not await store.read(lambda conn: is_worker_running(conn, clock.now_ms())):
-        return
+        return compared
     loop = asyncio.get_running_loop()
     until_s = loop.time() + _SELECTION_WAIT_S
     for command_id in command_ids:
         if loop.time() >= until_s:
-            return
+            break
         with suppress(CommandFailed):  # someone has just decided it
             shown = await load_pending_approval(installation, command_id)
             if editable_draft_id(shown.saga):
                 with suppress(TimeoutError):
                     async with asyncio.timeout_at(until_s):
                         await check_draft(installation, shown.saga, operator)
-            elif isinstance(shown, CustomApprovalScreen) and shown.can_be_outdated():
+            # A new request would erase a change that is known, and the time may run out before it has a result.
+            elif _has_comparable_diff(shown) and not await is_outdated(installation, shown):
                 await recheck_diff(installation, shown.saga.root, operator, wait=True)
-                await _wait_for_result(installation, shown.saga.root, until_s - loop.time())
+                problem = await _wait_for_result(installation, shown.saga.root, until_s - loop.time())
+                if not problem:
+                    compared.add(command_id)
+    return compared
+
+
+def with_note_unless_compared(shown: RequestScreen, compared: Collection[str]) -> RequestScreen:
+    """Say so if `recheck_selection` has not compared the proposal's diff."""
+    if shown.approval.root_id in compared or not _has_comparable_diff(shown):
+        return shown
+    return replace(shown, notes=(*shown.notes, _NOT_IN_SELECTION))
 
 
 async def is_outdated(installation: Installation, shown: RequestScreen) -> bool:
@@ -131,7 +155,7 @@ async def is_outdated(installation: Installation, shown: RequestScreen) -> bool:
 async def _wait_for_result(installation: Installation, root: Command, wait_s: float) -> str:
     """Wait for the open request. Return why there is no comparison, or an empty string if there is one."""
     last = None
-    for _ in range(int(wait_s / _POLL_S)):
+    for _ in range(max(1, int(wait_s / _POLL_S))):
         last = await installation.store.read(
             lambda conn: find_recheck(conn, root.command_id, installation.clock.now_ms())
         )

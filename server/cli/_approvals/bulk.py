@@ -25,7 +25,7 @@ from execution.store._commands import registry
 from server._approvals import approvals
 from server._approvals.by_itself import OUT_OF_DATE, Candidate, Exclusion, why_by_itself
 from server._approvals.plan_screen import PlanApprovalScreen
-from server._approvals.recheck import is_outdated, recheck_selection
+from server._approvals.recheck import is_outdated, recheck_selection, with_note_unless_compared
 from server._approvals.revisions import compare_with_rejected
 from server._approvals.selection import Selection, sequence_key
 from server.cli._approvals.outcome import show_outcomes
@@ -139,8 +139,9 @@ async def approve_many(
     Without `hashes`, prompt for confirmation. Without `key`, only list them.
     """
     waiting = await at.store.read(lambda conn: pending.awaiting_approval(conn, at.tenant, chosen, limit))
-    await recheck_selection(at, waiting)
+    compared = await recheck_selection(at, waiting)
     items = _hold_after_outdated([await _load_item(at, command_id) for command_id in waiting])
+    items = [_with_comparison_note(item, compared) for item in items]
     documents = [item.document() for item in items]
     if key is None or not items:
         output.show({"items": documents}, *_render_items(documents))
@@ -221,6 +222,12 @@ async def _load_item(at: Installation, command_id: str) -> BulkApprovalItem:
     item = BulkApprovalItem(shown=shown, apart=None, risks=candidate.risks)
     exclusion = why_by_itself(candidate, Lists.TERMINAL)
     return _excluded(item, exclusion) if exclusion else item
+
+
+def _with_comparison_note(item: BulkApprovalItem, compared: Collection[str]) -> BulkApprovalItem:
+    if item.apart:  # its diff is not listed
+        return item
+    return replace(item, shown=with_note_unless_compared(item.shown, compared))
 
 
 def _excluded(item: BulkApprovalItem, exclusion: Exclusion) -> BulkApprovalItem:

@@ -57,3 +57,25 @@ async def test_a_conflict_within_a_selection_is_announced_and_its_results_are_co
     assert [(await agent.settled(each))["state"] for each in calls[1:]] == ["AWAITING_APPROVAL"] * 2
     assert "Of the 3 that you approved together: 1 done, 2 held." in text(await ben.get("/"))
     assert team.names() == ["x", "b", "c"]
+
+
+async def test_a_list_keeps_what_a_page_has_found_although_no_worker_responds_in_time(team, monkeypatch):
+    agent = await team.agent("ann.codex")
+    stale = await agent.propose("shop_sql", rename("x", 2))
+    edit_second_row(team)
+    await team.run("approve", "--many", "--show")
+    monkeypatch.setattr(recheck, "_SELECTION_WAIT_S", 2)
+    monkeypatch.setattr("execution.store._reads.reads.claim", lambda *_: [])
+    (item,) = (await team.run("approve", "--many", "--show")).document["items"]
+    assert (item["command_id"], item["by_itself"]) == (stale["command_id"], "out_of_date")
+
+
+async def test_a_list_says_which_diffs_it_had_no_time_to_compare(team, monkeypatch):
+    agent = await team.agent("ann.codex")
+    await agent.propose("shop_sql", rename("x", 2))
+    (compared,) = (await team.run("approve", "--many", "--show")).document["items"]
+    edit_second_row(team)
+    monkeypatch.setattr(recheck, "_SELECTION_WAIT_S", 0)
+    (skipped,) = (await team.run("approve", "--many", "--show")).document["items"]
+    assert compared["notes"] == []
+    assert "may be out of date" in " ".join(skipped["notes"])
