@@ -128,6 +128,7 @@ class _Session:
 
     retired: no new call may use it, and it is closed when `users` reaches zero.
     failure: why it could not be opened. exit: how its process ended.
+    was_unused: it was closed after only listing the tools, so it has given out no ID.
     call_ids: a random ID for the latest call of each tool, oldest first.
     """
 
@@ -135,6 +136,7 @@ class _Session:
     stop: asyncio.Event = field(default_factory=asyncio.Event)
     users: int = 0
     retired: bool = False
+    was_unused: bool = False
     reply: Reply | None = None
     failure: Unprepared | None = None
     exit: ProcessExit | None = None
@@ -197,7 +199,7 @@ class McpServerConnection:
     env_files: Mapping[str, str] = field(default_factory=dict, repr=False, kw_only=True)
     """Each of these variables names a private file with that content, for as long as the process runs."""
     on_restart: Callable[[], None] | None = None
-    """Is called before a process replaces one that had started."""
+    """Is called before a process replaces one that had started, unless that one only listed its tools."""
     _current: _Session | None = None
     _owners: dict[_Session, asyncio.Task[None]] = field(default_factory=dict)
     _login: Mapping[str, str] = field(default_factory=dict)
@@ -216,9 +218,10 @@ class McpServerConnection:
         call_ids = self._current.call_ids if self._current is not None and self.is_connected else {}
         return next((call_ids[tool] for tool in reversed(call_ids) if tool in tools), "")
 
-    def disconnect(self) -> None:
-        """Close the session once no call uses it. The next call opens another."""
+    def disconnect(self, *, was_unused: bool = False) -> None:
+        """Close the session once no call uses it. The next call opens another, which is a restart if it was used."""
         if self._current is not None:
+            self._current.was_unused = was_unused
             self._current.retire()
 
     async def authenticate(self) -> None:
@@ -247,7 +250,9 @@ class McpServerConnection:
     async def _list_tools(self, keep_after: tuple[int, ...]) -> tuple[ClientSession, list[Tool]]:
         """A session that fails is replaced, except after those statuses."""
         if self._current is None or self._current.retired:
-            if self.on_restart and self.command and self._current is not None and self._current.failure is None:
+            earlier = self._current
+            had_state = earlier is not None and earlier.failure is None and not earlier.was_unused
+            if self.on_restart and self.command and had_state:
                 self.on_restart()
             self._current = started = _Session(asyncio.get_running_loop().create_future())
             self._owners[started] = asyncio.create_task(self._run_session(started))

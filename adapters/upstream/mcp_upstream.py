@@ -88,7 +88,7 @@ class McpUpstream:
         with suppress(Unprepared):
             await self._listing(None)
             if not was_connected and self._uses == own_use:
-                self.connection.disconnect()
+                self.connection.disconnect(was_unused=True)
 
     def take_observation(self) -> list[Tool] | str | None:
         """Return the tools or the error code of the latest listing, once."""

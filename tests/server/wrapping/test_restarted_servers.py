@@ -1,7 +1,11 @@
 """A local server that restarts may give a handle to another object, so the page of an unguarded call says so."""
 
+from unittest.mock import Mock
+
 import pytest
 
+from adapters.upstream.mcp_client import McpServerConnection
+from adapters.upstream.mcp_upstream import McpUpstream
 from execution.store._fleet import workers
 from tests.server.console.visitor import text
 from tests.server.wrapping.console import operating
@@ -68,3 +72,16 @@ async def test_an_unguarded_call_or_plan_names_a_restart_and_can_be_approved(des
             assert "restarted" in (await page_of(desk, earlier[name]))[0]
             assert (await approved(agent, earlier[name]))["state"] == "SUCCESS"
     assert [call["name"] for call in upstream.received()].count("save_deck") == 3
+
+
+async def test_the_first_start_after_a_survey_of_the_tools_is_no_restart(tmp_path):
+    server = Upstream(tmp_path / "server", tool("print_deck", HANDLE))
+    on_restart = Mock()
+    upstream = McpUpstream(McpServerConnection(name="slides", command=server.command, on_restart=on_restart))
+    try:
+        await upstream.survey()
+        assert not upstream.connection.is_connected
+        await upstream.tools()
+    finally:
+        await upstream.aclose()
+    on_restart.assert_not_called()
