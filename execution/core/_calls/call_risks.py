@@ -180,6 +180,8 @@ def _labels(call: SignedCall, listed: ChangeList) -> Iterator[Risk]:
         yield Risk(RiskKind.NO_UNDO, call.undo_note)
     elif call.undo == "final" and not is_said:
         yield Risk(RiskKind.NO_UNDO, f"{_FINAL} {call.undo_note}".rstrip())
+    elif call.undo == "stays" and listed.changes:
+        yield Risk(RiskKind.HARMLESS_STAYS, f"Remit cannot undo this. {call.undo_note}".rstrip())
     elif shown_values.is_limited(call.undo_note):
         yield Risk(RiskKind.LIMITED_UNDO, call.undo_note)
     if any(change.action is ChangeAction.UNKNOWN for change in listed.changes):

@@ -132,6 +132,7 @@ class RiskKind(StrEnum):
     DELETION = "deletion", _LABEL, _ALL, _APPROVES, ""
     UNKNOWN_EFFECT = "unknown_effect", _LABEL, _ALL, _APPROVES, ""
     NO_UNDO = "no_undo", _LABEL, _ALL, _APPROVES, ""
+    HARMLESS_STAYS = "harmless_stays", _LABEL, _ALL, _APPROVES, ""  # no undo removes it, but a plan can still roll back
     LIMITED_UNDO = "limited_undo", _LABEL, _ALL, _APPROVES, ""
     SUMMARY = "summary", _NOTE, _ALL, _APPROVES, ""
     NOTE = "note", _NOTE, _ALL, _APPROVES, ""  # such as a trigger that also runs

@@ -17,6 +17,7 @@ _HAS_OWN_PLACE: Final = frozenset(
         RiskKind.DELETION,
         RiskKind.UNKNOWN_EFFECT,
         RiskKind.NO_UNDO,
+        RiskKind.HARMLESS_STAYS,
         RiskKind.LIMITED_UNDO,
         RiskKind.PIVOT,
         RiskKind.REMOVED_HTML,

@@ -119,6 +119,7 @@ EXAMPLES = {
     ),
     RiskKind.UNKNOWN_EFFECT: CallExample(forms=PROPOSED, result={}, says="Remit cannot show"),
     RiskKind.NO_UNDO: CallExample(forms=PROPOSED, outlook=("final", SAID)),
+    RiskKind.HARMLESS_STAYS: CallExample(forms=PROPOSED, outlook=("stays", SAID)),
     RiskKind.LIMITED_UNDO: CallExample(forms=PROPOSED, outlook=("undoable", f"{LIMITED} {SAID}")),
     RiskKind.SUMMARY: call(listed={"summary": (SAID,)}),
     RiskKind.NOTE: call(listed={"notes": (SAID,)}),
