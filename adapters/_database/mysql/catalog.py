@@ -18,6 +18,7 @@ from adapters._database.mysql.inspection.stored_code import (
     assigned_columns,
     called_functions,
     listed_tables,
+    replaces_rows_of,
     write_actions,
 )
 from adapters._database.mysql.inspection.trigger_reach import TriggerReach
@@ -123,8 +124,9 @@ class MysqlCatalog(Catalog):
         code = f"{trigger.code};{trigger.called_code}"
         writes = []
         for name in sorted(reach.tables):
-            actions = write_actions(code, await self.table(session, name))
-            writes.append(CodeWrite(name, actions, assigned_columns(code)))
+            target = await self.table(session, name)
+            actions = write_actions(code, target)
+            writes.append(CodeWrite(name, actions, assigned_columns(code), replaces=replaces_rows_of(code, target)))
         return writes
 
     async def _load(self, session: Session, name: Name) -> Table:

@@ -32,6 +32,7 @@ class TriggerScope:
         own_row: The triggers that change nothing but the row that fires them, with the columns that they may set.
         others: The remaining triggers and rules.
         tables: The labels of the tables that those can write, through further triggers and cascades too.
+        replaced: The labels of those in which they can replace rows.
         unknown: Sentences on the triggers that may write yet other tables.
         fired: All the triggers and rules that can run, at any depth.
     """
@@ -39,6 +40,7 @@ class TriggerScope:
     own_row: dict[tuple[Trigger, Table], list[str]] = field(default_factory=dict)
     others: dict[Trigger, Table] = field(default_factory=dict)
     tables: set[str] = field(default_factory=set)
+    replaced: set[str] = field(default_factory=set)
     unknown: set[str] = field(default_factory=set)
     fired: set[tuple[Trigger, Table]] = field(default_factory=set)
 
@@ -46,7 +48,7 @@ class TriggerScope:
         """Add what the triggers do to a list whose `is_complete` covers only the statements and their cascades."""
         is_bounded = listed.is_complete and bool(self.own_row or self.others) and not self.unknown
         own_notes = self._own_row_notes()
-        notes = [*listed.notes, self._reach_note]
+        notes = [*listed.notes, self._reach_note, self._replaced_note]
         remark = " ".join([*own_notes, unrestored]).strip()
         return replace(
             listed,
@@ -91,6 +93,12 @@ class TriggerScope:
             return min(self.unknown)
         return f"Triggers can write to {joined(sorted(self.tables))}." if self.tables else ""
 
+    @property
+    def _replaced_note(self) -> str:
+        if not self.replaced:
+            return ""
+        return f"Triggers can replace rows of {joined(sorted(self.replaced))}, and Remit does not restore the old rows."
+
 
 async def trigger_scope(source: RowSource, triggers: Mapping[Trigger, Table], changed: Iterable[Table]) -> TriggerScope:
     """Follow the triggers that a call fires on the `changed` tables."""
@@ -105,6 +113,7 @@ async def trigger_scope(source: RowSource, triggers: Mapping[Trigger, Table], ch
         else:
             scope.own_row[search.trigger, search.table] = sorted(search.own_columns)
         scope.tables |= search.tables
+        scope.replaced |= search.replaced
         scope.unknown |= search.unknown
         scope.fired |= search.followed
     return scope
@@ -118,6 +127,7 @@ class _Search:
         self.table = table
         self.own_columns: set[str] = set()
         self.tables: set[str] = set()
+        self.replaced: set[str] = set()
         self.unknown: set[str] = set()
         self.notifies = False
         self._source = source
@@ -164,6 +174,8 @@ class _Search:
             self.own_columns.update(columns)
         else:
             self.tables.add(target.label)
+        if write.replaces or (target.replaces_rows and set(write.actions) != {"delete"}):
+            self.replaced.add(target.label)
         for action in ACTIONS if target.replaces_rows else write.actions:
             await self._fire(target, action, columns)
             await self._cascade(target, action, columns)

@@ -25,12 +25,14 @@ class CodeWrite:
         table: The schema, which is empty if the code names none, and the name.
         columns: The columns that it may assign, in lower case.
         matched: The columns that its condition requires to equal those of the row that fired the trigger.
+        replaces: It has REPLACE, which deletes the rows that conflict with the one it writes.
     """
 
     table: tuple[str, str]
     actions: Collection[Action]
     columns: frozenset[str]
     matched: frozenset[str] = frozenset()
+    replaces: bool = False
 
 
 def code_writes(code: Fragment) -> Iterator[CodeWrite]:
@@ -73,7 +75,8 @@ def _write(statement: Fragment) -> CodeWrite:
     elif columns:
         actions.add("update")
     matched = _matched_columns(statement) if actions == {"update"} else ()
-    return CodeWrite(_table_name(statement[position:]), sorted(actions), columns, frozenset(matched))
+    table = _table_name(statement[position:])
+    return CodeWrite(table, sorted(actions), columns, frozenset(matched), replaces="replace" in verbs)
 
 
 def _table_name(text: Fragment) -> tuple[str, str]:

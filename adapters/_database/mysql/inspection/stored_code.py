@@ -29,6 +29,7 @@ _FUNCTION: Final = re.compile(rf"(?<![\w$])(?={_QUALIFIED}\s*\()")
 _ASSIGNED: Final = re.compile(rf"(?:\bset\b|,){_SPACE}[`\"]?new[`\"]?\s*\.\s*({_NAME})\s*:?=", _FLAGS)
 _FIELD: Final = re.compile(rf"\bnew[`\"]?\s*\.\s*({_NAME})", _FLAGS)
 _SET_COLUMN: Final = re.compile(rf"(?:\b(?:set|update)\b|,){_SPACE}(?:{_NAME}\s*\.\s*)*({_NAME}){_SPACE}:?=", _FLAGS)
+_REPLACE: Final = re.compile(rf"\breplace\b(?={_SPACE}{_MODIFIERS}{_QUALIFIED})", _FLAGS)
 _VERBS: Final[dict[Action, re.Pattern[str]]] = {
     "insert": re.compile(r"\b(insert|replace)\b(?!\s*[('])", re.I),
     "update": re.compile(r"\b(update\b(?!')|replace\b(?!\s*[(']))", re.I),
@@ -67,6 +68,11 @@ def write_actions(code: str, table: Table) -> list[Action]:
         return []
     statements = ";".join(filter(writes, code.split(";"))) or code
     return [action for action, verb in _VERBS.items() if verb.search(statements)]
+
+
+def replaces_rows_of(code: str, table: Table) -> bool:
+    """Whether the code has a REPLACE for this table."""
+    return any(name.lower() == table.name.lower() for _, name in _names(_REPLACE, code, table.schema))
 
 
 def listed_tables(code: str, schema: str) -> set[Name]:
