@@ -20,6 +20,9 @@ _SENTENCES: Final = {
         "A field that its read omits is neither shown nor put back. Some updates, such as renames, have no undo."
     ),
     RiskKind.DOUBT: "If that read shows no lasting ID, a call may reach another object.",
+    RiskKind.NOTE: (
+        "The database's triggers can change other data, which the rule does not limit and an undo does not restore."
+    ),
 }
 
 
@@ -47,6 +50,8 @@ def _kinds_of(at: Installation, name: str, *, has_undo: bool) -> list[RiskKind]:
         kinds.append(RiskKind.UNKNOWN_EFFECT)
     if tool.updates_through_pair:
         kinds += [RiskKind.LIMITED_UNDO, RiskKind.DOUBT]
+    if getattr(at.config.settings.intent.get(name.partition(".")[0]), "connector", None) == "database":
+        kinds.append(RiskKind.NOTE)  # a migration can add a trigger at any time, so today's schema does not matter
     return kinds
 
 

@@ -1,10 +1,16 @@
 """What the signer of a rule is told about its tools, and which of their calls still need a person."""
 
+import asyncio
+
+from tests.adapters.database.beds import SqliteBed
+from tests.adapters.database.writing import arguments
 from tests.server.console.visitor import text
 from tests.server.wrapping.conftest import desk as desk
 from tests.server.wrapping.console import operating
 from tests.server.wrapping.profiled import serving
-from tests.support.wrapping.rules import DONE, WAITS, add, choose
+from tests.support.connectors import connected
+from tests.support.database.writes import TOOL, home_for
+from tests.support.wrapping.rules import DONE, WAITS, add, choose, logged_in
 from tests.support.wrapping.tracker import ISSUE, PAIR, comment, delete, update
 from tests.support.wrapping.tracker import tracker as tracker
 
@@ -69,3 +75,21 @@ async def test_a_rule_leaves_the_update_of_a_shortened_value_to_a_person(desk, t
             assert (await agent.propose(*call))["state"] == DONE, call
     listed = " ".join((await desk.asks("rule", "ls", as_json=False)).stdout.split())
     assert "Some updates, such as renames, have no undo." in listed
+
+
+async def test_the_signer_of_a_rule_for_a_database_is_told_about_triggers(tmp_path):
+    db = SqliteBed(tmp_path)
+    db.sql(
+        """CREATE TABLE item (id integer PRIMARY KEY, s text); INSERT INTO item VALUES (1, 'a');
+        CREATE TABLE doc (t text); INSERT INTO doc VALUES ('precious');
+        CREATE TRIGGER iu AFTER UPDATE ON item BEGIN UPDATE doc SET t = NULL; END"""
+    )
+    home = await asyncio.to_thread(home_for, db, tmp_path)
+    said = "shop.sql: The database's triggers can change other"
+    facts = ("statements=update", "tables=item", "columns=item.s", "rows=1..1")
+    options = ("--system", "shop.sql", "--count", "100", *(f"--fact={fact}" for fact in facts))
+    async with logged_in(home) as operator, connected(home, "--allow-rules") as agent:
+        for command in (("rule", "add", "it", *options), ("rule", "ls")):
+            assert said in " ".join((await home.asks(*command, as_json=False)).stdout.split()), command
+        assert said in text(await operator.get("/rules"))
+        assert (await agent.propose(TOOL, arguments("UPDATE item SET s = 'b' WHERE id = 1")))["state"] == DONE
