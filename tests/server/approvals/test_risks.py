@@ -169,6 +169,7 @@ async def test_the_risks_of_calls_reach_every_entrance_in_every_form(team, monke
             waiting = await agent.plan(call("shop_sql", **rename("x", 1)), call("shop_sql", **rename("y", 2)))
         else:
             waiting = await agent.propose("shop_sql", rename("x"))
+        assert waiting.get("state") == "AWAITING_APPROVAL", waiting
         command_id = waiting["command_id"]
         for kind, example in EXAMPLES.items():
             for form in set(forms).intersection(example.forms if isinstance(example, CallExample) else ()):
@@ -182,6 +183,7 @@ async def test_the_risks_of_calls_reach_every_entrance_in_every_form(team, monke
                     )
         entrances.change = lambda screen: screen
         await team.run("cancel", command_id, "--operator", "olivia")
+        await agent.ended(waiting)  # the plan repeats this call, so a worker must have cancelled it
     assert {form for _, form in faults} == set(FORMS)
     assert {case: found for case, found in faults.items() if found} == {}
 
