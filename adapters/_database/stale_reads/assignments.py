@@ -42,25 +42,14 @@ def checked_columns(dialect: Dialect, statement: Statement, table: Table) -> set
     return names - set(bookkeeping_columns(dialect, statement, table))
 
 
-def computed_columns(dialect: Dialect, statement: Statement, table: Table) -> set[str]:
-    """Return those that it overwrites with a value from other columns or rows, as in `total = price * quantity`."""
-    conflict = statement.conflict or OnConflict()
-    names = set()
-    for assignment in (*statement.assignments, *conflict.assignments):
-        column = dialect.column(table, assignment.column)
-        if column is None or _builds_on_column(assignment) or _is_supplied(dialect, statement, table, assignment):
-            continue
-        names.add(column.name)
-    return names - set(bookkeeping_columns(dialect, statement, table))
-
-
 def checked_members(dialect: Dialect, statement: Statement, table: Table) -> dict[str, Edits]:
     """Return, by column, the members of JSON documents that it sets to constants or removes."""
     conflict = statement.conflict or OnConflict()
     found: dict[str, Edits] = {}
     for assignment in (*statement.assignments, *conflict.assignments):
         column = dialect.column(table, assignment.column)
-        if column is None or spelling.is_number(column) or not _builds_on_column(assignment):
+        builds_on_column = bool(assignment.part) or assignment.column in assignment.value.names
+        if column is None or spelling.is_number(column) or not builds_on_column:
             continue
         is_supplied = partial(_is_supplied_member, dialect, statement, table, assignment.column)
         reader = MemberEdits(dialect.kind, assignment.column, ("", statement.alias, statement.table), is_supplied)
@@ -78,10 +67,6 @@ def selecting_key(dialect: Dialect, statement: Statement, table: Table) -> tuple
         return ()
     columns = [dialect.column(table, each.column) for each in selecting_columns(statement.where)]
     return tuple(dict.fromkeys(each.name for each in columns if each)) if all(columns) else ()
-
-
-def _builds_on_column(assignment: Assignment) -> bool:
-    return bool(assignment.part) or assignment.column in assignment.value.names
 
 
 def _is_supplied_member(dialect: Dialect, statement: Statement, table: Table, column: str, node: Node) -> bool:

@@ -17,7 +17,7 @@ from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import Row, RowChange, known, pick
 from adapters._database.rows.dialect import column_list
 from adapters._database.stale_reads import spelling
-from adapters._database.stale_reads.assignments import checked_columns, checked_members, computed_columns, selecting_key
+from adapters._database.stale_reads.assignments import checked_columns, checked_members, selecting_key
 from adapters._database.stale_reads.documents import is_within
 from adapters._database.stale_reads.member_edits import Edits
 from adapters._database.stale_reads.members import members_of
@@ -43,7 +43,6 @@ def replacements_of(database: Database, found: Forecast) -> Replacements:
     changes.add_members()
     return Replacements(
         values=list(changes.origins),
-        noted=changes.computed_values(),
         name=changes.name,
         reads=(SQL_READ.name,),
         shown_by=changes.shown_by,
@@ -61,7 +60,6 @@ class _Changes:
     found: Forecast
     is_complete: bool = True
     origins: dict[ReplacedValue, tuple[Table, WrittenRow]] = field(default_factory=dict)
-    _computed: dict[ReplacedValue, None] = field(default_factory=dict)
     _member_names: dict[ReplacedValue, str] = field(default_factory=dict)
     _rows: dict[str, WrittenRow] = field(default_factory=dict)
     _tables: dict[str, WrittenTable] = field(default_factory=dict)
@@ -86,22 +84,6 @@ class _Changes:
                 self._add_row(change, kept, own, own_edits, effect.adjusted)
         if (checked or edits) and is_listed and effect.table.sql in self._tables:
             self._add_selection(effect, self._tables[effect.table.sql])
-        if is_listed and is_small:
-            self._add_computed(effect)
-
-    def _add_computed(self, effect: Effect) -> None:
-        names = computed_columns(self.found.dialect, effect.screened.statement, effect.table)
-        for change in effect.changes if names else ():
-            written = self._rows.get(_row_id(change))
-            if written is None or change.before is None or change.cause:
-                continue
-            for name, value in written.values.items():
-                if name in names:
-                    self._computed[value] = None
-
-    def computed_values(self) -> list[ReplacedValue]:
-        """Return those that only get a note. Recomputing a value is often right although someone has changed it."""
-        return [value for value in self._computed if value.how == "edits" and not value.is_new]
 
     def _add_selection(self, effect: Effect, table: WrittenTable) -> None:
         statement = effect.screened.statement

@@ -104,8 +104,8 @@ class Replacements:
         advice: A sentence that tells the agent how to read the values again.
         is_complete: False if the write may set values that are not listed. It cannot be `based_on` a read then.
         claims_read: The call names the version that it was made from, so it gets a warning if no read shows that.
-        noted: Values that the write acts on, but not with content from its agent, such as a task that it archives or a
-            total that it recomputes. If one has changed since it was read, the call gets a note, which stops nothing.
+        noted: Values that the write acts on without replacing them, such as a task that it archives. If one has
+            changed since it was read, the call gets a note, which stops nothing.
     """
 
     values: Sequence[ReplacedValue] = ()

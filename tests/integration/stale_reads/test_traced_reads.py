@@ -281,19 +281,6 @@ async def test_members_in_a_plan_and_with_based_on(desk, lite):
         assert "attribs.credits of product 5" in removal["warnings"][0]
 
 
-async def test_a_value_from_other_columns_gets_a_note_if_it_overwrites_an_edit(desk, lite):
-    computed = "note = sku || ' is ' || stock"
-    async with rows(desk, lite, schema=schema(lite)) as system:
-        add_rows(lite, 1, 2, 3, 4)
-        done = await system.play(1, [READ, NOTED, ("write", computed)])
-        assert (done["state"], "note of product 1" in done["warnings"][0]) == ("SUCCESS", True)
-        assert not (await system.play(2, [READ, SOLD, ("write", computed)])).get("warnings")
-        assert not (await system.play(3, [READ, NOTED, ("write", "note = note || sku")])).get("warnings")
-        await system.play(4, [READ, NOTED])
-        planned = await system.agent.plan(call("shop_sql", **sql_call(4, computed)))
-        assert "note of product 4" in str(planned["warnings"])
-
-
 async def test_a_secret_member_gets_no_digest_and_stops_nothing(desk, lite, monkeypatch):
     packed = []
     monkeypatch.setattr(check, "pack_changes", lambda values: packed.extend(values) or own_writes.pack_changes(values))
