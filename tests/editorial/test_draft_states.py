@@ -252,6 +252,7 @@ async def test_saving_the_autosaved_work_ends_the_notice(real_room, wordpress):
     assert (await office.status_of(case))["state"] == "AWAITING_APPROVAL"
     assert "Save draft" in notice(await office.page(case))
 
+    await asyncio.sleep(1)  # WordPress stores whole seconds, and an autosave of the same second counts as newer
     await office.write(f"posts/{case.draft}", content="Her work")
     page = await office.page(case)
     assert (notice(page), "Her work" in text(page)) == ("", True)
