@@ -138,8 +138,10 @@ async def _check_with_samples(
     """Read what a step replaces, if it names that without the results that it uses.
 
     A custom intent's checks are left out, because its author may not expect an argument that is only a sample.
+    So are those of a tool without a diff: they would only ask its system about a made-up ID.
     """
-    if intent.grant not in env.catalog.servers:
+    tool = env.catalog.server_tool(intent)
+    if tool is None or not tool.has_diff:
         return StepProblems()
     try:
         planned = await plan_step(env, root, step, {**scope, STEPS: _described_results(step)}, step_proposer(root))
