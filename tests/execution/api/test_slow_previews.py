@@ -13,7 +13,6 @@ from execution.api._connectors import slow_previews
 from execution.engine import performer
 from execution.settings import EngineSettings
 from execution.store._reads import rechecks
-from server._approvals import recheck
 from tests.support.connectors import call, connected
 from tests.support.intents.counters import counters as counters
 from tests.support.intents.counters import desk as desk
@@ -120,7 +119,7 @@ async def test_the_deadline_and_the_quiescence_of_a_write_follow_its_latest_prev
 
 
 async def test_a_recheck_outlasts_its_first_deadline_and_the_page_says_that_it_is_running(desk, counters, monkeypatch):
-    monkeypatch.setattr(recheck.workers, "live_workers", lambda *_: [Mock(started_at_ms=0)])
+    monkeypatch.setattr("execution.store._fleet.workers.live_workers", lambda *_: [Mock(started_at_ms=0)])
     monkeypatch.setattr(rechecks, "TIMEOUT_MS", 9_000)  # shorter than the terminal's wait, and longer than a stall
     async with connected(desk) as agent:
         waiting = await agent.propose("count_set", values(a=1))
