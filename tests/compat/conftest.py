@@ -32,6 +32,7 @@ RELEASES = {
     "339c33d7": (*PACKAGES, "remit", "_remit"),
     "22eabc42": (*PACKAGES, "remit", "_remit"),
     "2fd7ef6e": (*PACKAGES, "remit", "_remit"),
+    "b2d8f313": (*PACKAGES, "remit", "_remit"),
 }
 
 
