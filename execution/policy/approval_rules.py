@@ -39,7 +39,7 @@ FACTS: Final = "facts."
 """`facts.CHECK.KEY` names a value in a check's result. Any other field is a dotted path into the arguments."""
 SHORT_RULE_S: Final = 3_600
 """The longest life of a rule that a token with `short_rule_or_human` accepts."""
-_OPTIONAL_TERMS: Final = ("repeats", "request_ids", "under", "same", "tools", "preview", "drafts")
+_OPTIONAL_TERMS: Final = ("repeats", "request_ids", "under", "same", "tools", "preview", "drafts", "plans")
 _TOOL_TERMS: Final = frozenset({"definition", "places", "under", "free"})
 _BARRED: Final = {
     "proposer_cannot_approve": "their own proposal",
@@ -86,6 +86,7 @@ class RuleTerms:
     tools: for several tools of a server, the terms that differ for each. They share one budget.
     preview: the signed `FactLimit`s on the facts of a connector's preview. Without any, the facts are not tested.
     drafts: it approves new drafts on a site. No other rule approves anything there.
+    plans: whether it also approves the calls of a plan, each at its turn. Such a plan is never rolled back.
     """
 
     name: str
@@ -110,6 +111,7 @@ class RuleTerms:
     tools: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     preview: Sequence[Mapping[str, Any]] = ()
     drafts: bool = False
+    plans: bool = False
 
     def __post_init__(self) -> None:
         parse_limits(self.preview)

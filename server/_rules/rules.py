@@ -50,6 +50,7 @@ from server.installation import Installation
 
 SIMILAR_TO: Final = "Similar to "
 """The reason of a rule that was derived from a call, before that call's ID."""
+PLANS_APPROVED: Final = "also approved, call by call. If such a plan stops, its finished calls are not rolled back."
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +81,7 @@ class RuleView:
             **{name: getattr(terms, name) for name in shown},
             "drafts": terms.drafts,
             "request_ids": terms.request_ids,
+            "plans": terms.plans,
             "facts": [asdict(limit) for limit in terms.fact_limits],
             "covers": {
                 name: {"under": own.under, "same": sorted(own.same), "free": own.free}
@@ -121,6 +123,7 @@ class RuleView:
             ("commands", f"{usage.count} of {terms.count} {per}" if terms.count else str(usage.count)),
             ("repeats", "also approved" if terms.repeats else ""),
             ("same values", "also approved under a new request ID" if terms.request_ids else ""),
+            ("plans", PLANS_APPROVED if terms.plans else ""),
             *(("risk", line) for line in describe_tool_risks(self.risks)),
             ("signed by", act.by),
             ("expires", format_time(terms.until_ms)),

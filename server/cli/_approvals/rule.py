@@ -55,7 +55,7 @@ _AnyOption = Annotated[
 rules = new_command_group("Manage rules that approve within limits.")
 _ADD_SECTIONS: Final = {
     "Which proposals it approves": (
-        "--system --place --agent --where --under --fact --any --drafts --repeats --request-ids"
+        "--system --place --agent --where --under --fact --any --drafts --repeats --request-ids --plans"
     ),
     "Its budget": "--count --amount --each --total --per --for",
 }
@@ -114,6 +114,14 @@ def add(
         ),
     ] = False,
     drafts: Annotated[bool, typer.Option("--drafts", help="With --intent publish: approve only new drafts.")] = False,
+    plans: Annotated[
+        bool,
+        typer.Option(
+            "--plans",
+            help="Also approve the calls of a plan, one by one. If such a plan stops, its finished calls are not "
+            "rolled back.",
+        ),
+    ] = False,
 ) -> None:
     """Sign a rule that approves matching proposals within a budget.
 
@@ -146,6 +154,7 @@ def add(
             repeats=repeats,
             request_ids=request_ids,
             drafts=drafts,
+            plans=plans,
         )
         is_short = any(map(view.rule.is_short_for, view.rule.terms.agents))
         hint = text_line(_SHORT_RULE_HINT if is_short else _LONG_RULE_HINT)

@@ -149,3 +149,9 @@ def test_a_repeat_and_the_same_values_under_a_new_request_id_each_need_their_own
     same_values = {"policy_hash": "policy", SAME_VALUES_AS: "cmd_earlier"}
     assert rule(request_ids=True).out_of_scope_reason(CALL, same_values, Known()) is None
     assert "--request-ids" in rule(repeats=True).out_of_scope_reason(CALL, same_values, Known())
+
+
+def test_only_a_rule_for_plans_signs_that_term():
+    assert "plans" not in TERMS.signed()
+    assert rule(plans=True).terms.plans
+    assert rule("shop", tools={"refund": {}}, plans=True).terms_for("shop.refund").plans
