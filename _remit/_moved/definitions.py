@@ -1223,16 +1223,17 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
         "readable": "read_resources",
     },
     "server._approvals.approvals": {
-        "CustomShown": "server._approvals.request:CustomApprovalScreen",
+        "CustomShown": "server._approvals.call_screen:CustomApprovalScreen",
         "Live": "server._approvals.request:LiveArticle",
-        "Shown": "server._approvals.request:ApprovalScreen",
+        "Shown": "server._approvals.article_screen:ApprovalScreen",
         "held_until": "freeze_delay",
-        "named": "server._approvals.request:field_label",
+        "named": "server._approvals.fields:field_label",
         "operating": "server._access.operation_errors:explain_refusals",
         "pending": "load_pending_approval",
         "signed": "sign_with_local_key",
         "statement": "statement_to_sign",
     },
+    "server._approvals.article_screen": {"ApprovalScreen.texts": "live_and_proposed_text"},
     "server._approvals.diff": {
         "Compared": "FieldComparison",
         "read_compared": "load_comparisons",
@@ -1241,7 +1242,6 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
     },
     "server._approvals.html_text": {"as_read": "readable_lines"},
     "server._approvals.request": {
-        "ApprovalScreen.texts": "live_and_proposed_text",
         "RequestScreen.is_long": "has_shortened_diff",
         "RequestScreen.texts": "live_and_proposed_text",
     },

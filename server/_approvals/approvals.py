@@ -52,22 +52,17 @@ from execution.views.deadline import approve_by_ms
 from execution.views.status import approval_view
 from server._access.freeze_scopes import freeze_windows
 from server._access.operation_errors import explain_refusals
+from server._approvals.article_screen import ApprovalScreen
 from server._approvals.blockers import blockers_of, read_authorization_problem
+from server._approvals.call_screen import CustomApprovalScreen
 from server._approvals.draft_check import read_draft_notice, refuse_if_draft_blocks
+from server._approvals.fields import FOR_MACHINES, SHOWN_SEPARATELY, field_label
 from server._approvals.live_article import read_live_article, read_referenced_text, with_revision
 from server._approvals.notes import approval_notes
 from server._approvals.plan_screen import PlanApprovalScreen
 from server._approvals.recent_calls import RECENT_CALLS_MAX, RECENT_MS, each_with_recent_calls, with_recent_calls
 from server._approvals.related_requests import same_values_caution
-from server._approvals.request import (
-    FOR_MACHINES,
-    SHOWN_SEPARATELY,
-    ApprovalScreen,
-    CustomApprovalScreen,
-    LiveArticle,
-    RequestScreen,
-    field_label,
-)
+from server._approvals.request import LiveArticle, RequestScreen
 from server._approvals.run_time import check_run_time, kept_run_time_ms
 from server._approvals.search_cautions import search_cautions
 from server._approvals.undo_outlook import with_undo_outlook
@@ -197,7 +192,7 @@ def _with_advice(
     )
     if SAME_VALUES_AS in screen.subject:
         screen = replace(screen, same_values=same_values_caution(conn, saga))
-    if "tags" in screen.subject:
+    if screen.writes_post:
         draft = read_draft_notice(conn, saga, at.clock.now_ms())
         screen = replace(screen, draft=draft, kept_drafts=earlier_kept_drafts(conn, saga.root))
     risks = _unsigned_risks(at, conn, screen)
@@ -211,7 +206,7 @@ def _unsigned_risks(at: Installation, conn: Connection, screen: RequestScreen) -
         from server._approvals.step_cautions import step_cautions  # most sites have no added steps
 
         risks += step_cautions(conn, at.catalog, screen)
-    if "tags" in screen.subject:
+    if screen.writes_post:
         risks += _correction_risks(at, conn, screen)
     if any(server.has_session for server in at.catalog.servers.values()):
         from server._approvals.restarts import restart_risks  # only homes with such a server load it

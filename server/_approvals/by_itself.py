@@ -9,9 +9,10 @@ from typing import Final
 from execution.core._calls.risk_kinds import Lists, Risk, RiskKind, withheld_from
 from execution.core.states import Blocker
 from execution.policy.approvers import approvers_needed
+from server._approvals.call_screen import CustomApprovalScreen
 from server._approvals.call_summary import summarize_call
 from server._approvals.plan_screen import PlanApprovalScreen
-from server._approvals.request import CustomApprovalScreen, RequestScreen
+from server._approvals.request import RequestScreen
 from server._approvals.revisions import RevisionComparison
 
 OUT_OF_DATE: Final = "out_of_date"

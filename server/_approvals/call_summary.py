@@ -9,7 +9,7 @@ from execution.core._calls.changes import Change, ChangeAction
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.signed_changes import is_exception
 from execution.views._results.change_lists import UNKNOWN, count_changes, signed_changes
-from server._approvals.request import CustomApprovalScreen
+from server._approvals.call_screen import CustomApprovalScreen
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

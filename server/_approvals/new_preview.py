@@ -18,8 +18,9 @@ from execution.core.states import ApprovalState
 from execution.store._access.renewals import access_end_ms
 from execution.store._reads.rechecks import forget_recheck
 from server._access.operation_errors import explain_refusals
+from server._approvals.call_screen import CustomApprovalScreen
 from server._approvals.notes import fails_any_preview
-from server._approvals.request import CustomApprovalScreen, RequestScreen
+from server._approvals.request import RequestScreen
 from server._permissions.operators import approvers_for
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation

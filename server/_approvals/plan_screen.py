@@ -15,9 +15,11 @@ from execution.proposal import CallView, GroupView
 from execution.text._plurals import list_first
 from execution.views._results.change_lists import is_undo, plan_sum
 from server._approvals.argument_layout import ArgumentBlock, argument_blocks, check_heading
+from server._approvals.call_screen import CustomApprovalScreen
+from server._approvals.fields import exact_rows
 from server._approvals.pictures import ShownPicture, picture_of_call
 from server._approvals.plan_summary import PlanSummary, risks_in_plan, summarize_plan
-from server._approvals.request import CustomApprovalScreen, _exact_rows, by_heading
+from server._approvals.request import by_heading
 from server._approvals.unknown_outcomes import unknown_outcome_risks
 
 if TYPE_CHECKING:
@@ -121,14 +123,14 @@ class PlanApprovalScreen(CustomApprovalScreen):
         for block in argument_blocks(arguments):
             yield replace(block, heading=f"{block.heading} of call {call.position}")
         for check, data in call.facts.items():
-            yield ArgumentBlock(f"{check_heading(check)} (call {call.position})", list(_exact_rows(data)))
+            yield ArgumentBlock(f"{check_heading(check)} (call {call.position})", list(exact_rows(data)))
 
     def blocks(self) -> list[ArgumentBlock]:
         return [block for call in self.group.calls for block in self.call_blocks(call)]
 
     def sections(self) -> dict[str, list[tuple[str, str]]]:
         return {
-            self.call_heading(call): [("tool", f"{call.tool} on {call.site}"), *_exact_rows(call.arguments)]
+            self.call_heading(call): [("tool", f"{call.tool} on {call.site}"), *exact_rows(call.arguments)]
             for call in self.group.calls
         }
 

@@ -19,8 +19,8 @@ from execution.core._calls.risk_kinds import Gravity, Risk, RiskKind, risks_of_k
 from execution.proposal import CallView
 from execution.views._results.change_lists import PAST, changes_of, count_changes, describe_reversibility, is_undo
 from execution.views.titles import shorten_title
+from server._approvals.call_screen import argument_risks
 from server._approvals.html_text import readable_lines
-from server._approvals.request import argument_risks
 from server._approvals.unusual_calls import changed_lines, is_path, unusual_calls
 
 NAMED_MAX: Final = 3

@@ -13,7 +13,8 @@ from execution.core.events import canonical
 from execution.core.identity import ARTICLE, workflow_id
 from execution.store._commands.groups import load_documents
 from execution.store.connection import Connection
-from server._approvals.request import ApprovalScreen, LiveArticle, RequestScreen
+from server._approvals.article_screen import ApprovalScreen
+from server._approvals.request import LiveArticle, RequestScreen
 from server._approvals.reverted_changes import reverted_changes
 from server.installation import Installation
 

@@ -16,9 +16,10 @@ from execution.store._reads import reads
 from execution.store._reads.rechecks import find_recheck, found_change, request_recheck
 from execution.store.errors import StoreError
 from server._approvals.approvals import load_pending_approval
+from server._approvals.call_screen import CustomApprovalScreen
 from server._approvals.draft_check import check_draft, editable_draft_id
 from server._approvals.notes import approval_notes, is_too_outdated_to_run
-from server._approvals.request import CustomApprovalScreen, RequestScreen
+from server._approvals.request import RequestScreen
 from server.exits import CommandFailed
 from server.installation import Installation
 

@@ -17,15 +17,10 @@ from execution.store._objects import history as object_history
 from execution.store.connection import Connection
 from execution.text._articles.notices import quote_excerpt
 from server._approvals.diff import GONE
-from server._approvals.editor_changes import (
-    COVER,
-    TERM_FIELDS,
-    ValueChange,
-    plain_text_of,
-    read_editor_changes,
-)
+from server._approvals.editor_changes import COVER, TERM_FIELDS, ValueChange, plain_text_of, read_editor_changes
+from server._approvals.fields import field_label
 from server._approvals.live_article import content_as_saved, cover_label, with_revision
-from server._approvals.request import RequestScreen, field_label
+from server._approvals.request import RequestScreen
 from server.installation import Installation
 
 _VERSIONS_MAX: Final = 10

@@ -20,8 +20,9 @@ from execution.store._commands import registry
 from execution.store._objects import history as object_history
 from execution.store.connection import Connection
 from server._approvals.diff import stored_text, unified_diff
+from server._approvals.fields import FOR_MACHINES, SHOWN_SEPARATELY, fact_rows
 from server._approvals.live_article import with_revision
-from server._approvals.request import FOR_MACHINES, SHOWN_SEPARATELY, RequestScreen, _fact_rows
+from server._approvals.request import RequestScreen
 from server.installation import Installation
 
 CALLS_MAX: Final = 50
@@ -150,7 +151,7 @@ def _comparable_texts(conn: Connection, root: Command, subject: dict[str, Any]) 
         wrapped = wrapped_tool_name(root.command_type) and arguments.keys() == {"arguments"}
         return dict(_arguments_as_text(arguments["arguments"] if wrapped else arguments))
     texts: dict[str, str] = {}
-    for label, text in _fact_rows(subject, _NOT_COMPARED):
+    for label, text in fact_rows(subject, _NOT_COMPARED):
         texts[label] = f"{texts[label]}\n{text}" if label in texts else text
     if reference := subject.get("content_ref"):
         texts["content"] = stored_text(conn, reference)

@@ -9,7 +9,8 @@ from execution.core._calls.attachments import full_receipt, unsealed_plan
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import Reversibility, is_group
 from execution.core.command import SagaState, parse_receipt
-from server._approvals.request import CustomApprovalScreen, RequestScreen
+from server._approvals.call_screen import CustomApprovalScreen
+from server._approvals.request import RequestScreen
 from server.installation import Installation
 
 

@@ -12,8 +12,9 @@ from execution.core._calls.signed_changes import UNKNOWN, signed_changes
 from execution.core._calls.undo import undoes
 from execution.views._results.change_lists import changes_of
 from server._approvals.all_changes import signed_results
+from server._approvals.call_screen import CustomApprovalScreen
 from server._approvals.plan_screen import PlanApprovalScreen
-from server._approvals.request import CustomApprovalScreen, RequestScreen
+from server._approvals.request import RequestScreen
 from server.configuration._isolation import isolated_home
 from server.configuration.loader import Config, ConfigError
 from server.intents.loading import parse_server, server_text

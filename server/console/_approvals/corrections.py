@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from execution.engine.gates import approval_subject
-from server._approvals.request import RequestScreen, field_label
+from server._approvals.fields import field_label
+from server._approvals.request import RequestScreen
 from server.console._layout.content_diff import content_diffs, correction_diff
 from server.console._layout.word_diff import DiffPassage, word_diff
 from server.console.rendering import OperatorRequest

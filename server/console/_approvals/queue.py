@@ -25,9 +25,9 @@ from execution.views._results.change_lists import changes_of
 from execution.views.status import approval_view
 from server._approvals import approvals
 from server._approvals.by_itself import Candidate, why_by_itself
+from server._approvals.call_screen import missing_diff_note
 from server._approvals.notes import is_too_outdated_to_run
 from server._approvals.plan_screen import PlanApprovalScreen
-from server._approvals.request import missing_diff_note
 from server._approvals.revisions import RevisionComparison, read_comparison
 from server.console._approvals.differences import diffs_against_live
 from server.console._approvals.pending import load_attention

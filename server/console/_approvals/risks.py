@@ -8,9 +8,10 @@ from typing import Final
 
 from execution.core._calls.risk_kinds import WARNING_HEADING, Risk, RiskKind
 from execution.proposal import CallView
+from server._approvals.call_screen import CustomApprovalScreen
 from server._approvals.call_summary import summarize_call
 from server._approvals.plan_screen import PlanApprovalScreen
-from server._approvals.request import CustomApprovalScreen, RequestScreen, by_heading
+from server._approvals.request import RequestScreen, by_heading
 
 _HAS_OWN_PLACE: Final = frozenset(
     {

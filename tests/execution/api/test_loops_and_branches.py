@@ -9,7 +9,7 @@ from pydantic import BaseModel, Field
 import remit
 from execution.api.planning import definition_version
 from remit.testing import Harness, IntakeRefused
-from server._approvals.request import _step_summary, _step_text
+from server._approvals.step_text import step_summary, step_text
 from tests.support.intents.undoing_harness import UndoingHarness
 
 FIVE = ["a", "b", "c", "d", "e"]
@@ -248,9 +248,9 @@ async def test_the_approver_sees_each_item_and_which_steps_may_be_skipped():
         await harness.settle(command_id)
         subject = json.loads((await harness.saga(command_id)).approvals[0].subject)
     hold, *items = subject["steps"]
-    assert "may be skipped" in _step_text(hold, has_undo=False)
-    assert "skipped" not in _step_text(items[0], has_undo=False)
-    shown = [_step_summary(each, subject["arguments"]) for each in items]
+    assert "may be skipped" in step_text(hold, has_undo=False)
+    assert "skipped" not in step_text(items[0], has_undo=False)
+    shown = [step_summary(each, subject["arguments"]) for each in items]
     assert shown == ['reserve for lines[0] = "tea"', 'reserve for lines[1] = "jam"']
     assert "tea" not in json.dumps(subject["steps"]), "steps are not erasable"
 

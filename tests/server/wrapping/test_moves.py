@@ -2,7 +2,7 @@
 
 import pytest
 
-from server._approvals.request import missing_diff_note
+from server._approvals.call_screen import missing_diff_note
 from tests.server.wrapping.profiled import serving
 from tests.support.wrapping.office import office as office
 from tests.support.wrapping.office import terminal_page

@@ -12,7 +12,7 @@ from pydantic import ValidationError
 import remit
 from execution.admission import new_saga
 from remit.testing import Harness
-from server._approvals.request import _step_summary
+from server._approvals.step_text import step_summary
 from server.authoring.fault_test import FaultTest, select_scenarios
 from server.authoring.fixtures import Fixtures
 from server.configuration.loader import ConfigError
@@ -155,7 +155,7 @@ async def test_the_declared_order_loops_branches_and_pays_once(store, score, hol
     assert (outcome.verified, outcome.steps["hold"], len(store.holds)) == (True, shown, holds)
     assert [row["sku"] for row in store.reservations] == ["a", "b"]
     assert [row["reservations"] for row in store.payments] == [[row["id"] for row in store.reservations]]
-    assert '"sku": "b"' in _step_summary(subject["steps"][1], subject["arguments"])
+    assert '"sku": "b"' in step_summary(subject["steps"][1], subject["arguments"])
 
 
 async def test_a_declared_loop_is_released_in_reverse_after_a_crash(store):
