@@ -218,7 +218,8 @@ class IntakeRefused(Exception):
 class StepView:
     """One step in a status. `state` may also be NOT_RUN or CANCELLED (see `execution.views.summary`).
 
-    `key_strategy` says how Remit recognizes the step's external object.
+    `outcome` says what happened to it (see `StepOutcome`). `key_strategy` says how Remit recognizes the step's
+    external object.
     """
 
     name: str
@@ -234,6 +235,7 @@ class StepView:
     completed_at_ms: int | None = None
     next_check_at_ms: int | None = None
     key_strategy: str | None = None
+    outcome: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -588,6 +590,8 @@ class CommandView:
     request_id: str | None = None
     reason: str | None = None
     """Like `request_id`, this is the proposing agent's own text, so other agents must not see it."""
+    extent: str = "open"
+    """How much of its change it had made when it ended: whole, partial, without_effect or unknown."""
 
     @property
     def titled_message(self) -> str:
@@ -618,6 +622,11 @@ class CommandView:
     def has_succeeded(self) -> bool:
         """Whether the change itself has succeeded, whatever its added steps are doing."""
         return (self.own_state or self.state) == "SUCCESS"
+
+    @property
+    def is_partly_done(self) -> bool:
+        """Whether it went through with a part missing. An article is published whatever its later steps do."""
+        return self.extent == "partial" and self.state in ("SUCCESS", "PARTLY_DONE") and not self.reports_live
 
     @property
     def scheduled_ms(self) -> int | None:

@@ -1151,7 +1151,10 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
     "execution.views.causes": {"explain": "explain_transport_error"},
     "execution.views.deadline": {"renewals": "unused_reauthorizations"},
     "execution.views.event_tail": {"Follower": "JournalFollower", "JournalFollower.take": "next_entries"},
-    "execution.views.follow_ups": {"left_behind": "uncompensated_steps"},
+    "execution.views.follow_ups": {
+        "left_behind": "remit._compat.outcomes:uncompensated_steps",
+        "uncompensated_steps": "remit._compat.outcomes:uncompensated_steps",
+    },
     "execution.views.messages": {
         "PUBLIC": "execution.views.articles:PUBLIC",
         "Told": "MessageFacts",
@@ -1182,7 +1185,15 @@ RENAMED: Final[Mapping[str, Mapping[str, str]]] = {
         "plan_of": "remit._compat.journal:plan_of",
         "view_of": "build_status",
     },
-    "execution.views.summary": {"Folded": "SagaSummary", "fold": "summarize_saga", "later": "describe_later_change"},
+    "execution.views.summary": {
+        "Folded": "SagaSummary",
+        "fold": "summarize_saga",
+        "later": "describe_later_change",
+        "is_partly_done": "remit._compat.outcomes:is_partly_done",
+        "is_unconfirmed": "remit._compat.outcomes:is_unconfirmed",
+        "missing_steps": "remit._compat.outcomes:missing_steps",
+        "standing_steps": "remit._compat.outcomes:standing_steps",
+    },
     "execution.views.wait_reason": {"Raised": "RaisedBlocker", "blocked": "read_blockers"},
     "remit._compat.proposals": {"Asked": "LegacyRequest", "Judged": "CheckedProposal"},
     "server._access.connectors": {"Registration": "ClientRegistration"},

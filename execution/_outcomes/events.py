@@ -12,8 +12,9 @@ from execution._outcomes.requests import reported_request_id, undone_command
 from execution.admission.history import load_previous_version
 from execution.core._calls.event_ids import ended_at_ms, event_id
 from execution.core._decisions.stale_gates import pivot_done
+from execution.core._saga_outcome import WITH_GAPS, Extent
 from execution.core.command import SagaState
-from execution.core.states import ApprovalState, Blocker, RejectionReason, State
+from execution.core.states import ApprovalState, Blocker, RejectionReason
 from execution.ports import WebhookEvent
 from execution.proposal import CommandView
 from execution.store._commands import outcome_queue, registry
@@ -40,7 +41,6 @@ class Outcome(StrEnum):
 
 
 _BY_ENDING: Final = {
-    "completed_with_gaps": Outcome.PARTLY_DONE,
     "rejected": Outcome.REJECTED,
     "approval_expired": Outcome.EXPIRED,
     "cancelled": Outcome.CANCELLED,
@@ -61,6 +61,7 @@ class EventData:
     state: str | None = None
     done: bool = False
     executed: str = "no"
+    extent: str = Extent.WITHOUT_EFFECT
     verified: bool | None = None
     error_code: str | None = None
     comment: str | None = None
@@ -94,18 +95,17 @@ def outcome_of(view: CommandView) -> Outcome | None:
 
 
 def _final_outcome(view: CommandView) -> Outcome:
-    if view.ending == "completed":
-        # A tool that returned an error has also completed its command.
-        return Outcome.SUCCEEDED if view.state == State.SUCCESS else Outcome.FAILED
-    outcome = _BY_ENDING.get(view.ending or "", Outcome.FAILED)
-    if outcome is Outcome.PARTLY_DONE:
-        return outcome
+    if view.extent == Extent.WHOLE:
+        return Outcome.SUCCEEDED
+    # A command whose rollback has left something behind is partial too, but is reported by why it ended.
+    if view.ending == WITH_GAPS:
+        return Outcome.PARTLY_DONE
     # The codes also cover a plan of which one call was rejected.
     if view.error_code == RejectionReason.CHANGES_REQUESTED.code:
         return Outcome.CHANGES_REQUESTED
     if view.error_code in {reason.code for reason in RejectionReason}:
         return Outcome.REJECTED
-    return outcome
+    return _BY_ENDING.get(view.ending or "", Outcome.FAILED)
 
 
 def build_event(
@@ -124,6 +124,7 @@ def build_event(
         state=view.state,
         done=view.done,
         executed=view.answers.executed,
+        extent=view.extent,
         verified=view.verified,
         error_code=view.error_code,
         comment=comment,

@@ -23,6 +23,8 @@ INCONCLUSIVE_READINGS: Final = frozenset(
     }
 )
 """The codes of lookups that have read all that they can, and leave the decision to an operator."""
+_NO_LOOKUP: Final = frozenset({"cannot_be_asked", "idempotency_key_expired", "resend_blocked"})
+"""The codes with which a write that has no lookup goes to review."""
 
 
 def no_lookup_can_settle(saga: SagaState, row: Command) -> bool:
@@ -54,6 +56,16 @@ def steps_left_unknown(saga: SagaState) -> list[Command]:
         if row.state is State.FAILED:
             steps.append(row)
     return steps
+
+
+def is_rollback_left_unknown(saga: SagaState, row: Command) -> bool:
+    """Whether the row is a compensation that an operator has abandoned although it may have taken effect."""
+    if row.kind is not CommandKind.COMPENSATION or row.state is not State.FAILED:
+        return False
+    review = next((each for each in reversed(saga.reviews) if each.command_id == row.command_id), None)
+    if review is None or review.kind is not ReviewKind.OUTCOME_UNKNOWN:
+        return False
+    return review.cause in _NO_LOOKUP or review.cause in INCONCLUSIVE_READINGS
 
 
 def is_pivot_left_unknown(saga: SagaState) -> bool:

@@ -7,11 +7,13 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from execution.catalog import StatusWording
+from execution.core import nested
 from execution.core._calls.batches import has_stopped_early, is_amid_batches
 from execution.core._calls.tools import has_tool_error
-from execution.core._left_unknown import steps_left_unknown
+from execution.core._decisions.stale_gates import pivot_done
 from execution.core._person import person_of
 from execution.core._principals import PERSON
+from execution.core._saga_outcome import Extent, StepOutcome, step_outcome
 from execution.core.command import SagaState
 from execution.core.identity import ARTICLE
 from execution.core.states import (
@@ -38,9 +40,7 @@ from execution.text._phrases import (
 )
 from execution.text.timestamps import format_timestamp
 from execution.views.articles import CACHE_UNKNOWN, CORRECTABLE, ArticlePresenter
-from execution.views.follow_ups import uncompensated_steps
 from execution.views.presenter import Presenter
-from execution.views.summary import is_partly_done, is_unconfirmed, missing_steps, standing_steps
 
 _SOON: Final = frozenset(
     {
@@ -144,8 +144,8 @@ def status_message(saga: SagaState, told: MessageFacts) -> StatusMessage:
         return _unfinished_message(presenter, told).with_failures(_delayed_rollback_note(saga))
     finding = _LOOK if any(review.closed_at_ms is None for review in saga.reviews) else ""
     if saga.root.state is State.SUCCESS:
-        return _finished_message(presenter, told, finding).with_failures(_unknown_preparation_note(saga))
-    return _failure_message(presenter, told).with_failures(_unknown_preparation_note(saga)).with_notes(finding)
+        return _finished_message(presenter, told, finding).with_failures(_unknown_preparation_note(presenter))
+    return _failure_message(presenter, told).with_failures(_unknown_preparation_note(presenter)).with_notes(finding)
 
 
 def _delayed_rollback_note(saga: SagaState) -> str:
@@ -154,38 +154,62 @@ def _delayed_rollback_note(saga: SagaState) -> str:
     if root.ending not in _ENDINGS or root.state is not State.RUNNING or root.phase is not Phase.PRE_PIVOT:
         return ""
     steps = [row for row in saga.members if row.kind is CommandKind.STEP and not row.is_terminal]
-    awaited = [row.command_type for row in steps if is_unconfirmed(saga, row)]
+    awaited = [row.command_type for row in steps if step_outcome(saga, row).is_unconfirmed]
     if not awaited:
         return ""
     wait = phrase("Its rollback waits until the outcome of {steps} is known.", steps=_name_steps(saga, awaited))
     return join_phrases((_ENDINGS[root.ending], wait))
 
 
-def _unknown_preparation_note(saga: SagaState) -> str:
-    """Name the steps before the pivot that were left unknown, and were therefore not compensated."""
-    names = [row.command_type for row in steps_left_unknown(saga) if row.effect_class is EffectClass.COMPENSABLE]
-    if not names:
-        return ""
-    return phrase("{steps} may have taken effect, and was not undone.", steps=_name_steps(saga, names))
+def _unknown_preparation_note(presenter: Presenter) -> str:
+    """Name the steps before the pivot whose own outcome, or whose rollback's, an operator has left unknown."""
+    saga = presenter.saga
+    unknown = presenter.outcome.steps_that_are(StepOutcome.UNKNOWN)
+    rows = [row for row in unknown if row.effect_class is EffectClass.COMPENSABLE]
+    sentences = []
+    if names := [row.command_type for row in rows if row.state is not State.SUCCESS]:
+        sentences.append(phrase("{steps} may have taken effect, and was not undone.", steps=_name_steps(saga, names)))
+    if names := [row.command_type for row in rows if row.state is State.SUCCESS]:
+        doubt = "The effect of {steps} may remain, because its rollback was not confirmed."
+        sentences.append(phrase(doubt, steps=_name_steps(saga, names)))
+    return join_phrases(sentences)
 
 
 def _partly_done_message(presenter: Presenter, told: MessageFacts) -> StatusMessage:
     """List the steps by their outcome. The intent's word for success would claim all of them."""
-    saga = presenter.saga
+    saga, outcome = presenter.saga, presenter.outcome
     accepted = presenter.accepted_steps()
-    missing = missing_steps(saga)
-    unknown = [row for row in missing if is_unconfirmed(saga, row)]
+    not_done = outcome.steps_that_are(StepOutcome.FAILED, StepOutcome.NOT_RUN)
     groups = {
-        "Done: {steps}.": [row for row in standing_steps(saga) if row not in accepted],
+        "Done: {steps}.": [row for row in outcome.steps_that_are(StepOutcome.STANDING) if row not in accepted],
         "Accepted, not verified: {steps}.": accepted,
-        "Not confirmed: {steps}.": unknown,
-        "Not done: {steps}.": [row for row in missing if row not in unknown],
+        "Not confirmed: {steps}.": outcome.steps_that_are(StepOutcome.RUNNING, StepOutcome.UNKNOWN),
+        "Rolled back: {steps}.": outcome.steps_that_are(StepOutcome.ROLLED_BACK),
+        "Not done: {steps}.": not_done,
+        "Still to run: {steps}.": outcome.steps_that_are(StepOutcome.WAITING),
     }
     details = []
     for template, rows in groups.items():
         if rows:
             details.append(phrase(template, steps=_name_steps(saga, (row.command_type for row in rows))))
-    return StatusMessage("is only partly done", (*details, told.later or ""))
+    losses = _describe_losses(presenter)
+    is_on_course = outcome.extent is Extent.OPEN and not (losses or not_done or told.review or saga.root.ending)
+    headline = "is not finished yet" if is_on_course else "is only partly done"
+    return StatusMessage(headline, (*details, told.later or ""), reservations=losses)
+
+
+def _describe_losses(presenter: Presenter) -> tuple[str, ...]:
+    """Return clauses for the first sentence, about what is missing although the command went on."""
+    saga = presenter.saga
+    clauses = []
+    for child, cause in nested.failed_nested_sagas(saga).items():
+        step = _name_steps(saga, [cause.command_type])
+        clauses.append(phrase('its "{part}" part failed at {step}', part=child.name, step=step))
+    if gone := [row.command_type for row in presenter.outcome.steps_that_are(StepOutcome.GONE)]:
+        clauses.append(phrase("the effect of {steps} is gone", steps=_name_steps(saga, gone)))
+    if not clauses:
+        return ()
+    return (phrase("because {losses}", losses=join_phrases(clauses, " and ")),)
 
 
 def outage_sentences(waiting: WaitingFor) -> str:
@@ -196,14 +220,14 @@ def outage_sentences(waiting: WaitingFor) -> str:
 def _unfinished_message(presenter: Presenter, told: MessageFacts) -> StatusMessage:
     saga = presenter.saga
     past = told.past
-    if is_partly_done(saga):
+    if presenter.lacks_steps():
         return _with_activity(_partly_done_message(presenter, told), presenter, told)
     if presenter.is_only_accepted():
         return _with_activity(_accepted_message(told), presenter, told)
     if told.proven:
         message = _with_activity(_success_message(presenter, told), presenter, told)
         return message.with_notes(_verification_time_clause(saga, told))
-    if _pivot_succeeded(saga):
+    if pivot_done(saga):
         return _diverged_message(told).with_notes(_LOOK)
     if special := presenter.special_message(past):
         return special
@@ -255,11 +279,6 @@ def _verification_time_clause(saga: SagaState, told: MessageFacts) -> str:
     return phrase("Last checked at {time}.", time=timestamp(pivot.verified_at_ms))
 
 
-def _pivot_succeeded(saga: SagaState) -> bool:
-    """Whether the pivot succeeded, regardless of later lookups."""
-    return any(row.effect_class is EffectClass.PIVOT and row.state is State.SUCCESS for row in saga.members)
-
-
 def _reconciliation_message(word: str) -> str:
     if word == State.NEEDS_REVIEW:
         return with_review_hint("An administrator must check")
@@ -275,7 +294,7 @@ def _finished_message(presenter: Presenter, told: MessageFacts, finding: str) ->
     if told.given_up:
         notes.append(phrase("An administrator skipped these steps: {steps}.", steps=_name_steps(saga, told.given_up)))
     notes.append(finding)
-    if is_partly_done(saga):
+    if presenter.lacks_steps():
         return _partly_done_message(presenter, told).with_failures(*notes)
     if presenter.is_only_accepted():
         return _accepted_message(told).with_failures(*notes)
@@ -292,7 +311,7 @@ def _finished_message(presenter: Presenter, told: MessageFacts, finding: str) ->
         )
     if told.proven:
         return _success_message(presenter, told).with_failures(*notes)
-    if _pivot_succeeded(saga):
+    if pivot_done(saga):
         return _diverged_message(told).with_failures(*notes)
     return StatusMessage("is done", reservations=presenter.gaps()).with_failures(*notes)
 
@@ -302,7 +321,7 @@ def _failure_message(presenter: Presenter, told: MessageFacts) -> StatusMessage:
     past = told.past
     if special := presenter.special_message(past):
         return special
-    left = presenter.rollback_note() if root.state is State.COMPENSATED else _uncompensated_note(presenter.saga)
+    left = presenter.rollback_note() if root.state is State.COMPENSATED else _uncompensated_note(presenter)
     if presenter.is_left_unknown():
         closed = "An administrator closed the review, and Remit will not send it again."
         advice = "Check the system before proposing it again."
@@ -316,10 +335,12 @@ def _failure_message(presenter: Presenter, told: MessageFacts) -> StatusMessage:
     return StatusMessage(f"was not {'repeated' if presenter.repeat_condition() else past}", (why, left))
 
 
-def _uncompensated_note(saga: SagaState) -> str:
+def _uncompensated_note(presenter: Presenter) -> str:
     """Name the steps whose effects were not compensated."""
-    left = uncompensated_steps(saga)
-    return phrase("The effect of {steps} was not undone and remains.", steps=_name_steps(saga, left)) if left else ""
+    left = [row.command_type for row in presenter.outcome.steps_that_are(StepOutcome.STANDING)]
+    if not left:
+        return ""
+    return phrase("The effect of {steps} was not undone and remains.", steps=_name_steps(presenter.saga, left))
 
 
 def _with_activity(message: StatusMessage, presenter: Presenter, told: MessageFacts) -> StatusMessage:

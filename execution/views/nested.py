@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from execution.core import nested
+from execution.core._saga_outcome import StepOutcome, step_outcome
 from execution.core.command import SagaState
 from execution.core.states import IN_DOUBT, SKIPPED, CompensationState, State
 from execution.proposal import NestedSagaView
@@ -34,7 +35,8 @@ def failure_sentences(saga: SagaState) -> list[str]:
         error, outcome = cause.error_code or "abandoned", _OUTCOMES.get(_nested_saga_state(saga, child), "")
         failure = phrase('The "{part}" part failed at {step}', part=child.name, step=StepName(cause.command_type))
         sentences.append(join_phrases((failure, f"({error}){outcome}.")))
-        if left := [row.command_type for row in child.rows(saga) if row.compensation_state is CompensationState.FAILED]:
+        kept = [row for row in child.rows(saga) if row.compensation_state is CompensationState.FAILED]
+        if left := [row.command_type for row in kept if step_outcome(saga, row) is StepOutcome.STANDING]:
             sentences.append(phrase("The effect of {steps} was not undone and remains.", steps=step_names(left)))
     return sentences
 

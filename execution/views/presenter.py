@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from functools import cached_property
 
 from execution.catalog import StatusWording
 from execution.core._calls.tools import wrapped_tool_name
+from execution.core._decisions.stale_gates import pivot_done
 from execution.core._left_unknown import is_pivot_left_unknown
+from execution.core._saga_outcome import CommandOutcome, StepOutcome, command_outcome
 from execution.core.command import Command, SagaState, parse_params
-from execution.core.states import CompensationState, EffectClass, State
+from execution.core.states import EffectClass
 from execution.proposal import StatusMessage
 from execution.store.connection import Connection
 from execution.text._phrases import phrase, step_names
@@ -34,6 +37,21 @@ class Presenter:
         self.saga = saga
         self.now_ms = now_ms
         self.wording = wording
+
+    @cached_property
+    def outcome(self) -> CommandOutcome:
+        """What happened to the command and its steps."""
+        return command_outcome(self.saga)
+
+    def lacks_steps(self) -> bool:
+        """Whether the pivot of an author's own saga has succeeded, and another step is not known to stand.
+
+        An article is published whatever becomes of its later steps. Remit cannot know that of another saga, in which
+        they may be the second half of a transfer.
+        """
+        if not pivot_done(self.saga) or not self.outcome.incomplete_steps:
+            return False
+        return "arguments" in parse_params(self.saga.root.params or "{}").get("plan", {})
 
     def name(self) -> str:
         """Name the object at the start of a sentence."""
@@ -72,8 +90,7 @@ class Presenter:
         """Return the successful steps that were approved as having no lookup."""
         steps = json.loads(self.saga.approvals[-1].subject).get("steps", ()) if self.saga.approvals else ()
         names = {step["name"].upper() for step in steps if not step["verified"]}
-        steps = [row for row in self.saga.members if row.command_type in names and row.state is State.SUCCESS]
-        return [row for row in steps if row.compensation_state is not CompensationState.DONE and not row.is_skipped]
+        return [row for row in self.outcome.steps_that_are(StepOutcome.STANDING) if row.command_type in names]
 
     def is_only_accepted(self) -> bool:
         """Whether the pivot succeeded but cannot be verified."""

@@ -27,6 +27,7 @@ from execution.core._decisions.outage import is_outage
 from execution.core._editor_changes import corrected_fields, corrected_title, latest_revision
 from execution.core._person import person_of
 from execution.core._plans.groups import Outcome, is_group, outcome_of, progress_of
+from execution.core._saga_outcome import step_outcome
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.definition import SagaDefinition
 from execution.core.follow_up import ADDED_STEPS, frozen_step_names, step_link_of
@@ -510,6 +511,7 @@ def build_status(
         state=summary.word,
         phase=root.phase,
         ending=root.ending,
+        extent=presenter.outcome.extent,
         done=summary.done,
         live=summary.live,
         verified_at_ms=verified_at_ms,
@@ -527,7 +529,7 @@ def build_status(
         error_code=_error_code(saga),
         blockers=tuple(sorted(root.blocked_by)),
         approval=approval_view(saga),
-        steps=tuple(_step_view(saga.root, row) for row in saga.members),
+        steps=tuple(_step_view(saga, row) for row in saga.members),
         nested_sagas=nested_saga_views(saga),
         answers=_recovery_facts(saga, summary, waiting),
         waiting_for=waiting,
@@ -656,13 +658,14 @@ def approval_view(saga: SagaState) -> ApprovalView:
     )
 
 
-def _step_view(root: Command, row: Command) -> StepView:
+def _step_view(saga: SagaState, row: Command) -> StepView:
     return StepView(
         name=row.command_type,
         kind=row.kind,
         system=row.target_system,
         effect_class=row.effect_class,
-        state=shown_state(root, row),
+        state=shown_state(saga.root, row),
+        outcome=step_outcome(saga, row),
         attempts=row.attempt_count,
         compensation_state=row.compensation_state,
         external_resource_id=row.external_resource_id,

@@ -8,10 +8,9 @@ from typing import Final
 
 from execution.admission.history import ObjectState, _saved_unpublished_article
 from execution.core import nested
-from execution.core._decisions.apply import REBASED, is_refusal_unconfirmed, landed_receipt
-from execution.core._decisions.stale_gates import is_overtaken, pivot_done
-from execution.core._left_unknown import steps_left_unknown
-from execution.core.command import Command, SagaState, parse_params, parse_receipt
+from execution.core._decisions.stale_gates import is_overtaken
+from execution.core._saga_outcome import StepOutcome, step_outcome, was_never_tried
+from execution.core.command import Command, SagaState
 from execution.core.definition import CheckGate, SagaDefinition
 from execution.core.states import CANCELLED as CANCELLED
 from execution.core.states import (
@@ -20,7 +19,6 @@ from execution.core.states import (
     ApprovalState,
     Blocker,
     CommandKind,
-    CompensationState,
     EffectClass,
     ReviewKind,
     State,
@@ -85,52 +83,21 @@ def summarize_saga(
         done=saga.root.is_terminal and not open_reviews and not saga.is_removing_duplicate,
         unknown=_names_of_matching_steps(own, lambda row: row.state in IN_DOUBT and not row.is_pending),
         review=_names_of_matching_steps(own, lambda row: _is_in_review(saga, row)),
-        succeeded=_names_of_matching_steps(forward, lambda row: _has_run(row) and row.command_type not in checks),
+        succeeded=_names_of_matching_steps(forward, lambda row: _has_run(saga, row) and row.command_type not in checks),
         remaining=() if saga.root.is_terminal else _names_of_matching_steps(unfinished, lambda row: True),
         given_up=_names_of_matching_steps(
             forward, lambda row: nested.blocks_pivot(saga, row) and not is_overtaken(saga.root, row)
         ),
         overtaken=_names_of_matching_steps(forward, lambda row: is_overtaken(saga.root, row)),
         pivot=pivot,
-        unproven=pivot is not None and _may_have_taken_effect(saga, pivot),
+        unproven=pivot is not None and not pivot.is_terminal and step_outcome(saga, pivot).is_unconfirmed,
         ruled=(bool(open_reviews) or saga.is_removing_duplicate)
         and all(review.verdict is not None for review in open_reviews),
     )
 
 
-def is_partly_done(saga: SagaState) -> bool:
-    """Whether the pivot of an author's own saga has succeeded, and a later step has not.
-
-    An article is published whatever becomes of its later steps. Remit cannot know that of another saga, in which they
-    may be the second half of a transfer.
-    """
-    if not pivot_done(saga) or not missing_steps(saga):
-        return False
-    return "arguments" in parse_params(saga.root.params or "{}").get("plan", {})
-
-
-def missing_steps(saga: SagaState) -> list[Command]:
-    """Return the steps that have not succeeded, except in nested sagas that the command continues without."""
-    unfinished = [row for row in saga.members if row.kind is CommandKind.STEP and row.state is not State.SUCCESS]
-    return [row for row in unfinished if nested.failure_boundary(saga, row) is None]
-
-
-def standing_steps(saga: SagaState) -> list[Command]:
-    """Return the steps that have run and were not compensated."""
-    steps = [row for row in saga.members if row.kind is CommandKind.STEP and _has_run(row)]
-    return [row for row in steps if row.compensation_state is not CompensationState.DONE]
-
-
-def is_unconfirmed(saga: SagaState, row: Command) -> bool:
-    """Whether a step that has not succeeded may have taken effect, even if it was abandoned."""
-    return _may_have_taken_effect(saga, row) or row in steps_left_unknown(saga)
-
-
-def _has_run(row: Command) -> bool:
-    """Whether the step succeeded, as opposed to being unnecessary like the upload of an image that the site has."""
-    if row.state is not State.SUCCESS or row.is_skipped:
-        return False
-    return bool(row.attempt_count) or not row.receipt or parse_receipt(row.receipt).data != {"status": "not_needed"}
+def _has_run(saga: SagaState, row: Command) -> bool:
+    return row.state is State.SUCCESS and step_outcome(saga, row) is not StepOutcome.SKIPPED
 
 
 def _saved_without_publishing(saga: SagaState) -> bool:
@@ -152,7 +119,7 @@ def shown_state(root: Command, row: Command) -> str:
         return State.RUNNING
     if row.is_skipped:
         return SKIPPED
-    if row.state is not State.FAILED or row.error_code is not None or row.attempt_count:
+    if row.state is not State.FAILED or not was_never_tried(row):
         return row.state
     if row.kind is CommandKind.GATE and row.started_at_ms is not None:
         return CANCELLED if root.ending in _CALLED_OFF or is_overtaken(root, row) else row.state
@@ -177,15 +144,6 @@ def describe_later_change(saga: SagaState, standing: ObjectState | None, past: s
         return "A later command has changed the same object."
     again = standing.version == saga.root.object_version
     return f"It was {past} again since." if again else f"Version {standing.version} was {past} since."
-
-
-def _may_have_taken_effect(saga: SagaState, row: Command) -> bool:
-    """Whether the step may have taken effect: it passed its fence, has an open attempt, or was rebased."""
-    if row.is_terminal:
-        return False
-    landed = landed_receipt(saga, row) is not None or bool(saga.open_attempts(row.command_id))
-    rebased = any(attempt.code == REBASED for attempt in saga.attempts_of(row.command_id))
-    return row.state in IN_DOUBT or row.state is State.RUNNING or landed or rebased or is_refusal_unconfirmed(saga, row)
 
 
 def is_pivot_running(saga: SagaState, now_ms: int) -> bool:

@@ -6,10 +6,10 @@ import json
 from typing import Final
 
 from execution.core._calls.attachments import full_params
-from execution.core._calls.batches import has_skipped_some, has_stopped_early
 from execution.core._calls.requests import CORRECTS, SAME_REQUEST, SAME_VALUES_AS, request_id_of
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._plans.groups import Outcome, is_group, link_of, outcome_of
+from execution.core._saga_outcome import Extent, command_outcome
 from execution.core.command import SagaState, parse_params
 from execution.store._commands import registry
 from execution.store._objects.same_values import unknown_with_same_values
@@ -88,14 +88,9 @@ def _outcome_in_words(conn: Connection, saga: SagaState) -> str:
     outcome = outcome_of(saga)
     if outcome is Outcome.FAILED and saga.root.ending == "rejected":
         return "was rejected"
-    if outcome is Outcome.DONE and _is_partial(saga):
+    if outcome is Outcome.DONE and command_outcome(saga).extent is Extent.PARTIAL:
         return "has run in part"
     return _OUTCOMES[outcome]
-
-
-def _is_partial(saga: SagaState) -> bool:
-    root = saga.root
-    return root.ending != "completed" or has_stopped_early(root) or has_skipped_some(root)
 
 
 def _correction_note(corrected: SagaState) -> str:

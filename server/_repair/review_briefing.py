@@ -9,6 +9,7 @@ from typing import Final
 from _remit.error_codes import ErrorCode
 from execution.core._decisions.stale_gates import pivot_done
 from execution.core._reviews.verdicts import has_unknown_outcome, only_page_differs
+from execution.core._saga_outcome import StepOutcome, command_outcome
 from execution.core.follow_up import STEP_FAILED
 from execution.core.identity import ARTICLE
 from execution.core.states import AttemptCause, AttemptSettlement, CommandKind, EffectClass, ReviewKind, State
@@ -19,7 +20,6 @@ from execution.views._draft_states import scheduled_draft_note
 from execution.views._kept_drafts import public_draft_url, public_duplicate
 from execution.views._plans.groups import CallState
 from execution.views._step_titles import reviewed_title
-from execution.views.follow_ups import uncompensated_steps
 from execution.views.objects import ArticleState
 from execution.views.review_case import ReviewCase
 from execution.views.titles import shorten_title
@@ -220,7 +220,10 @@ def _describe_finding(case: ReviewCase) -> str:
 def _describe_finished_steps(case: ReviewCase) -> str:
     if case.saga.root.object_kind == ARTICLE:  # its state says more than a list of its many steps
         return ""
-    done = [_step_summary(case, name) for name in uncompensated_steps(case.saga) if name != case.row.command_type]
+    if case.saga.root.state is State.SUCCESS:
+        return ""
+    standing = command_outcome(case.saga).steps_that_are(StepOutcome.STANDING)
+    done = [_step_summary(case, row.command_type) for row in standing if row != case.row]
     return f"Already done: {list_first(done, _NAMED_MAX)}." if done else ""
 
 

@@ -8,7 +8,7 @@ import warnings
 from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AsyncExitStack
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Final, Self
 
@@ -28,10 +28,11 @@ from execution.audit import Auditor
 from execution.audit.report import AuditScope
 from execution.catalog import Catalog, CatalogEntry, Place
 from execution.core._calls.attachments import unsealed_saga
+from execution.core._saga_outcome import StepOutcome, command_outcome
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.outcomes import LookupResult, WriteOutcome
 from execution.core.request import Prepared
-from execution.core.states import NOT_RUN, SKIPPED, Blocker, CommandKind, EffectClass, Verdict
+from execution.core.states import SKIPPED, Blocker, CommandKind, EffectClass, Verdict
 from execution.engine.observer import Observer
 from execution.engine.orchestrator import run_saga
 from execution.policy import signed_acts
@@ -44,7 +45,6 @@ from execution.store._commands.registry import load_saga
 from execution.store.incarnation import establish_identity
 from execution.store.opening import open_store
 from execution.views.status import StatusReader
-from execution.views.summary import shown_state
 from execution.worker import Worker
 from server.intents.ports import StoredArtifacts
 from server.machine import SystemClock, SystemJitter, UlidGenerator
@@ -63,12 +63,15 @@ class Outcome:
 
     Attributes:
         state: SUCCESS, FAILED, COMPENSATED, AWAITING_APPROVAL, NEEDS_REVIEW, or else RUNNING or COMPENSATING.
-        verified: Whether a lookup confirmed the pivot. The status is `verified` only if no later step is missing.
+        verified: Whether a lookup confirmed the pivot. The status is `verified` only if no other step is missing.
         error: The code of the open review or of the failure.
         steps: The state of each step and compensation, by name. It is SKIPPED if `run_if` returned False.
         results: Their results.
         reviews: The kinds of the open reviews.
         not_run: The steps that never started because the command ended first. They are FAILED in `steps`.
+        extent: How much of its change the command has made: open, whole, partial, without_effect or unknown.
+        step_outcomes: What happened to each step: waiting, running, unknown, standing, skipped, not_run, failed,
+            rolled_back or gone.
     """
 
     command_id: str
@@ -79,6 +82,8 @@ class Outcome:
     results: Mapping[str, Result]
     reviews: tuple[str, ...]
     not_run: tuple[str, ...] = ()
+    extent: str = "open"
+    step_outcomes: Mapping[str, str] = field(default_factory=dict)
 
 
 class Harness:
@@ -285,7 +290,7 @@ class Harness:
 
 
 def _outcome_of_saga(saga: SagaState) -> Outcome:
-    root = saga.root
+    root, outcome = saga.root, command_outcome(saga)
     rows = {row.command_type.lower(): row for row in saga.members if row.kind is not CommandKind.GATE}
     reviews = [review for review in saga.reviews if review.closed_at_ms is None]
     state = "AWAITING_APPROVAL" if Blocker.AWAITING_APPROVAL in root.blocked_by else root.state.value
@@ -297,7 +302,9 @@ def _outcome_of_saga(saga: SagaState) -> Outcome:
         steps={name: _state_of_step(row) for name, row in rows.items()},
         results={name: Result.of(parse_receipt(row.receipt)) for name, row in rows.items() if row.receipt},
         reviews=tuple(review.kind.value for review in reviews),
-        not_run=tuple(name for name, row in rows.items() if shown_state(root, row) == NOT_RUN),
+        not_run=tuple(row.command_type.lower() for row in outcome.steps_that_are(StepOutcome.NOT_RUN)),
+        extent=outcome.extent.value,
+        step_outcomes={row.command_type.lower(): each.value for row, each in outcome.steps},
     )
 
 

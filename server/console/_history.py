@@ -152,7 +152,7 @@ def _result_of(root: Command, view: CommandView) -> str:
         return "open"
     if view.undone_by:
         return "undone"
-    if view.state == "SUCCESS":
+    if view.state == "SUCCESS" and not view.is_partly_done:
         return "done"
     return "stopped" if view.state in ("FAILED", "COMPENSATED") and view.ending in _STOPPED else "failed"
 

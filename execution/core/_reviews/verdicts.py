@@ -18,6 +18,7 @@ from execution.core._decisions.restored_steps import INCONCLUSIVE_READINGS, STAT
 from execution.core._left_unknown import rules_out_and_rolls_back
 from execution.core._plans.groups import RESTORED
 from execution.core._principals import PERSON
+from execution.core._saga_outcome import StepOutcome, step_outcome
 from execution.core.command import Command, Review, SagaState
 from execution.core.follow_up import STEP_FAILED
 from execution.core.next_action import steps_to_compensate
@@ -410,9 +411,8 @@ def _describe_abandon(saga: SagaState, review: Review) -> str:
 
 def _standing_steps(saga: SagaState) -> list[str]:
     """Return the steps that a rollback would reverse, newest first."""
-    return [
-        step.command_type for step in steps_to_compensate(saga) if step.compensation_state is not CompensationState.DONE
-    ]
+    rows = steps_to_compensate(saga)
+    return [row.command_type for row in rows if step_outcome(saga, row) is not StepOutcome.ROLLED_BACK]
 
 
 def _describe_stop(saga: SagaState) -> str:

@@ -14,6 +14,7 @@ from execution.core._decisions.stale_gates import pivot_done
 from execution.core._plans.added_steps import MAY_HAVE_RUN, SKIPPED, ShownStep, StepProgress
 from execution.core._plans.groups import progress_of
 from execution.core._plans.step_notices import StepNotice, may_have_run_before_restore
+from execution.core._saga_outcome import WITH_GAPS, Extent
 from execution.core.command import SagaState
 from execution.core.follow_up import frozen_step_names, has_reached_steps, has_steps_to_run, is_step_run
 from execution.core.states import NOT_RUN, AttemptCause, Blocker, CommandKind, EffectClass, ReviewKind, State
@@ -258,7 +259,7 @@ def _with_steps(view: CommandView, steps: Sequence[_Step], *, is_running: bool) 
     if is_running or unfinished:
         return _while_running(view, unfinished)
     if view.ending == "completed" and any(step.outcome in _GAPS for step in steps):
-        return replace(view, ending="completed_with_gaps")
+        return replace(view, ending=WITH_GAPS, extent=Extent.PARTIAL)
     return view
 
 

@@ -13,7 +13,7 @@ from execution.core._calls.losses import is_lost
 from execution.core.command import SagaState
 from execution.views._results.read_back import was_stored_differently
 from execution.views.messages import presenter_of
-from execution.views.summary import SagaSummary, is_partly_done
+from execution.views.summary import SagaSummary
 
 
 class Verification(Enum):
@@ -35,11 +35,11 @@ def verification_of(saga: SagaState, summary: SagaSummary) -> Verification:
         return Verification.LOST
     if was_stored_differently(saga) or shortfall_of(saga) is not None:
         return Verification.STORED_DIFFERENTLY
-    if is_partly_done(saga):
+    presenter = presenter_of(saga)
+    if presenter.lacks_steps():
         return Verification.PARTLY_DONE
     if steps_found_existing(saga):
         return Verification.ALREADY_THERE
-    presenter = presenter_of(saga)
     if not summary.proven or presenter.is_only_accepted():
         return Verification.UNCHECKED
     if presenter.page_verified() is not False:  # None means that it has no public page

@@ -13,7 +13,6 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
-from execution.core._calls.batches import SKIPPED_SOME
 from execution.core._calls.undo import NOTHING_TO_UNDO
 from execution.core._plans.groups import RESTORED
 from execution.core._reviews.verdicts import only_page_differs
@@ -122,7 +121,7 @@ def result_badge(view: CommandView) -> Markup:
         label = "nothing to undo"
     if view.undone_by:
         label = "undone"
-    elif view.error_code == SKIPPED_SOME:
+    elif view.is_partly_done:
         return state_badge("PARTLY_DONE")
     if view.readiness in _READINESS_BADGES:
         return Markup('<span class="state {}">{}</span>').format(*_READINESS_BADGES[view.readiness])
