@@ -1,4 +1,4 @@
-"""Plans and runs a step with `for_each` as ordinary steps.
+"""Plans and runs a `Loop`, or a step with `for_each`, as ordinary steps.
 
 A saga's steps are fixed, so it has one for each possible item, and a command plans those that its list needs. The
 engine, the approval and an undo see nothing but these steps.
@@ -6,7 +6,7 @@ engine, the approval and an undo see nothing but these steps.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -44,14 +44,8 @@ def argument_name(intent: Intent, step: Step) -> str:
     return intent.arguments.model_fields[step.for_each].alias or step.for_each
 
 
-def require_valid_lists(intent: Intent, args: BaseModel) -> None:
-    """Raise IntakeRefused unless each loop can run for a proposal's list."""
-    loops = {loop_of(step): step for step in intent.all_steps if step.for_each}
-    for step in loops.values():
-        _require_valid_list(intent, step, args)
-
-
 def _require_valid_list(intent: Intent, loop: Step, args: BaseModel) -> None:
+    """Raise IntakeRefused unless the declared step can run for each item of a proposal's list."""
     field = argument_name(intent, loop)
     items = _items(loop, args)
     if not isinstance(items, list | tuple):  # a set has no order, so two workers could disagree about its first item
@@ -63,19 +57,23 @@ def _require_valid_list(intent: Intent, loop: Step, args: BaseModel) -> None:
         detail = f"`{field}` has {len(items)} items, and at most {loop.max_items} are allowed."
         raise IntakeRefused("invalid_arguments", field=field, detail=detail)
     pivot = intent.steps_up_to_pivot[-1]
-    if not items and any(step.name == pivot for step in steps_of_loop(intent, str(loop_of(loop)))):
+    if not items and any(step.name == pivot for step in steps_of_loop(intent, loop.name)):
         raise IntakeRefused("invalid_arguments", field=field, detail=f"`{field}` needs at least one item.")
 
 
-def plan_loop(intent: Intent, loop: Step, args: BaseModel) -> list[str]:
-    """Return the names of the steps for a proposal's items."""
-    count = len(_items(loop, args))
+def plan_loop(intent: Intent, repeated: Sequence[Step], args: BaseModel) -> list[str]:
+    """Return the names of a loop's steps for a proposal's items, in order. Raises IntakeRefused."""
     planned = {}
-    for step in steps_of_loop(intent, loop.name):
-        index = _index_in(step, count)
-        if index is not None:
-            planned[index] = step.name  # the step for the last item comes last, and replaces the numbered one
-    return list(planned.values())
+    for loop in repeated:
+        _require_valid_list(intent, loop, args)
+        count = len(_items(loop, args))
+        for step in steps_of_loop(intent, loop.name):
+            index = _index_in(step, count)
+            if index is not None:
+                # The step for the last item comes last, and replaces the numbered one.
+                planned[loop.name, index] = step.name
+    names = set(planned.values())
+    return [step.name for step in intent.all_steps if step.name in names]
 
 
 def signed_item(intent: Intent, step: Step, arguments: Mapping[str, Any]) -> dict[str, Any]:
@@ -105,12 +103,11 @@ def item_step(intent: Intent, name: str) -> Step | None:
 
 
 def has_loop_ended_check(intent: Intent, check: Check, ctx: Context[Any, Any]) -> bool:
-    """Whether the check lasts until the running loop, of which an earlier item has run and may have made it false."""
-    step = item_step(intent, ctx.step)
-    if step is None or loop_of(step) != check.until:
+    """Whether the check lasts until a repeated step, which has run for an item and may have made it false."""
+    if check.until is None or item_step(intent, ctx.step) is None or not steps_of_loop(intent, check.until):
         return False
     try:
-        return bool(ctx.results_of(str(check.until)))
+        return bool(ctx.results_of(check.until))
     except UnknownResult:
         return True
 

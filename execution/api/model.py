@@ -319,7 +319,8 @@ class Step(Operation):
             result that is unknown, a review opens. The pivot cannot have one.
         for_each: The name of a list argument. The step runs once for each item, in order, with the item as `ctx.item`.
             Each item is a step with its own key and compensation, named `NAME_1`, `NAME_2` and so on. If the loop is
-            the pivot only because it comes last, its last item is the pivot and is named `NAME_last`.
+            the pivot only because it comes last, its last item is the pivot and is named `NAME_last`. To run
+            several steps for one item before the next, use `Loop`.
         max_items: The longest list that `for_each` takes, at most 200. A proposal with a longer one is refused.
         on_rejected: Whether a rejection fails the command or opens a review. After the pivot it always opens one.
         on_exhausted: The same, for when the attempts are used up.
@@ -404,6 +405,61 @@ class Step(Operation):
 
 
 @dataclass(frozen=True)
+class Loop:
+    """Several steps that run for each item of a list. All of them finish for one item before the next item starts.
+
+    Use it in place of a step. Its steps get the item and are named as with `Step.for_each`.
+
+    Args:
+        steps: The steps for one item, in order. Apart from harmless ones, either all have a compensation or none has.
+        for_each: The name of a list argument.
+        max_items: The longest list that it takes. Multiplied by the number of steps, it must not exceed 200.
+
+    Example:
+        >>> Loop([drain, upgrade, restore], for_each="nodes", max_items=20)
+    """
+
+    steps: Sequence[Step]
+    _: KW_ONLY
+    for_each: str
+    max_items: int
+
+    def __post_init__(self) -> None:
+        is_list = isinstance(self.steps, Sequence) and self.steps
+        _require_valid_definition(
+            is_list and all(isinstance(step, Step) for step in self.steps),
+            "A loop needs a list of remit.Step. It cannot contain a saga or another loop.",
+        )
+        _require_valid_definition(self.for_each, 'A loop needs the name of a list argument, as in for_each="nodes".')
+        for step in self.steps:
+            _require_valid_definition(
+                step.for_each is None, f'In a loop, step "{step.name}" cannot repeat by itself. Remove its for_each.'
+            )
+        first = self._repeated_steps[0]  # building these steps validates for_each and max_items
+        items_max = _ITEMS_MAX // len(self.steps)
+        _require_valid_definition(
+            self.max_items <= items_max,
+            f'The loop of step "{first.name}" would have {self.max_items * len(self.steps)} steps, and at most '
+            f"{_ITEMS_MAX} are allowed. Set max_items to at most {items_max}.",
+        )
+        self._validate_compensations()
+
+    @cached_property
+    def _repeated_steps(self) -> tuple[Step, ...]:
+        return tuple(replace(step, for_each=self.for_each, max_items=self.max_items) for step in self.steps)
+
+    def _validate_compensations(self) -> None:
+        compensated = [step.name for step in self.steps if step.compensation]
+        final = [step.name for step in self.steps if not _may_precede_pivot(step)]
+        if compensated and final:
+            raise DefinitionError(
+                f'In a loop, step "{compensated[0]}" has a compensation and "{final[0]}" has none. Once "{final[0]}" '
+                "has run for the first item nothing is rolled back, so that compensation would never run for the "
+                "other items. Give each step of the loop a compensation, or none of them."
+            )
+
+
+@dataclass(frozen=True)
 class Saga:
     """A nested saga: steps that succeed or fail together. Use it in place of a step.
 
@@ -412,7 +468,7 @@ class Saga:
 
     Args:
         name: A lower-case identifier. It and its steps' names must be unique in the intent.
-        steps: Steps and further nested sagas.
+        steps: Steps, loops and further nested sagas.
         on_failure: "fail" fails the parent, "continue" goes on without this saga, and "ask" opens a review. It may be a
             function that takes the settings and returns one of these. Unless it is "fail", every step needs a
             compensation and must come before the pivot.
@@ -423,7 +479,7 @@ class Saga:
     """
 
     name: str
-    steps: Sequence[Step | Saga]
+    steps: Sequence[Step | Loop | Saga]
     _: KW_ONLY
     on_failure: Literal["fail", "continue", "ask"] | Callable[[Any], str] = "fail"
     when: Callable[[Any], bool | Awaitable[bool]] | None = None
@@ -451,8 +507,11 @@ class Saga:
             )
 
 
-def _walk_steps(parts: Sequence[Step | Saga]) -> Iterator[Step | Saga]:
+def _walk_steps(parts: Sequence[Step | Loop | Saga]) -> Iterator[Step | Saga]:
     for part in parts:
+        if isinstance(part, Loop):
+            yield from part._repeated_steps
+            continue
         yield part
         if isinstance(part, Saga):
             yield from _walk_steps(part.steps)
@@ -498,7 +557,7 @@ class Intent:
         key: The argument or arguments that identify the business object, or a function of the arguments that returns
             its ID. Proposals with the same key are one command. If every step is harmless, it only names the command
             and may be empty.
-        steps: The writes and nested sagas, in order.
+        steps: The writes, loops and nested sagas, in order.
         checks: The preconditions.
         settings: The pydantic model of `[intent.NAME.PLACE]` in remit.toml. Use `Secret` for credentials.
         connect: Takes the settings and returns `ctx.client`. A worker calls it on first use and after a secret changes,
@@ -529,7 +588,7 @@ class Intent:
     summary: str
     arguments: type[BaseModel]
     key: str | tuple[str, ...] | Callable[[Any], str]
-    steps: Sequence[Step | Saga]
+    steps: Sequence[Step | Loop | Saga]
     checks: Sequence[Check] = ()
     settings: type[BaseModel] | None = None
     connect: Callable[[Any], object] | None = None
@@ -571,13 +630,19 @@ class Intent:
     def _all_steps(self) -> tuple[Step, ...]:
         return self._steps_in(self.steps)
 
-    def _steps_in(self, parts: Sequence[Step | Saga]) -> tuple[Step, ...]:
+    def _steps_in(self, parts: Sequence[Step | Loop | Saga]) -> tuple[Step, ...]:
         declared = [part for part in _walk_steps(self.steps) if isinstance(part, Step)]
         final_pivot = declared[-1] if all(map(_may_precede_pivot, declared)) else None
         steps: list[Step] = []
-        for part in _walk_steps(parts):
-            if isinstance(part, Step):
-                steps += _item_steps(part, ends_in_pivot=part is final_pivot) if part.for_each else [part]
+        for part in parts:
+            if isinstance(part, Saga):
+                steps += self._steps_in(part.steps)
+            elif isinstance(part, Step) and part.for_each is None:
+                steps.append(part)
+            else:
+                repeated = [_item_steps(step, ends_in_pivot=step is final_pivot) for step in repeated_steps(part)]
+                for steps_of_item in zip(*repeated, strict=True):
+                    steps += steps_of_item
         return tuple(steps)
 
     @property
@@ -688,6 +753,11 @@ class Intent:
             )
 
 
+def repeated_steps(loop: Step | Loop) -> tuple[Step, ...]:
+    """Return the steps that a loop runs for each item. Each has the loop's `for_each` and `max_items`."""
+    return loop._repeated_steps if isinstance(loop, Loop) else (loop,)
+
+
 def _item_steps(loop: Step, *, ends_in_pivot: bool) -> Iterator[Step]:
     """Yield a step for each possible item. The end of its name says which item it takes; see `_loops`."""
     assert loop.max_items is not None, "a Step with for_each requires it"
@@ -717,7 +787,7 @@ def _require_valid_definition(condition: object, message: str) -> None:
 
 
 def _require_steps(where: str, steps: object) -> None:
-    valid = isinstance(steps, Sequence) and steps and all(isinstance(step, Step | Saga) for step in steps)
+    valid = isinstance(steps, Sequence) and steps and all(isinstance(step, Step | Loop | Saga) for step in steps)
     _require_valid_definition(valid, f"{where} needs a list of remit.Step.")
 
 

@@ -16,7 +16,7 @@ from pydantic.fields import FieldInfo
 from capabilities.identifiers import is_segment
 from execution.api._titles import default_title
 from execution.api._watch import media_of
-from execution.api.model import REVISION, Intent, Saga, Step, secret_fields
+from execution.api.model import REVISION, Intent, Loop, Saga, Step, repeated_steps, secret_fields
 from execution.api.user_code import UserCodeError, catch_user_errors, resolved
 from execution.catalog import Place, Plan, PreviousVersion
 from execution.core import nested
@@ -158,13 +158,9 @@ def plan_intent(
     if media := media_of(intent):
         proposed = media.with_hashes(proposed)
     args = _reload_arguments(intent, proposed.arguments)
-    if any(step.for_each for step in intent.all_steps):
-        from execution.api._loops import require_valid_lists  # only intents with a loop load this
-
-        require_valid_lists(intent, args)
+    steps, sagas = _planned_steps(intent, intent.steps, args, places[proposed.site].settings)
     with _refuse_on_user_error(intent):
         target = _target_id(intent, proposed.site, args)
-        steps, sagas = _planned_steps(intent, intent.steps, args, places[proposed.site].settings)
         params = {
             "intent": intent.name,
             "definition": definition_version(intent),
@@ -192,25 +188,36 @@ def _title(intent: Intent, args: BaseModel, proposed: Proposal) -> str:
 
 
 def _planned_steps(
-    intent: Intent, parts: Sequence[Step | Saga], args: BaseModel, settings: BaseModel | None
+    intent: Intent, parts: Sequence[Step | Loop | Saga], args: BaseModel, settings: BaseModel | None
 ) -> tuple[list[str], list[dict[str, Any]]]:
     """Return the names of the steps that will run, and their nested sagas as `nested.nested_sagas` reads them."""
     steps, sagas = [], []
-    for part in (part for part in parts if part.when is None or resolved(part.when(args))):
-        if isinstance(part, Step) and part.for_each:
-            from execution.api._loops import plan_loop  # only intents with a loop load this
-
-            steps += plan_loop(intent, part, args)
+    for part in parts:
+        if not isinstance(part, Loop) and not _is_included(intent, part, args):
             continue
-        if isinstance(part, Step):
+        if isinstance(part, Step) and part.for_each is None:
             steps.append(part.name)
             continue
+        if not isinstance(part, Saga):
+            from execution.api._loops import plan_loop  # only intents with a loop load this
+
+            included = [step for step in repeated_steps(part) if step is part or _is_included(intent, step, args)]
+            steps += plan_loop(intent, included, args)
+            continue
         own, inner = _planned_steps(intent, part.steps, args, settings)
-        on_failure = resolved(part.on_failure(settings)) if callable(part.on_failure) else part.on_failure
-        policy = nested.OnFailure(on_failure)
+        with _refuse_on_user_error(intent):
+            on_failure = resolved(part.on_failure(settings)) if callable(part.on_failure) else part.on_failure
+            policy = nested.OnFailure(on_failure)
         steps += own
         sagas += [{"name": part.name, "on_failure": policy.value, "steps": own}, *inner] if own else []
     return steps, sagas
+
+
+def _is_included(intent: Intent, part: Step | Saga, args: BaseModel) -> bool:
+    if part.when is None:
+        return True
+    with _refuse_on_user_error(intent):
+        return bool(resolved(part.when(args)))
 
 
 def frozen_arguments(intent: Intent, values: Mapping[str, Any]) -> BaseModel | None:

@@ -20,7 +20,7 @@ from pydantic import BaseModel, ValidationError
 
 from _remit import files
 from execution.api._watch import WatchedIntent
-from execution.api.model import Check, Compensation, DefinitionError, Effect, Intent, Step, secret_fields
+from execution.api.model import Check, Compensation, DefinitionError, Effect, Intent, Loop, Step, secret_fields
 from server.configuration.loader import ConfigError
 from server.intents.declared import history, schema
 from server.intents.declared._inverse import DeclaredInverse
@@ -227,13 +227,28 @@ def _render_title(declaration: Declaration, args: BaseModel) -> str:
         return declaration.summary
 
 
-def _build_steps(declaration: Declaration) -> Iterator[Step]:
+def _build_steps(declaration: Declaration) -> Iterator[Step | Loop]:
+    runs: list[list[schema.StepTable]] = []
     for table in declaration.steps:
-        step = _build_step(declaration, table)
-        if table.each_picture:
-            yield from _steps_for_pictures(table, step)
+        if table.same_loop:
+            runs[-1].append(table)
         else:
-            yield step
+            runs.append([table])
+    for tables in runs:
+        steps = [_build_step(declaration, table) for table in tables]
+        if len(steps) > 1:
+            yield _join_in_loop(steps)
+        elif tables[0].each_picture:
+            yield from _steps_for_pictures(tables[0], steps[0])
+        else:
+            yield steps[0]
+
+
+def _join_in_loop(steps: Sequence[Step]) -> Loop:
+    for_each, max_items = steps[0].for_each, steps[0].max_items
+    assert for_each is not None and max_items is not None, "the declaration was validated"
+    single = [replace(step, for_each=None, max_items=None) for step in steps]
+    return Loop(single, for_each=for_each, max_items=max_items)
 
 
 def _steps_for_pictures(table: schema.StepTable, step: Step) -> Iterator[Step]:

@@ -594,6 +594,10 @@ class StepTable(WriteTable):
     """A condition on `args`, earlier `results`, and `each` in a loop. The step is skipped if it is false."""
     for_each: str | None = None
     """A list argument that has `max_items`, of at most 200. The step runs once for each item, which is `each`."""
+    same_loop: bool = False
+    """Join the loop of the step before it, which must have the same `for_each`. All steps of that loop then finish for
+    one item before the next item starts. Together they may run at most 200 times.
+    """
     harmless: bool = False
     """Its effect may happen twice, and may stay if the command fails, as with a purge, a ping or an upload. It is
     resent after a lost response, gets 10 `attempts` by default, and needs no compensation. An intent with only such

@@ -136,9 +136,19 @@ class DeclarationValidator:
         if step.when:
             reads_all = ("results",) in Expression(step.when).references()
             require(not reads_all, f"{key}.when", "results needs a name", "Write results.STEP.FIELD.")
+        if step.same_loop:
+            self.check_same_loop(f"{key}.same_loop", step)
         if self.declaration.reads and step is self.declaration.steps[0]:
             problem = "cannot repeat or depend on results, because current and watch are compared around it"
             require(not (step.for_each or step.is_decided_late), key, problem, "Use a check instead of them.")
+
+    def check_same_loop(self, key: str, step: schema.StepTable) -> None:
+        position = self.declaration.steps.index(step)
+        loop_list = self.declaration.steps[position - 1].for_each if position else None
+        fix = "Remove it from the first step of a loop, which needs only for_each."
+        require(loop_list, key, "does not follow a step with for_each", fix)
+        fix = f'Set for_each = "{loop_list}" in this step too.'
+        require(step.for_each == loop_list, key, "needs the same list as the step before it", fix)
 
     def check_side_effects(self, names: Names) -> None:
         declaration = self.declaration

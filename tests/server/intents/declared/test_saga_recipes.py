@@ -23,6 +23,7 @@ from tests.support.intents.http import harness as declared_harness
 
 PAGE = (ROOT / "docs/guides/saga-recipes.md").read_text()
 [ORDER] = re.findall(r'(?s)```toml title="order.toml"\n(.*?)```', PAGE)
+[ROLLOUT] = re.findall(r'(?s)```toml title="rollout.toml"\n(.*?)```', PAGE)
 DAY_S = 86_400
 
 
@@ -72,6 +73,38 @@ async def test_the_loop_releases_its_lines_in_reverse(recipes):
     async with Harness(recipes["with_lines"], client=shop) as harness:
         assert (await harness.run(**order_of("a", "b", "c", "sold-out", "e"))).state == "COMPENSATED"
     assert (shop.writes[3:], shop.rows) == (["delete c", "delete b", "delete a"], {})
+
+
+async def test_the_rolling_upgrade_takes_one_node_at_a_time(recipes):
+    shop = Shop()
+    async with Harness(recipes["rollout"], client=shop) as harness:
+        assert (await harness.run(version="2", nodes=["a", "b"])).verified
+    assert shop.writes == ["drain", "upgrade", "restore"] * 2
+
+
+async def test_the_declared_rolling_upgrade_takes_one_node_at_a_time(api):
+    drains, _, restores = map(api.collection, ("/drains", "/upgrades", "/restores"))
+    async with declared_harness(api, parse_declared_intent(ROLLOUT)) as harness:
+        harness.lose_response("upgrade_1")
+        assert (await harness.run(version="2", nodes=["a", "b"])).verified
+    sent = [request.line for request in api.requests if request.line.startswith("POST")]
+    assert sent == ["POST /drains", "POST /upgrades", "POST /restores"] * 2
+    assert [(row["node"], row["drain"]) for row in restores] == [(row["node"], row["id"]) for row in drains]
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "problem"),
+    [
+        ('name = "drain"', 'name = "drain"\nsame_loop = true', "Remove it from the first step"),
+        ('for_each = "nodes"\nsame_loop', "same_loop", 'Set for_each = "nodes"'),
+        ("max_items = 20", "max_items = 70", "at most 66"),
+        ('name = "drain"', 'name = "drain"\ncompensation = { request = "DELETE /drains/x" }', "or none of them"),
+    ],
+)
+def test_a_mistake_in_a_declared_loop_of_several_steps_is_named(old, new, problem):
+    with pytest.raises(ConfigError) as raised:
+        parse_declared_intent(ROLLOUT.replace(old, new))
+    assert problem in f"{raised.value} {raised.value.fix}"
 
 
 @pytest.mark.parametrize(("score", "held"), [(81, ["holds"]), (80, [])])
