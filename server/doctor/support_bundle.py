@@ -23,6 +23,7 @@ from capabilities.credential import redact
 from execution.core._calls.check_fields import (
     ALL_CHANGES_FIELD,
     APPROVED_FIELD,
+    CHANGE_CONTEXT_FIELD,
     CHANGES_FIELD,
     DELETED_FIELD,
     DIFF_FIELD,
@@ -63,6 +64,7 @@ _CONTENT_FIELDS: Final = (
     DELETED_FIELD,
     FORMER_DIFF_FIELD,
     ALL_CHANGES_FIELD,
+    CHANGE_CONTEXT_FIELD,
     APPROVED_FIELD,
     FORMER_STATE_FIELD,
     MEMO_FIELD,

@@ -15,7 +15,8 @@ from execution.api.model import Context, Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook
 from execution.core._calls.all_changes import pack
-from execution.core._calls.changes import Change, ChangeAction, ChangeList, ChangeValue, field_json
+from execution.core._calls.change_context import context_json
+from execution.core._calls.changes import CONTEXT_ATTRIBUTES, Change, ChangeAction, ChangeList, ChangeValue, field_json
 from execution.core.events import canonical
 from execution.text._line_diff import fit_diff, mark_tabs_and_crlf, unified_diff
 from execution.text.invisible_chars import escape_invisible
@@ -51,6 +52,7 @@ def show_changes(ctx: Context[Any, Any], changes: ChangeList, *, fields: Mapping
         diff=diff,
         packed_changes=packed,
         changes_json=stored_changes(replace(changes, all_count=all_count), secrets),
+        change_context_json=context_json(changes, LISTED_CHANGES_MAX, cache(lambda text: _shown(text, secrets))),
         others={"digest": _digest(ctx.key, changes)},
     )
     if reason := next((change.irreversible for change in changes.changes if change.irreversible), ""):
@@ -60,7 +62,7 @@ def show_changes(ctx: Context[Any, Any], changes: ChangeList, *, fields: Mapping
 
 def _digest(key: str, changes: ChangeList) -> str:
     """Digest the fields that release 0.4.0 had, because its waiting commands compare this value."""
-    added = ("key", "whole")
+    added = ("key", "whole", *CONTEXT_ATTRIBUTES)
     listed = [{name: value for name, value in asdict(each).items() if name not in added} for each in changes.changes]
     whole = {"changes": listed, "is_complete": changes.is_complete, "notes": changes.notes, "target": changes.target}
     return hashlib.sha256(json.dumps([key, whole], sort_keys=True, default=str).encode()).hexdigest()

@@ -12,6 +12,8 @@ from typing import Any, Final
 from execution.core.events import canonical
 
 ChangeValue = str | Mapping[str, Any] | None
+CONTEXT_ATTRIBUTES: Final = ("full_name", "context", "value_notes", "minor_fields", "opaque_fields")
+"""The attributes of a `Change` that only approvers get. They are stored apart from the list, and never compared."""
 _NUMBER: Final = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?(e[+-]?[0-9]+)?")
 
 
@@ -60,6 +62,13 @@ class Change:
         key: Identifies the object if `name` also describes it, as `customer 41` does for `customer 41 (Ann Lee)`.
         whole: The values before and after, if `before` and `after` are only excerpts. They are never shown or stored.
             Remit tells from them whether much of a text is removed.
+        full_name: A name that says more than `name`, such as `releases 19 (2.1.0) of packages 4 (httpx)`. Like the
+            attributes after it, it is shown only to approvers, and may change without stopping the write.
+        context: Values that the call does not change, as text, with those that best identify the object first, such
+            as `{"organization": "Riverside", "due_on": "2027-01-22"}`.
+        value_notes: What a field's new or deleted value stands for, such as `{"group_id": "Editors"}`.
+        minor_fields: The fields that a page may fold, such as nulls and `updated_at`.
+        opaque_fields: The fields that are never totalled or quoted above a list, such as references to other objects.
     """
 
     kind: str
@@ -73,6 +82,11 @@ class Change:
     count: int = 1
     key: str = ""
     whole: tuple[ChangeValue, ChangeValue] | None = field(default=None, compare=False, repr=False)
+    full_name: str = field(default="", compare=False, repr=False)
+    context: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
+    value_notes: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
+    minor_fields: tuple[str, ...] = field(default=(), compare=False, repr=False)
+    opaque_fields: tuple[str, ...] = field(default=(), compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +103,8 @@ class ChangeList:
         all_count: How many of those are stored. Remit fills it in.
         unlisted: Short sentences on what the list omits. Agents are told them, so they must not contain content.
         reach: All the tables that unlisted effects can change, if they are known. A limit on tables must allow them.
+        highlights: Sentences for approvers only, on how the objects differ, such as `organization: Riverside 3,
+            Hillcrest 2`. Remit adds the list's duplicates, outliers and totals.
     """
 
     changes: tuple[Change, ...] = ()
@@ -100,6 +116,7 @@ class ChangeList:
     all_count: int = 0
     unlisted: str = ""
     reach: tuple[str, ...] | None = None
+    highlights: tuple[str, ...] = field(default=(), compare=False, repr=False)
 
     def to_json(self) -> str:
         """Return the text that is stored and signed. Empty fields are left out."""
@@ -136,7 +153,7 @@ class ChangeList:
 
 
 def _is_stored(name: str, value: object) -> bool:
-    if name == "whole":
+    if name == "whole" or name in CONTEXT_ATTRIBUTES:
         return False
     if name in ("before", "after"):
         return value is not None

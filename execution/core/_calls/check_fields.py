@@ -77,6 +77,8 @@ CHANGES_FIELD: Final = "remit_changes"
 """A `ChangeList` as JSON. Its values are in the diff."""
 ALL_CHANGES_FIELD: Final = "remit_all_changes"
 """Every change with its values, compressed, if the diff does not show them all."""
+CHANGE_CONTEXT_FIELD: Final = "remit_change_context"
+"""What helps an approver to recognize the changed objects, as JSON. Comparisons ignore it."""
 MEMO_FIELD: Final = "remit_memo"
 """The memo of a connector's preview, compressed."""
 FOOTPRINT_FIELD: Final = "remit_footprint"
@@ -136,6 +138,7 @@ class PreviewData:
     caution_kind: str | None = _stored_as(CAUTION_KIND_FIELD)
     changes_json: str | None = _stored_as(CHANGES_FIELD)
     packed_changes: str | None = _stored_as(ALL_CHANGES_FIELD)
+    change_context_json: str | None = _stored_as(CHANGE_CONTEXT_FIELD)
     packed_deleted_copy: str | None = _stored_as(DELETED_FIELD)
     outlook_json: str | None = _stored_as(OUTLOOK_FIELD)
     difference: str | None = _stored_as(DIFFERENCE_FIELD)

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
+from execution.core._calls.change_context import with_context
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import PreviewData
 from execution.text._lost_text import describe_lost_lines
@@ -31,7 +32,8 @@ def own_lists(previews: Iterable[PreviewData], diff: str = "") -> list[ChangeLis
     lists = [_list_of_diff(diff) if diff else None]
     for preview in previews:
         if preview.changes_json is not None:
-            lists.append(_with_lost_text(_parse_list(str(preview.changes_json)), preview))
+            listed = with_context(_parse_list(str(preview.changes_json)), preview.change_context_json)
+            lists.append(_with_lost_text(listed, preview))
         elif preview.diff is not None:
             lists.append(_with_lost_text(_list_of_diff(str(preview.diff)), preview))
         else:
@@ -55,6 +57,7 @@ def join_lists(own: Iterable[ChangeList | None], *, sets_fields: bool = False) -
         all_count=sum(each.all_count for each in lists),
         unlisted=" ".join(each.unlisted for each in lists if each.unlisted),
         reach=lists[0].reach if len(lists) == 1 else None,
+        highlights=tuple(sentence for each in lists for sentence in each.highlights),
     )
 
 
