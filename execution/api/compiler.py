@@ -57,7 +57,7 @@ _MESSAGES: Final = {
     "pivot_landed_late": "The main step took effect after it was given up, so Remit stopped the rollback.",
     "action_returned_false": "The action returned False. To report a refusal it must raise remit.Rejected.",
     "action_returned_error": (
-        "The action returned an exception or an HTTP error. To report a refusal it must raise remit.Rejected."
+        "The action returned an exception, an HTTP error or a redirect. To report a refusal, raise remit.Rejected."
     ),
     ErrorCode.COMPENSATION_UNCONFIRMED: (
         "The compensation's lookup says that it is done, but nothing was sent and the step's lookup still finds the "
@@ -233,7 +233,7 @@ def _compile_action(
         forward=partial(binding.prepare, name, operation, checks),
         observe=partial(binding.lookup, name, operation) if observable else None,
         lookup=contract if observable else None,
-        looks_first=finds_lost_write,
+        looks_first=finds_lost_write and not (isinstance(operation, Step) and operation.waits),
         unverified=not observable,
         rechecked=finds_lost_write,
         trusts_refusals=needs_result,

@@ -332,6 +332,8 @@ class Step(Operation):
         lookup_needs_result: The lookup follows the ID that the action returned, in `ctx.results[ctx.step]`, as for a
             job. It runs only after a response, so an operator decides about a lost one unless the step is idempotent.
         lasting: Set it to False if the effect disappears in normal use, so that the audit does not report that.
+        waits: The action changes nothing, and the lookup waits for an earlier step's object. What the lookup finds is
+            therefore not reported as an object that was already there.
 
     Raises:
         DefinitionError: The options contradict each other.
@@ -354,6 +356,7 @@ class Step(Operation):
     run_if: Function | None = None
     for_each: str | None = None
     max_items: int | None = None
+    waits: bool = False
 
     def __post_init__(self) -> None:
         if self.harmless:

@@ -287,6 +287,7 @@ def _build_step(declaration: Declaration, step: schema.StepTable) -> Step:
             harmless=step.harmless,
             lasting=step.lookup is None or step.lookup.lasting,
             lookup_needs_result=bool(step.results_in_lookup),
+            waits=step.waits_for({each.name for each in declaration.steps}),
         )
 
 

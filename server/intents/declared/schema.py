@@ -633,6 +633,17 @@ class StepTable(WriteTable):
         references = template_references(self.lookup.templates()) if self.lookup else []
         return {each[2] for each in references if each[:2] == ("results", self.name) and each[2:]}
 
+    def waits_for(self, step_names: set[str]) -> bool:
+        """Whether it has nothing to write, and its lookup asks about the result of another of these steps."""
+        if self.lookup is None or self.compensation is not None:
+            return False
+        is_own_lookup = self.request == self.lookup.request and (self.request or "").startswith("GET ")
+        if not (self.harmless or is_own_lookup):
+            return False
+        references = template_references(self.lookup.templates())
+        others = step_names - {self.name}
+        return any(each[0] == "results" and each[1:] and each[1] in others for each in references)
+
 
 class ToolStepTable(StepTable):
     """The call of a wrapped tool. The agent gets its whole response.

@@ -24,6 +24,7 @@ from tests.support.intents.http import harness as declared_harness
 PAGE = (ROOT / "docs/guides/saga-recipes.md").read_text()
 [ORDER] = re.findall(r'(?s)```toml title="order.toml"\n(.*?)```', PAGE)
 [ROLLOUT] = re.findall(r'(?s)```toml title="rollout.toml"\n(.*?)```', PAGE)
+[WAIT] = re.findall(r'(?s)```toml title="wait.toml"\n(.*?)```', PAGE)
 DAY_S = 86_400
 
 
@@ -201,6 +202,41 @@ async def test_a_declared_loop_is_released_in_reverse_after_a_crash(store):
     deleted = [request.line.rpartition("/")[2] for request in store.requests if request.line.startswith("DELETE")]
     assert (outcome.state, store.reservations) == ("COMPENSATED", [])
     assert deleted == [outcome.results[f"reserve_{number}"].id for number in (3, 2, 1)]
+
+
+@pytest.mark.parametrize("is_harmless", [True, False])
+@pytest.mark.parametrize("first_status", ["open", "settled"])
+async def test_a_declared_wait_takes_an_earlier_steps_object_for_its_own(store, first_status, is_harmless):
+    payment = {"id": "p1", "status": first_status}
+
+    def pay(request):
+        store.payments.append(json.loads(request.body) | payment)
+        return 201, payment
+
+    store.routes["POST /payments"] = pay
+    store.routes["GET /payments/p1"] = lambda request: (200, payment)
+    wait = WAIT if is_harmless else WAIT.replace("harmless = true", "")
+    async with declared_harness(store, parse_declared_intent(f"{ORDER}\n{wait}")) as harness:
+        command = (await harness.run(**order_of("a"))).command_id
+        assert (await harness.status(command)).done is (first_status == "settled")
+        payment["status"] = "settled"
+        await harness.settle(command)
+        view = await harness.status(command)
+    assert view.verified, view.say_to_user
+    assert "already there" not in view.say_to_user
+
+
+async def test_a_step_that_writes_still_reports_what_was_already_there(store):
+    store.routes["GET /invoices"] = (200, {"data": [{"id": "someone-elses"}]})
+    invoice = """
+[[steps]]
+name = "invoice"
+request = "POST /invoices"
+lookup = { request = "GET /invoices", query.of = "${results.pay.id}", items = "body.data", match = "item.id != ''" }
+"""
+    async with declared_harness(store, parse_declared_intent(ORDER + invoice)) as harness:
+        view = await harness.status((await harness.run(**order_of("a"))).command_id)
+    assert "already there" in view.say_to_user
 
 
 async def test_a_declared_condition_can_leave_out_items(store):
