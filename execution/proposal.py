@@ -584,6 +584,8 @@ class CommandView:
     """The state in which the command itself has ended, while `state` is that of its added steps."""
     undoes: str | None = None
     undone_by: str | None = None
+    is_partly_undone: bool = False
+    """That undo has ended without some of its steps."""
     readiness: str | None = None
     """How a stored write is doing: pending, ready, stuck or reverted. None if there is nothing to report."""
     progress: ProgressView | None = None
@@ -627,6 +629,11 @@ class CommandView:
     def is_partly_done(self) -> bool:
         """Whether it went through with a part missing. An article is published whatever its later steps do."""
         return self.extent == "partial" and self.state in ("SUCCESS", "PARTLY_DONE") and not self.reports_live
+
+    @property
+    def undone_label(self) -> str:
+        """How lists describe a command that has `undone_by`."""
+        return "partly undone" if self.is_partly_undone else "undone"
 
     @property
     def scheduled_ms(self) -> int | None:

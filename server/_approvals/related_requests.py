@@ -83,8 +83,9 @@ def _name_of(conn: Connection, other: SagaState, own: SagaState) -> str:
 
 
 def _outcome_in_words(conn: Connection, saga: SagaState) -> str:
-    if undone_by(conn, saga.root):
-        return "was undone"
+    if undo_id := undone_by(conn, saga.root):
+        is_partial = command_outcome(registry.load_saga(conn, undo_id)).incomplete_steps
+        return "was partly undone" if is_partial else "was undone"
     outcome = outcome_of(saga)
     if outcome is Outcome.FAILED and saga.root.ending == "rejected":
         return "was rejected"

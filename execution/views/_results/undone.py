@@ -2,24 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Protocol, runtime_checkable
 
 from execution.catalog import Catalog
+from execution.core._calls.batches import runs_in_batches
 from execution.core._calls.existing import was_already_there
 from execution.core._calls.read_back import NOT_RESTORED
 from execution.core._calls.readings import from_document, is_same_state
 from execution.core._calls.shown_values import AS_SHOWN
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import Reversibility, is_group, link_of, progress_of
+from execution.core._saga_outcome import Extent, StepOutcome, command_outcome
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.states import State
 from execution.proposal import CommandView
 from execution.store._commands import registry
 from execution.store._commands.saved_values import load_saved_values
-from execution.store._objects.undone import undone_by
+from execution.store._objects.undone import is_standing_undo, undone_by, undos_of
 from execution.store.connection import Connection
+from execution.text._phrases import phrase, step_names
 from execution.views._results.read_back import is_only_accepted, step_fields, was_stored_differently
 from execution.views.titles import UNDO_PREFIX, quoted_title
 
@@ -40,18 +43,64 @@ def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catal
         return replace(view, undoes=original, warnings=(*view.warnings, *filter(None, [note])))
     if root.state is not State.SUCCESS:
         return view
-    undo_id = _undo_of_plan(conn, saga, catalog) if is_group(root) else _own_undo(conn, root, catalog)
-    if undo_id is None:
+    if is_group(root):
+        undo_id = _undo_of_plan(conn, saga, catalog)
+        return view if undo_id is None else _with_undo(conn, view, saga, catalog, undo_id)
+    undos = _own_undos(conn, root, catalog)
+    standing = next((each for each in undos if is_standing_undo(conn, each)), None)
+    if standing is not None:
+        return _with_undo(conn, view, saga, catalog, standing.command_id)
+    if not undos or runs_in_batches(saga):  # the progress of an undo in batches is counted in rows
         return view
+    return _with_unfinished_undo(view, saga, [registry.load_saga(conn, each.command_id) for each in undos])
+
+
+def _with_undo(conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog, undo_id: str) -> CommandView:
+    """Describe a command whose undo has run to its end."""
+    root = saga.root
     is_as_shown = is_undone_as_shown(conn, catalog, progress_of(saga).commands if is_group(root) else [root.command_id])
     reversal = f"Remit later put back {AS_SHOWN}" if is_as_shown else "was undone later"
     calls = _calls_of(conn, registry.load_saga(conn, undo_id))
+    if partial := [
+        call for call in calls if call.root.state is State.SUCCESS and command_outcome(call).incomplete_steps
+    ]:
+        view = view.with_outcome("was carried out, and was only partly undone later", *_describe_rest(saga, partial))
+        return replace(view, undone_by=undo_id, is_partly_undone=True, live=False)
     if any(map(is_only_accepted, calls)):
         reversal = "the server later accepted an undo, whose result Remit has not seen"
     elif is_as_shown and any(map(_left_other_values, calls)):
         reversal = "an undo later ran, but the server's read does not show all the earlier values"
     view = view.with_outcome(f"was carried out, and {reversal}")
     return replace(view, undone_by=undo_id, live=False)
+
+
+def _with_unfinished_undo(view: CommandView, original: SagaState, undos: Sequence[SagaState]) -> CommandView:
+    """Say so if an undo that is still open, or that has failed, has reversed a part of the command or may have."""
+    for undo in reversed(undos):
+        outcome = command_outcome(undo)
+        is_open = outcome.extent is Extent.OPEN
+        if undo.root.state is State.SUCCESS or outcome.extent is Extent.WITHOUT_EFFECT:
+            continue
+        if outcome.steps_that_are(StepOutcome.STANDING, StepOutcome.RUNNING, StepOutcome.UNKNOWN):
+            reversal = "is being undone" if is_open else "may have been undone later"
+            view = view.with_outcome(f"was carried out, and {reversal}", *_describe_rest(original, [undo]))
+            return replace(view, live=False)
+    return view
+
+
+def _describe_rest(original: SagaState, undos: Sequence[SagaState]) -> list[str]:
+    """Name the steps that are not undone. A declared inverse call belongs to no one step, so it keeps its own name."""
+    left, unconfirmed = [], []
+    for undo in undos:
+        for row, outcome in command_outcome(undo).steps:
+            reversed_step = original.find_part(row.command_type.removeprefix("UNDO_"))
+            name = (reversed_step or row).command_type
+            if outcome.is_unconfirmed:
+                unconfirmed.append(name)
+            elif not outcome.is_complete:
+                left.append(name)
+    groups = {"Not undone: {steps}.": left, "Not confirmed as undone: {steps}.": unconfirmed}
+    return [phrase(template, steps=step_names(names)) for template, names in groups.items() if names]
 
 
 def _left_other_values(undo: SagaState) -> bool:
@@ -72,10 +121,10 @@ def _calls_of(conn: Connection, undo: SagaState) -> list[SagaState]:
     return [registry.load_saga(conn, each) for each in progress_of(undo).commands] if is_group(undo.root) else [undo]
 
 
-def _own_undo(conn: Connection, root: Command, catalog: Catalog) -> str | None:
+def _own_undos(conn: Connection, root: Command, catalog: Catalog) -> list[Command]:
     definition = catalog.find_or_newest(root.command_type, root.definition_version)
     has_none = definition is not None and catalog.intents[definition.intent].undo is None
-    return None if has_none else undone_by(conn, root)
+    return [] if has_none else undos_of(conn, root)
 
 
 def _undo_of_plan(conn: Connection, plan: SagaState, catalog: Catalog) -> str | None:

@@ -249,7 +249,7 @@ def _outcome(view: CommandView) -> str:
     outcome = view.state if view.state == "SUCCESS" or not cause else f"{view.state}: {cause}"
     if view.progress:
         outcome += f", after {describe_count(view.progress)}"
-    return f"{outcome}, undone by {view.undone_by}" if view.undone_by else outcome
+    return f"{outcome}, {view.undone_label} by {view.undone_by}" if view.undone_by else outcome
 
 
 def _decision_events(saga: SagaState, conn: Connection) -> list[JournalEvent]:

@@ -108,7 +108,7 @@ def _after_reading(known: Duplicate, view: CommandView, opening: str) -> dict[st
     if known.is_shown is None:
         problem = "Nothing was done now, and Remit cannot read whether the earlier call is still in effect."
         return {"next_action": "fix_input", "problems": [problem], "fix": "Follow `to_repeat`."}
-    gone = "was undone later" if view.undone_by else "is no longer in effect"
+    gone = f"was {view.undone_label} later" if view.undone_by else "is no longer in effect"
     changes = {
         "say_to_user": f"{opening} That request ran, but {gone}.",
         "live": False,

@@ -545,7 +545,7 @@ def _headline_fields(view: CommandView) -> list[tuple[str, object]]:
         ("agent's reason", view.reason),
         ("repeats", view.repeat_of),
         ("undoes", view.undoes),
-        ("undone by", view.undone_by),
+        (f"{view.undone_label} by", view.undone_by),
         ("waiting for", f"{describe_wait(waiting)} since {format_timestamp(waiting.since_ms)}" if waiting else None),
         ("approval", f"{view.approval.state} {view.approval.content_hash or ''}".strip()),
         ("approvals", view.approval.progress),

@@ -120,7 +120,7 @@ def result_badge(view: CommandView) -> Markup:
     if view.error_code == NOTHING_TO_UNDO:
         label = "nothing to undo"
     if view.undone_by:
-        label = "undone"
+        label = view.undone_label
     elif view.is_partly_done:
         return state_badge("PARTLY_DONE")
     if view.readiness in _READINESS_BADGES:

@@ -176,7 +176,13 @@ def standard_library_response(status):
         (remit.Rejected("declined"), "NEEDS_REVIEW"),
         (remit.Rejected, "NEEDS_REVIEW"),
         (ValueError("declined"), "NEEDS_REVIEW"),
-        (httpx.Response(399), "SUCCESS"),
+        (httpx.Response(302), "NEEDS_REVIEW"),
+        (httpx.Response(307), "NEEDS_REVIEW"),
+        (standard_library_response(301), "NEEDS_REVIEW"),
+        (httpx.Response(200, history=[httpx.Response(302)]), "NEEDS_REVIEW"),
+        (httpx.Response(201, history=[httpx.Response(307)]), "SUCCESS"),
+        (httpx.Response(201, history=[httpx.Response(401)]), "SUCCESS"),
+        (httpx.Response(299), "SUCCESS"),
         ({"status_code": 402, "headers": {}}, "SUCCESS"),
         (SimpleNamespace(id="probe-1", status_code=500, status=500), "SUCCESS"),
     ],
@@ -187,7 +193,9 @@ async def test_a_returned_error_is_an_unknown_outcome(value, state):
     assert (outcome.state, outcome.reviews) == (state, () if state == "SUCCESS" else ("OUTCOME_UNKNOWN",))
 
 
-@pytest.mark.parametrize(("status", "state"), [(404, "COMPENSATED"), (410, "COMPENSATED"), (409, "NEEDS_REVIEW")])
+@pytest.mark.parametrize(
+    ("status", "state"), [(404, "COMPENSATED"), (410, "COMPENSATED"), (409, "NEEDS_REVIEW"), (307, "NEEDS_REVIEW")]
+)
 async def test_a_compensation_may_find_its_object_gone(status, state):
     record = replace(RECORD, compensation=remit.Compensation(lambda ctx: httpx.Response(status)))
     async with Harness(order(record, DECLINED), client=[]) as harness:
@@ -204,6 +212,46 @@ async def test_half_of_a_transfer_says_what_is_done_and_what_is_not():
     assert (waiting.verified, ended.verified, ended.done) == (False, False, True)
     for view in (waiting, ended):
         assert view.say_to_user.startswith("Order o1 is only partly done. Done: WITHDRAW. Not done: DEPOSIT.")
+
+
+async def test_a_command_that_went_on_without_a_nested_saga_is_not_verified():
+    shipping = remit.Saga("shipping", [RECORD, replace(RECORD, name="ship", action=decline)], on_failure="continue")
+    async with Harness(order(shipping, remit.Step("confirm", write, lookup=find)), client=[]) as harness:
+        outcome = await harness.run()
+        view = await harness.status(outcome.command_id)
+    assert (view.state, view.verified, view.extent) == ("SUCCESS", False, "partial")
+    assert view.say_to_user.startswith('Order o1 is only partly done, because its "shipping" part failed at SHIP.')
+    assert outcome.verified  # this is about the pivot alone
+    assert outcome.step_outcomes == {"record": "rolled_back", "ship": "failed", "confirm": "standing"}
+
+
+async def test_a_saga_that_is_on_course_is_not_called_partly_done():
+    async def follow(ctx):
+        return remit.Pending() if await find(ctx) else None
+
+    steps = [remit.Step(name, write, lookup=follow if name == "two" else find) for name in ("one", "two", "three")]
+    async with Harness(order(*steps), client=[]) as harness:
+        view = await harness.status((await harness.run()).command_id)
+    assert view.say_to_user.startswith(
+        "Order o1 is not finished yet. Done: ONE. Not confirmed: TWO. Still to run: THREE."
+    )
+
+
+async def test_an_undo_that_leaves_a_step_is_reported_as_partial_by_the_original():
+    kept = replace(RECORD, name="seat_b", compensation=remit.Compensation(decline, lookup=find))
+    seats = order(replace(RECORD, name="seat_a"), kept, replace(RECORD, name="seat_c"))
+    async with Harness(seats, client=[]) as harness:
+        command = (await harness.run()).command_id
+        undo = await harness.propose_undo(command)
+        assert (await harness.status(command)).live
+        await harness.settle(undo)
+        await harness.approve(undo)
+        waiting = await harness.status(command)
+        await harness.rule(undo, "abandon")
+        ended = await harness.status(command)
+    assert waiting.say_to_user == "Order o1 was carried out, and is being undone. Not undone: SEAT_B, SEAT_A."
+    assert ended.say_to_user == "Order o1 was carried out, and was only partly undone later. Not undone: SEAT_B."
+    assert (ended.undone_by, ended.undone_label) == (undo, "partly undone")
 
 
 async def test_a_cancellation_says_which_job_it_waits_for():
