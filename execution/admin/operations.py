@@ -17,11 +17,12 @@ from _remit.error_codes import ErrorCode
 from capabilities.revocation import RevocationEffect, RevocationScope
 from execution.admin import orphans as unclaimed
 from execution.core._calls.batches import is_amid_batches, runs_in_batches
-from execution.core._decisions.apply import void_approvals, withdraw_approval
+from execution.core._decisions.apply import is_aborting, void_approvals, withdraw_approval
 from execution.core._decisions.schedules import request_deadline_ms
 from execution.core._decisions.stale_approvals import OUTDATED, WAIVED, is_untouched
 from execution.core._plans.groups import link_of
 from execution.core._reviews.verdicts import assignment_refusal, ruling_refusal
+from execution.core._stop_here import HOLDS_STEPS, KEEP_DONE, STOPPING, can_stop_here, has_steps_to_stop, is_stopping
 from execution.core.command import Approval, DueSaga, Review, SagaState
 from execution.core.events import FactType
 from execution.core.next_action import open_review, release_held_steps, review_only_context
@@ -67,7 +68,7 @@ class OperationRefused(Exception):
     Codes: unknown_command, unknown_review, not_awaiting_approval, not_approved, already_withdrawn, hash_differs,
     approval_expired, already_decided (with who was first), those of `approvers.approval_problem`, too_late (with what
     exists), already_ended, not_held, until_is_past, verdict_not_offered, ruling_under_way, already_taken (with by
-    whom), reason_too_long, busy.
+    whom), reason_too_long, would_roll_back, busy.
     """
 
     def __init__(self, code: str, detail: str = "") -> None:
@@ -77,6 +78,8 @@ class OperationRefused(Exception):
         self.command_id: str | None = None
         """The command concerned, where known, for use in advice."""
         self.object_kind: str | None = None
+        self.advice: str | None = None
+        """Replaces the usual advice for the code."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -216,13 +219,14 @@ class Operations:
         """Withdraw this operator's approval, or all approvals if this operator gave none.
 
         Return True if approval is requested again. If the effect has already started, open a review instead.
+        The remaining steps of an author's own saga wait for its ruling.
         """
         _check_reason(reason)
 
         def journal_unapprove(saga: SagaState, draft: UnitOfWork) -> None:
             root = saga.root
             approval = _newest_signed_approval(saga)
-            if root.state in (State.FAILED, State.COMPENSATED):
+            if root.state in (State.FAILED, State.COMPENSATED) or is_stopping(root):
                 raise OperationRefused(ErrorCode.ALREADY_ENDED, describe_progress(saga))
             if approval is None or (root.phase is Phase.PRE_PIVOT and root.ending is not None):
                 raise OperationRefused("not_approved", describe_progress(saga))
@@ -235,7 +239,9 @@ class Operations:
             else:
                 # The write may already have taken effect, so a person must decide what to do about it.
                 void_approvals(draft, "withdrawn", by=operator)
-                facts = {"code": "approval_withdrawn", "by": operator, "reason": reason}
+                facts: dict[str, Any] = {"code": "approval_withdrawn", "by": operator, "reason": reason}
+                if has_steps_to_stop(saga):
+                    facts[HOLDS_STEPS] = True
                 _review_late_withdrawal(draft, approval, facts)
 
         saga = await self._commit_change(command_id, operator, journal_unapprove)
@@ -254,11 +260,13 @@ class Operations:
             root = saga.root
             if root.is_terminal:
                 raise OperationRefused(ErrorCode.ALREADY_ENDED, describe_progress(saga))
+            if is_stopping(root):
+                raise OperationRefused(ErrorCode.ALREADY_ENDED, "it is already being stopped")
             can_stop = root.phase is Phase.PRE_PIVOT or runs_in_batches(saga)
             if not can_stop and if_restored:
                 can_stop = _is_unknown_since_restore(saga)
             if not can_stop:
-                raise OperationRefused(ErrorCode.TOO_LATE, describe_progress(saga))
+                raise _too_late_to_cancel(saga)
             if root.ending is not None:
                 raise OperationRefused(ErrorCode.ALREADY_ENDED, f"it is already being stopped: {root.ending}")
             draft.note(root.command_id, FactType.CANCEL_REQUESTED, {"by": operator, "reason": reason})
@@ -266,6 +274,33 @@ class Operations:
             draft.set(root.command_id, ending="cancelled")
 
         await self._commit_change(command_id, operator, journal_cancel)
+
+    async def stop_here(self, command_id: str, *, operator: str, reason: str) -> None:
+        """End a command that stands still after its pivot, and keep what is done (see `execution.core._stop_here`).
+
+        Where a cancellation would roll nothing back either, the command is cancelled instead.
+        """
+        _check_reason(reason)
+
+        def journal_stop(saga: SagaState, draft: UnitOfWork) -> None:
+            root = saga.root
+            if root.is_terminal:
+                raise OperationRefused(ErrorCode.ALREADY_ENDED, describe_progress(saga))
+            is_cancellable = root.phase is Phase.PRE_PIVOT or runs_in_batches(saga)
+            if is_aborting(saga) or (is_cancellable and root.ending is not None):
+                raise OperationRefused(ErrorCode.ALREADY_ENDED, "it is already being stopped")
+            if is_cancellable and _may_need_rollback(saga):
+                raise OperationRefused("would_roll_back")
+            if not is_cancellable and not can_stop_here(saga):
+                raise _too_late_to_cancel(saga)
+            draft.note(root.command_id, FactType.CANCEL_REQUESTED, {"by": operator, "reason": reason, KEEP_DONE: True})
+            # A fence that races this commit is decided again on the new state, and is then refused.
+            draft.set(root.command_id, ending="cancelled" if is_cancellable else STOPPING)
+            if not is_cancellable:  # it now waits only for the outcomes of what was sent
+                for blocker in sorted(root.blocked_by - {Blocker.FINDING_OPEN}):
+                    draft.unblock(blocker)
+
+        await self._commit_change(command_id, operator, journal_stop)
 
     async def hold(self, command_id: str, *, operator: str, reason: str) -> None:
         """Block the command's writes, including compensations, from its next fence. Lookups continue."""
@@ -547,6 +582,25 @@ def _review_late_withdrawal(draft: UnitOfWork, approval: Approval, facts: dict[s
     context = review_only_context(draft.now_ms, lambda prefix: f"{prefix}_{number}", OWNER)
     open_review(draft, draft.root.command_id, ReviewKind.LATE_FACT, facts, context)
     draft.block(Blocker.FINDING_OPEN)
+
+
+def _too_late_to_cancel(saga: SagaState) -> OperationRefused:
+    refusal = OperationRefused(ErrorCode.TOO_LATE, describe_progress(saga))
+    stop = f"`remit cancel {saga.root.command_id} --keep-done`"
+    if can_stop_here(saga):
+        refusal.advice = f"Nothing can be rolled back now. To end it and keep what is done, run {stop}."
+    elif has_steps_to_stop(saga):
+        refusal.advice = (
+            f"To end it and keep what is done, first pause it with `remit hold {saga.root.command_id}`, "
+            f"and then run {stop}."
+        )
+    return refusal
+
+
+def _may_need_rollback(saga: SagaState) -> bool:
+    """Whether a step with a compensation has been sent."""
+    steps = (row for row in saga.members if row.effect_class is EffectClass.COMPENSABLE)
+    return any(saga.attempts_of(row.command_id) for row in steps)
 
 
 def _is_unknown_since_restore(saga: SagaState) -> bool:

@@ -428,10 +428,9 @@ class Loop:
     max_items: int
 
     def __post_init__(self) -> None:
-        is_list = isinstance(self.steps, Sequence) and self.steps
+        _require_steps("A loop", self.steps)
         _require_valid_definition(
-            is_list and all(isinstance(step, Step) for step in self.steps),
-            "A loop needs a list of remit.Step. It cannot contain a saga or another loop.",
+            all(isinstance(step, Step) for step in self.steps), "A loop cannot contain a saga or another loop."
         )
         _require_valid_definition(self.for_each, 'A loop needs the name of a list argument, as in for_each="nodes".')
         for step in self.steps:

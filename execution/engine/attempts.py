@@ -51,6 +51,7 @@ from execution.core._decisions.progress import missed_schedule
 from execution.core._decisions.recheck import failed_pivot
 from execution.core._decisions.stale_approvals import is_untouched
 from execution.core._plans.groups import link_of
+from execution.core._stop_here import awaits_ruling_on_withdrawal
 from execution.core.command import Attempt, SagaState
 from execution.core.definition import Action, Forward
 from execution.core.events import FactType
@@ -105,7 +106,7 @@ _LOG: Final = logging.getLogger("remit.attempting")
 
 
 class SagaAborted(Exception):
-    """The saga was aborted before this fence, so the request must not be sent."""
+    """The saga was aborted or its approval withdrawn before this fence, so the request must not be sent."""
 
 
 class LateResultArrived(Exception):
@@ -398,7 +399,7 @@ async def _run_attempt(
             return None
         return await _handle_refusal(leased, command_id, refused)
     except SagaAborted:
-        # Even an empty commit advances the saga, which abandons the step.
+        # Even an empty commit advances the saga, which abandons the step or puts it back.
         return await leased.commit(lambda draft: None)
     except (LateResultArrived, TurnLost):
         return None
@@ -630,6 +631,8 @@ def _journal_attempt(
     _journal_lookup(draft, command_id, lookup)
     row = draft.row(command_id)
     if is_aborting(draft.saga) and row.compensates is None:
+        raise SagaAborted(command_id)
+    if awaits_ruling_on_withdrawal(draft.saga) and row.compensates is None:
         raise SagaAborted(command_id)
 
     draft.fence = _build_fence(leased, draft, attempt, derived_approval_id)

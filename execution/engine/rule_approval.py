@@ -61,6 +61,7 @@ from execution.store._commands import acts, registry, requests
 from execution.store._commands.turns import overtaken_by
 from execution.store._objects import history as object_history
 from execution.store._objects import same_values, tool_calls
+from execution.store._objects.stopped import stopped_original
 from execution.store._sql.statements import fetch_each
 from execution.store.connection import Connection, Statement
 from execution.store.errors import FenceRefusalReason, FenceRefused
@@ -340,6 +341,8 @@ def _history_needs_person(conn: Connection, saga: SagaState) -> str | None:
             return _NOT_RECOMPUTED
         return "Approval rules do not apply after an approval was withdrawn or became invalid."
     root = saga.root
+    if stopped_original(conn, root) is not None:
+        return "Approval rules do not repeat a command that a person has stopped, because some steps would run twice."
     since_ms = 0
     if root.repeat_of is not None:  # a person must have approved any success that followed a stop
         since_ms = object_history.last_success_ms(conn, root.tenant, root.workflow_id)

@@ -37,6 +37,7 @@ from execution.core._decisions.stale_gates import pivot_done, skip_unapproved_no
 from execution.core._left_unknown import rules_out_and_rolls_back
 from execution.core._reviews.abandonment import Abandonment, abandonment_of
 from execution.core._reviews.verdicts import FINDINGS, is_untried_compensation
+from execution.core._stop_here import is_stopping
 from execution.core.command import Command, Review
 from execution.core.definition import CheckGate
 from execution.core.events import FactType
@@ -409,6 +410,8 @@ def _abandon_step(draft: UnitOfWork, command_id: str, abandonment: Abandonment) 
             draft.set(row.compensates, compensation_state=CompensationState.FAILED)
         return
     if abandonment is Abandonment.ROLL_BACK:
+        if is_stopping(draft.root):  # the ruling is newer than the stop, and explicitly asks for the rollback
+            draft.set(draft.root.command_id, ending=None)
         _return_to_pre_pivot(draft, command_id)
     if abandonment in (Abandonment.ROLL_BACK, Abandonment.STOP):
         draft.set(draft.root.command_id, ending=draft.root.ending or "abandoned")

@@ -13,6 +13,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from execution.core.events import canonical
+from execution.core.identity import ARTICLE
+from execution.core.states import Blocker
 from execution.policy import signed_acts
 from execution.policy.approvers import Approvers
 from execution.policy.fence import hold_scope
@@ -129,6 +131,24 @@ def lifted_without_signature(conn: Connection, operators: Approvers) -> tuple[st
     begun = acts_in_force((act for act in signed if act.verb in IMPOSING), operators, {})
     in_force = {restriction.scope for restriction in authority.restrictions(conn)}
     return tuple(sorted(acts_in_force(signed, operators, begun).keys() - in_force))
+
+
+def restrictions_with_effect(conn: Connection) -> tuple[authority.Restriction, ...]:
+    """Return the restrictions to show to people. A hold ends with its command, once that has nothing left to write.
+
+    Its row stays, because workers restore a restriction that disappears without a signed `resume`.
+    """
+    return tuple(each for each in authority.restrictions(conn) if not _is_ended_hold(conn, each.scope))
+
+
+def _is_ended_hold(conn: Connection, scope: str) -> bool:
+    if not scope.startswith(hold_scope("")):
+        return False
+    root = registry.find(conn, scope.removeprefix(hold_scope("")))
+    # An article's hold also covers its added steps, which can run after it has ended.
+    if root is None or not root.is_terminal or root.object_kind == ARTICLE:
+        return False
+    return Blocker.HELD not in root.blocked_by
 
 
 class RestrictionCache:

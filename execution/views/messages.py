@@ -14,6 +14,7 @@ from execution.core._decisions.stale_gates import pivot_done
 from execution.core._person import person_of
 from execution.core._principals import PERSON
 from execution.core._saga_outcome import Extent, StepOutcome, step_outcome
+from execution.core._stop_here import is_stopping, was_stopped_here
 from execution.core.command import SagaState
 from execution.core.identity import ARTICLE
 from execution.core.states import (
@@ -180,13 +181,17 @@ def _partly_done_message(presenter: Presenter, told: MessageFacts) -> StatusMess
     saga, outcome = presenter.saga, presenter.outcome
     accepted = presenter.accepted_steps()
     not_done = outcome.steps_that_are(StepOutcome.FAILED, StepOutcome.NOT_RUN)
+    waiting = outcome.steps_that_are(StepOutcome.WAITING)
+    if is_stopping(saga.root):
+        not_done += waiting
+        waiting = []
     groups = {
         "Done: {steps}.": [row for row in outcome.steps_that_are(StepOutcome.STANDING) if row not in accepted],
         "Accepted, not verified: {steps}.": accepted,
         "Not confirmed: {steps}.": outcome.steps_that_are(StepOutcome.RUNNING, StepOutcome.UNKNOWN),
         "Rolled back: {steps}.": outcome.steps_that_are(StepOutcome.ROLLED_BACK),
         "Not done: {steps}.": not_done,
-        "Still to run: {steps}.": outcome.steps_that_are(StepOutcome.WAITING),
+        "Still to run: {steps}.": waiting,
     }
     details = []
     for template, rows in groups.items():
@@ -291,7 +296,7 @@ def _finished_message(presenter: Presenter, told: MessageFacts, finding: str) ->
     if told.overtaken:
         steps = _name_steps(saga, told.overtaken, " and no ")
         notes.append(phrase("No {steps} is on record: it was {past} already.", steps=steps, past=told.past))
-    if told.given_up:
+    if told.given_up and not was_stopped_here(saga):
         notes.append(phrase("An administrator skipped these steps: {steps}.", steps=_name_steps(saga, told.given_up)))
     notes.append(finding)
     if presenter.lacks_steps():
@@ -409,6 +414,10 @@ def describe_progress(saga: SagaState) -> str:
     """Say how far a command has got, for an operator whose action came too late."""
     if has_tool_error(saga):
         return "the tool was called and returned an error"
+    if is_stopping(saga.root):
+        return "it is already being stopped"
+    if was_stopped_here(saga):
+        return "it was stopped after some of its steps"
     if has_stopped_early(saga.root):
         return "it stopped after some of its batches"
     if is_amid_batches(saga) and saga.root.ending is None:

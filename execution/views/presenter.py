@@ -11,6 +11,7 @@ from execution.core._calls.tools import wrapped_tool_name
 from execution.core._decisions.stale_gates import pivot_done
 from execution.core._left_unknown import is_pivot_left_unknown
 from execution.core._saga_outcome import CommandOutcome, StepOutcome, command_outcome
+from execution.core._stop_here import was_stopped_here
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.states import EffectClass
 from execution.proposal import StatusMessage
@@ -49,6 +50,8 @@ class Presenter:
         An article is published whatever becomes of its later steps. Remit cannot know that of another saga, in which
         they may be the second half of a transfer.
         """
+        if was_stopped_here(self.saga):  # its pivot can have failed after the stop
+            return True
         if not pivot_done(self.saga) or not self.outcome.incomplete_steps:
             return False
         return "arguments" in parse_params(self.saga.root.params or "{}").get("plan", {})

@@ -28,6 +28,7 @@ from execution.core._editor_changes import corrected_fields, corrected_title, la
 from execution.core._person import person_of
 from execution.core._plans.groups import Outcome, is_group, outcome_of, progress_of
 from execution.core._saga_outcome import step_outcome
+from execution.core._stop_here import is_stopping, was_stopped_here
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.definition import SagaDefinition
 from execution.core.follow_up import ADDED_STEPS, frozen_step_names, step_link_of
@@ -352,6 +353,10 @@ class StatusReader:
             view = with_batch_status(view, saga, self._clock.now_ms())
             view = with_shortfall(view, saga)
             view = with_partial_undos(conn, view, saga)
+        if is_stopping(saga.root) or was_stopped_here(saga):
+            from execution.views._stops.stopped import with_stop
+
+            view = with_stop(view, saga)
         view = self._with_preview_progress(conn, view, saga)
         view = with_notices(view, saga)
         if is_connector_call(saga, self._catalog):

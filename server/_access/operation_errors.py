@@ -72,6 +72,10 @@ _REFUSALS: Final = {
         "the command has gone too far for this action",
         f"Run `remit why COMMAND`.{_FOR_ARTICLES}",
     ),
+    "would_roll_back": (
+        "the command is before its point of no return, so a cancellation rolls back its completed steps",
+        "To do that, cancel it without --keep-done. To leave it as it is, run `remit hold COMMAND`.",
+    ),
     "until_is_past": ("the end time is in the past", "Use a future time."),
     "reason_too_long": ("the reason has too many characters", "Shorten it."),
     "busy": ("the command kept changing during the operation", "Try again."),
@@ -98,6 +102,6 @@ async def explain_refusals() -> AsyncIterator[None]:
         cause, fix = _REFUSALS.get(error.code, (error.code.replace("_", " "), ""))
         if error.object_kind != ARTICLE:
             fix = fix.removesuffix(_FOR_ARTICLES)
-        fix = fix.replace("COMMAND", error.command_id or "COMMAND")
+        fix = error.advice or fix.replace("COMMAND", error.command_id or "COMMAND")
         detail = f" ({error.detail})" if error.detail else ""
         raise NothingChanged(error.code, f"{cause}{detail}", fix, exit_code) from None

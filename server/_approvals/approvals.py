@@ -43,6 +43,7 @@ from execution.store._commands import registry
 from execution.store._commands.groups import load_document
 from execution.store._objects.same_object import Unfinished, load_unfinished
 from execution.store._objects.same_values import unknown_with_same_values
+from execution.store._objects.stopped import repeated_steps
 from execution.store._reads.rechecks import find_recheck
 from execution.store.connection import Connection
 from execution.text._phrases import Timestamp, phrase
@@ -187,6 +188,7 @@ def _with_advice(
         unauthorized=read_authorization_problem(at, conn, saga),
         notes=approval_notes(conn, saga, at.clock.now_ms(), at.config, unfinished),
         held_after=held_after(saga),
+        repeated_steps=repeated_steps(conn, saga),
         kept_run_time_ms=kept_run_time_ms(saga, at.clock.now_ms()),
         undeclared=undeclared_arguments(saga, at.catalog),
     )

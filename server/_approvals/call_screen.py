@@ -177,7 +177,10 @@ class CustomApprovalScreen(RequestScreen):
     def _risks_of_history(self) -> Iterator[Risk]:
         earlier = self.saga.root.repeat_of
         never_ran = {each.command_id for each in self.recent if each.answers.executed == "no" and not each.repeat_of}
-        if earlier and earlier not in never_ran:
+        if self.repeated_steps:
+            steps = ", ".join(name.lower() for name in self.repeated_steps)
+            yield Risk(RiskKind.REPEAT, f"It repeats a stopped command. These steps run a second time: {steps}.")
+        elif earlier and earlier not in never_ran:
             yield Risk(RiskKind.REPEAT, f"Every step runs again, even if it succeeded in {earlier}.")
         if self.same_values:
             yield Risk(RiskKind.SAME_VALUES, self.same_values)

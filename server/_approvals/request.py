@@ -64,6 +64,8 @@ class RequestScreen:
     """Why the command needs `remit reauthorize` as well as approval."""
     recent: tuple[CommandView, ...] = ()
     """The latest other calls of a custom intent's tool in this place. A reworded retry is a separate command."""
+    repeated_steps: tuple[str, ...] = ()
+    """If it repeats a command that was stopped, its steps that were done in that command or may have been."""
     high_risk: bool = False
     kept_drafts: tuple[str, ...] = ()
     """Notes about the drafts of earlier proposals that hold an editor's work."""

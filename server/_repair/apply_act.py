@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
+from execution.core._stop_here import KEEP_DONE
 from execution.core.states import RejectionReason, Verdict
 from execution.policy._permissions import ruling_action
 from execution.proposal import AcceptedProposal
@@ -58,6 +59,8 @@ async def _apply_by_verb(at: Installation, verb: OperatorVerb, act: OperatorAct,
         case OperatorVerb.REJECT:
             because = RejectionReason(what["because"])
             await operations.reject(act.subject, operator=by, reason=what["reason"], because=because)
+        case OperatorVerb.CANCEL if what.get(KEEP_DONE):
+            await operations.stop_here(act.subject, operator=by, reason=what["reason"])
         case OperatorVerb.CANCEL:
             await operations.cancel(act.subject, operator=by, reason=what["reason"])
         case OperatorVerb.HOLD:

@@ -11,6 +11,7 @@ from execution.core._left_unknown import rules_out_and_rolls_back
 from execution.core._plans.groups import RESTORED
 from execution.core._reviews.abandonment import Abandonment, abandonment_of
 from execution.core._reviews.verdicts import FINDINGS, has_unknown_outcome
+from execution.core._stop_here import holds_remaining_steps, is_stopping
 from execution.core.follow_up import step_link_of
 from execution.core.next_action import steps_to_compensate
 from execution.core.states import CommandKind, ReviewKind, State, Verdict
@@ -44,6 +45,8 @@ class Answer(NamedTuple):
 
 def question_of(case: ReviewCase) -> str:
     """Return what the operator is asked."""
+    if holds_remaining_steps(case.saga, case.review):
+        return "Should the remaining steps still run?"
     if len(case.options) == 1:
         return "Have you checked this?"
     if has_unknown_outcome(case.saga, case.review):
@@ -69,6 +72,8 @@ def _label_and_gist(case: ReviewCase, verdict: Verdict) -> tuple[str, str]:
             return "It happened", "Remit records it as done, and does not send it again."
         case Verdict.ABSENT if case.row.receipt or case.row.error_code == STATE_CHANGED:
             return "It did not happen", ""
+        case Verdict.ABSENT if is_stopping(case.saga.root):
+            return "It did not happen", "Remit records that, and the command ends."
         case Verdict.ABSENT:
             return "It did not happen: send it again", _MAY_REPEAT
         case Verdict.REBASE if is_about_rollback(case):
@@ -116,6 +121,8 @@ def _continue_wording(case: ReviewCase) -> tuple[str, str]:
     row = case.saga.member(review.command_id)
     if review.cause == RESTORED:
         return "Continue the plan", ""
+    if holds_remaining_steps(case.saga, review):
+        return "Run the remaining steps", ""
     if review.kind is ReviewKind.NESTED_SAGA_FAILED:
         return "Continue without it", ""
     if has_unknown_outcome(case.saga, review):
@@ -172,6 +179,8 @@ def ruling_consequence(case: ReviewCase, verdict: str) -> str:
         return join_phrases((answer.would, _MAY_REPEAT)) if needs_warning else answer.would
     if rules_out_and_rolls_back(case.review, verdict):
         return "Nothing checks your ruling. Remit rolls back the earlier steps, so if it did happen, it stands alone."
+    if verdict == Verdict.ABSENT and is_stopping(case.saga.root):
+        return "Nothing checks your ruling. Remit records the step as not done, and does not send it again."
     if verdict == Verdict.ABSENT:
         return "Nothing checks your ruling. Remit sends the request again, so if it did happen, it happens twice."
     return "Nothing checks your ruling. Remit records the change as done, so if it did not happen, it never will."

@@ -7,6 +7,7 @@ from typing import Final
 
 from execution.core._calls.batches import is_amid_batches, runs_in_batches
 from execution.core._principals import PERSON
+from execution.core._stop_here import can_stop_here, is_stopping
 from execution.core.command import Approval, SagaState
 from execution.core.states import ApprovalState, Phase
 from execution.policy._permissions import Action, ruling_action
@@ -27,7 +28,7 @@ _NOT_USED_UP: Final = (ApprovalState.PENDING, ApprovalState.APPROVED)
 async def command_actions(visit: OperatorRequest, saga: SagaState) -> set[OperatorVerb]:
     """Return which of pause, resume, cancel and withdrawing the approval the person can use now."""
     root = saga.root
-    if root.is_terminal:
+    if root.is_terminal or is_stopping(root):
         return set()
     # A freeze or a paused plan also blocks the command, but resuming the command would lift neither.
     is_paused = await visit.at.store.read(
@@ -44,6 +45,17 @@ async def command_actions(visit: OperatorRequest, saga: SagaState) -> set[Operat
     if _has_approval_to_withdraw(saga) and visit.refusal(Action.REJECT, root) is None:
         allowed.add(OperatorVerb.UNAPPROVE)
     return allowed
+
+
+async def may_stop_here(visit: OperatorRequest, saga: SagaState) -> bool:
+    """Whether the person can end the command now and keep what is done. Whoever may cancel it may do that."""
+    if not can_stop_here(saga) or OperatorVerb.CANCEL not in visit.verbs:
+        return False
+    try:
+        await check_may_stop(visit.at, visit.operator, OperatorVerb.CANCEL, saga.root.command_id)
+    except CommandFailed:
+        return False
+    return True
 
 
 def _has_approval_to_withdraw(saga: SagaState) -> bool:

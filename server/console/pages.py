@@ -21,8 +21,8 @@ from execution.core._reviews.orphan import BY_HAND, OPTIONS
 from execution.core.command import Review, SagaState
 from execution.core.definition import AGENT_ADVICE
 from execution.core.identity import ARTICLE
+from execution.policy.restrictions import restrictions_with_effect
 from execution.proposal import CommandView
-from execution.store._access import authority
 from execution.store._approvals import orphans
 from execution.store._commands import registry
 from execution.store._objects.search import OPEN
@@ -75,7 +75,7 @@ from server.console._inbox import inbox_page, load_views
 from server.console._layout.word_diff import DiffPassage, word_diff
 from server.console._layout.wording import STATES
 from server.console._observations import observed_changes
-from server.console._offers import approval_obstacle, command_actions, freeze_choices, permitted_answers
+from server.console._offers import approval_obstacle, command_actions, freeze_choices, may_stop_here, permitted_answers
 from server.console._people.pages import people_page
 from server.console._rules import rules_page
 from server.console._systems import systems_page as systems_page
@@ -197,6 +197,7 @@ async def command_page(visit: OperatorRequest) -> Response:
         technical=approvals.FOR_MACHINES,
         missing_archive=journal.absent,
         actions=await command_actions(visit, saga),
+        may_stop_here=await may_stop_here(visit, saga),
         runnable_steps=await offered_steps(visit.at, saga.root),
         withdrawal=await withdrawal_offer(visit, saga.root),
         stops=await restrictions_blocking(visit.at, saga),
@@ -398,6 +399,7 @@ async def review_page(visit: OperatorRequest) -> Response:
         calls=await calls_shown(shown),
         briefing=await load_briefing(at, case, view),
         answers=permitted_answers(visit, case),
+        may_stop_here=await may_stop_here(visit, case.saga),
         answer_count=len(case.options),
         case=case,
         lookup_note=lookup_note,
@@ -445,7 +447,7 @@ def _review_version(review: Review) -> str:
 
 async def freezes_page(visit: OperatorRequest) -> Response:
     """List active restrictions, with a form to add a freeze."""
-    found = await visit.at.store.read(authority.restrictions)
+    found = await visit.at.store.read(restrictions_with_effect)
     scopes = [(name, describe_scope(name)) for name in freeze_scopes(visit.at)]
     in_force = {restriction.scope for restriction in found}
     offered = [(scope, describe_scope(scope)) for scope in freeze_choices(visit.at) if scope not in in_force]

@@ -22,6 +22,7 @@ from execution.admin.operations import REASON_CHARS_MAX
 from execution.core._plans.selection import is_work_undo
 from execution.core._principals import PERSON
 from execution.core._run_time import timed_signature
+from execution.core._stop_here import KEEP_DONE
 from execution.core.states import RejectionReason, ReviewKind, Verdict
 from execution.policy import signed_acts
 from execution.policy._emergency import emergency_signature
@@ -29,11 +30,12 @@ from execution.store._commands.acts import OperatorAct
 from execution.text._phrases import OffPage, Quotation, join_phrases, parts_of
 from execution.views._stops.cancellation import describe_cancellation
 from execution.views._stops.change_requests import NO_REASON
+from execution.views._stops.stopped import describe_stop
 from execution.views.review_case import load_review_case
 from server._access.freezes import describe_scope
 from server._access.signing import next_act_time_ms, unsigned_act
 from server._approvals import approvals
-from server._history.lookup import find_review, find_status
+from server._history.lookup import find_review, find_status, saga_of
 from server._permissions.operators import named_operator
 from server._repair.apply_act import apply_signed_act, check_ruling, start_step_run, start_withdrawal
 from server._repair.review_answers import answers_of, ruling_consequence
@@ -165,6 +167,8 @@ async def prepare_action(visit: OperatorRequest, form: Mapping[str, str]) -> str
     if verb in (OperatorVerb.REJECT, OperatorVerb.REVIEW_RULE) and not needs_reason:
         form = {**form, "reason": form.get("reason", "").strip() or NO_REASON}
     what = {name: _parse_action_field(visit, name, form.get(name, "").strip()) for name in OFFERED[verb].takes}
+    if verb is OperatorVerb.CANCEL and form.get(KEEP_DONE):
+        what[KEEP_DONE] = True
     act = await unsigned_act(visit.at, visit.operator, verb, form.get("subject", ""), **what)
     if verb is OperatorVerb.REVIEW_RULE:
         await check_ruling(visit.at, act.by, act.subject, what["verdict"])
@@ -199,12 +203,23 @@ async def confirmation_page(visit: OperatorRequest) -> Response:
         visit,
         act=act,
         what=json.loads(act.what),
-        wording=await _ruling_wording(visit, act) or _action_wording(act),
+        wording=await _stop_wording(visit, act) or await _ruling_wording(visit, act) or _action_wording(act),
         about=await _describe_subject(visit, act),
         back=_subject_path(act),
         statement=statement.decode(),
         message=base64url.encode(ACT_DOMAIN + statement),
     )
+
+
+def _is_stop(act: OperatorAct) -> bool:
+    return act.verb == OperatorVerb.CANCEL and KEEP_DONE in json.loads(act.what)
+
+
+async def _stop_wording(visit: OperatorRequest, act: OperatorAct) -> ActionWording | None:
+    """Describe a cancellation that keeps what is done by the steps that it leaves."""
+    if not _is_stop(act):
+        return None
+    return ActionWording(does="Stop here", means=describe_stop(await saga_of(visit.at, act.subject)))
 
 
 async def _ruling_wording(visit: OperatorRequest, act: OperatorAct) -> ActionWording | None:
@@ -247,6 +262,9 @@ async def perform_action(visit: OperatorRequest, form: Mapping[str, str]) -> str
     except CommandFailed:
         visit.session.store_unsigned_act(act)
         raise
+    if _is_stop(act):
+        visit.session.told = "The change is stopped. What is done stays."
+        return _subject_path(act)
     if act.verb != OperatorVerb.REJECT:
         visit.session.told = _DONE[OperatorVerb(act.verb)]
         return _subject_path(act)

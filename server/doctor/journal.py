@@ -8,9 +8,8 @@ from pathlib import Path
 from typing import Final
 
 from _remit.error_codes import ErrorCode
-from execution.policy.restrictions import lifted_without_signature
+from execution.policy.restrictions import lifted_without_signature, restrictions_with_effect
 from execution.ports import Severity, Symptom
-from execution.store._access import authority
 from execution.store._access.authority import Restriction
 from execution.store._commands import registry
 from execution.store._commands.registry import ByDefinition
@@ -132,7 +131,7 @@ async def content_symptoms(at: Installation) -> tuple[Symptom, ...]:
         _check_clock(waits.clock_high_ms, now_ms),
         *_check_absence(absence, now_ms),
         *_check_backlog(waits, unknown, now_ms, has_worker=absence is None, is_at_work=is_at_work),
-        *_check_restrictions(await at.store.read(authority.restrictions)),
+        *_check_restrictions(await at.store.read(restrictions_with_effect)),
         _check_unsigned_lifts(gone),
         *_check_operator_backlog(waits, now_ms),
         _check_audits(at.config.settings.audit.every_h, audited, now_ms),

@@ -43,6 +43,7 @@ from execution.core._calls.undo import (
     UNDOES,
     undo_object_id,
 )
+from execution.core._stop_here import was_stopped_here
 from execution.core.command import Command, SagaState, StepContext, parse_receipt
 from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, Receipt
@@ -377,6 +378,8 @@ def _can_be_continued(conn: Connection, original: SagaState, undo: Command) -> b
 def _frozen_undo(conn: Connection, binding: UndoBinding, original: SagaState) -> FrozenUndo:
     _require_settled(original)
     require_success(original)
+    if was_stopped_here(original):
+        raise undo_refusal("The command was stopped after some of its steps, and its undo reverses the whole change.")
     _require_own_write(binding, original)
     plan = _plan_calls(conn, binding, original)
     steps = list(map(slot_name, range(len(plan.calls)))) if binding.inverse else _steps_to_reverse(binding, original)

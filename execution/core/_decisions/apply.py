@@ -14,6 +14,7 @@ from execution.core._decisions.duplicates import is_duplicate_object
 from execution.core._decisions.outage import attempts_lost_to_outage, outage_s
 from execution.core._left_unknown import is_pivot_left_unknown
 from execution.core._run_time import run_time_ms
+from execution.core._stop_here import is_stopping
 from execution.core.command import Approval, Attempt, Command, SagaState, parse_params, parse_receipt, receipt_json
 from execution.core.definition import Action, ApprovalGate, CheckGate, OnRefused, P, SagaDefinition, StepDefinition
 from execution.core.events import FactType, canonical
@@ -121,6 +122,8 @@ def is_aborting(saga: SagaState) -> bool:
     root = saga.root
     if root.ending is None:
         return False
+    if is_stopping(root):
+        return True
     if root.phase is Phase.POST_PIVOT and runs_in_batches(saga):
         step = next(row for row in saga.members if row.effect_class is EffectClass.PIVOT)
         resends = bool(saga.open_attempts(step.command_id)) and not root.blocked_by

@@ -20,6 +20,7 @@ from execution.core._decisions.batches import end_after_some_batches
 from execution.core._decisions.duplicates import removable_duplicates, removal_params
 from execution.core._decisions.recheck import recheck_finished_saga
 from execution.core._decisions.stale_gates import pivot_done
+from execution.core._decisions.stopping import end_stopped_saga
 from execution.core._left_unknown import is_pivot_left_unknown, steps_left_unknown
 from execution.core.command import Command, Review, SagaState, fast_replace
 from execution.core.definition import Action, SagaDefinition, StepDefinition
@@ -109,8 +110,8 @@ def abandon_saga(draft: UnitOfWork, definition: SagaDefinition[Any], at: Decisio
         # Only successful steps are compensated, so starting now would miss one that turns out to have landed.
         return Wait(until_ms=earliest(due_times))
 
-    # Batches that were committed stay, so such a saga must not be reported as rolled back.
-    after_partial_end = end_after_some_batches(draft, at)
+    # Committed batches and the steps before a stop stay, so such a saga must not be reported as rolled back.
+    after_partial_end = end_stopped_saga(draft, at) or end_after_some_batches(draft, at)
     if after_partial_end is not None:
         return after_partial_end
     start_compensation(draft, draft.root.ending or "cancelled", at)

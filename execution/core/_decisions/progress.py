@@ -30,7 +30,9 @@ from execution.core._decisions.restored_steps import is_restored
 from execution.core._decisions.run_later import wait_for_run_time
 from execution.core._decisions.schedules import request_deadline_ms
 from execution.core._decisions.stale_gates import is_overtaken, pivot_done, reconcile_pivot_first, skip_overtaken_gate
+from execution.core._decisions.stopping import has_outrun_stop
 from execution.core._plans import groups
+from execution.core._stop_here import awaits_ruling_on_withdrawal
 from execution.core.command import Command, SagaState
 from execution.core.definition import ApprovalGate, CheckGate, SagaDefinition, StepDefinition
 from execution.core.events import FactType
@@ -156,6 +158,8 @@ def _advance_saga(draft: UnitOfWork, definition: SagaDefinition[Any], context: D
         plan_action = _advance_plan(draft, definition, context)
         if plan_action is not None:
             return plan_action
+    if has_outrun_stop(draft.saga):
+        draft.set(root.command_id, ending=None)
     # This precedes the steps, so that a saga that was cancelled, rejected or revoked starts no more of them.
     if is_aborting(draft.saga):
         return abandon_saga(draft, definition, context)
@@ -359,6 +363,9 @@ def _wait_before_dispatch(
     open_reviews = [review for review in draft.saga.reviews if review.closed_at_ms is None]
     if any(review.command_id == row.command_id and review.kind is ReviewKind.STUCK for review in open_reviews):
         return Wait(until_ms=None)
+    if awaits_ruling_on_withdrawal(draft.saga):
+        draft.end_outage(row.command_id)
+        return Wait(until_ms=None)
     # The saga can be woken at any time, so the backoff is enforced here and not by a timer.
     if row.next_retry_at_ms is not None and row.next_retry_at_ms > context.now_ms:
         return Wait(until_ms=row.next_retry_at_ms)
@@ -442,6 +449,10 @@ def _advance_active_step(
         if draft.saga.approval_pending_or_given() is None:
             return AskApproval(command_id=row.command_id)
         return _await_approval(draft, row.command_id, context)
+    if row.state is State.DISPATCHING and awaits_ruling_on_withdrawal(draft.saga):
+        body = {"reason": "approval_withdrawn", "scopes": []}
+        draft.move(row.command_id, Trigger.FENCE_REFUSED, body, claim_count=row.claim_count - 1)
+        return Wait(until_ms=None)
     if row.state is State.DISPATCHING:
         return Execute(command_id=row.command_id)
     # A RUNNING step has passed its fence, so it is read back and not sent again.

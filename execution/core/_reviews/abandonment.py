@@ -6,6 +6,7 @@ from enum import Enum, auto
 
 from execution.core import nested
 from execution.core._left_unknown import abandoning_leaves_unknown
+from execution.core._stop_here import is_stopping
 from execution.core.command import Review, SagaState
 from execution.core.states import EffectClass, Phase, State
 
@@ -14,7 +15,7 @@ class Abandonment(Enum):
     """What becomes of the rest of the saga."""
 
     STOP = auto()
-    """The pivot may have happened, so the saga ends and nothing more is sent."""
+    """The pivot may have happened, or a person has stopped the saga, so it ends and nothing more is sent."""
     ROLL_BACK = auto()
     ROLL_BACK_NESTED = auto()
     """Only the step's nested saga is rolled back, and then its failure policy applies."""
@@ -24,6 +25,8 @@ class Abandonment(Enum):
 def abandonment_of(saga: SagaState, review: Review) -> Abandonment:
     """Return the effect of `abandon` on a review that is not about a compensation."""
     row = saga.member(review.command_id)
+    if is_stopping(saga.root):
+        return Abandonment.STOP
     is_in_review = row.state is State.NEEDS_REVIEW
     if row.effect_class is EffectClass.PIVOT and is_in_review:
         # With a lookup, the ruling is refused unless that shows the pivot to be absent.

@@ -19,6 +19,7 @@ from execution.core._left_unknown import rules_out_and_rolls_back
 from execution.core._plans.groups import RESTORED
 from execution.core._principals import PERSON
 from execution.core._saga_outcome import StepOutcome, step_outcome
+from execution.core._stop_here import holds_remaining_steps, is_stopping
 from execution.core.command import Command, Review, SagaState
 from execution.core.follow_up import STEP_FAILED
 from execution.core.next_action import steps_to_compensate
@@ -207,6 +208,11 @@ def describe_review(saga: SagaState, review: Review) -> str:
         )
     if review.cause == RESTORED:
         return f"{_describe_restored_plan(facts)} `remit status {review.root_id}` lists the calls."
+    if holds_remaining_steps(saga, review):
+        return (
+            "An approval was withdrawn after the change had started, so its remaining steps wait. Continue to run "
+            "them, or stop the change and keep what is done."
+        )
     cause, source = str(facts.get("code")), str(facts.get("source", "Someone")).removeprefix(PERSON)
     # The usual advice for a failure is a retry, which could apply a write twice if its outcome is unknown.
     usual = _ASKS[ReviewKind.OUTCOME_UNKNOWN if has_unknown_outcome(saga, review) else review.kind]
@@ -257,6 +263,14 @@ def describe_verdict(saga: SagaState, review: Review, verdict: Verdict, *, has_l
         return _describe_untried_verdict(row, verdict)
     if rules_out_and_rolls_back(review, verdict):
         return _describe_absence_and_rollback(saga, row)
+    if holds_remaining_steps(saga, review):
+        return "Run the remaining steps, although the approval was withdrawn."
+    if is_stopping(saga.root) and verdict is Verdict.ABSENT and not row.receipt:
+        return _about(
+            row,
+            "Mark {step} as not done. It is not sent again, because the command was stopped. Refused if a lookup "
+            "finds the change, or if an earlier request may still complete.",
+        )
     is_inconclusive = row.error_code in INCONCLUSIVE_READINGS
     if is_inconclusive and verdict in (Verdict.PRESENT, Verdict.ABSENT):
         return _describe_unconfirmed_verdict(row, verdict)

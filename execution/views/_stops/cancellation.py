@@ -6,6 +6,7 @@ import json
 
 from execution.core._calls.batches import has_stopped_early
 from execution.core._principals import PERSON
+from execution.core._stop_here import STOPPING
 from execution.core.command import Command
 from execution.core.events import FactType
 from execution.policy.restrictions import ITSELF
@@ -16,7 +17,7 @@ from execution.text.invisible_chars import escape_invisible
 
 def describe_cancellation(conn: Connection, root: Command) -> str:
     """Return, for example, `by ben: wrong customer`, or "" unless the command was cancelled with a reason."""
-    if root.ending != "cancelled" and not has_stopped_early(root):
+    if root.ending not in ("cancelled", STOPPING) and not has_stopped_early(root):
         return ""
     for event in events_of_types(conn, root.command_id, (FactType.CANCEL_REQUESTED,)):
         request = json.loads(event.body)

@@ -149,11 +149,11 @@ def freeze_off(
 @freeze.command("ls")
 def freeze_list(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """List active freezes, holds, revocations and freeze windows."""
-    from execution.store._access import authority
+    from execution.policy.restrictions import restrictions_with_effect
     from server.agent_api.results import format_time
 
     async def run_freeze_list(at: Installation) -> None:
-        found = await at.store.read(authority.restrictions)
+        found = await at.store.read(restrictions_with_effect)
         data = [{"scope": r.scope, "reason": r.reason, "by": r.by, "since_ms": r.since_ms} for r in found]
         rows = [(r.scope, r.reason, r.by, format_time(r.since_ms)) for r in found]
         shown = (

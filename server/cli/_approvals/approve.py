@@ -379,7 +379,7 @@ def unapprove(
     """Withdraw an approval.
 
     This removes your approval. If you did not approve, it removes all approvals. If the approved change has already
-    started, it is kept and a review opens.
+    started, it is kept and a review opens. The remaining steps of your own intent wait for that review.
     """
 
     async def run_unapprove(at: Installation) -> None:
@@ -391,10 +391,22 @@ def unapprove(
         )
         if anew and await _is_started_plan(at, command):
             follows = "The plan has started, so each remaining call needs its own approval. Run `remit ls`"
+        if not anew and await _has_waiting_steps(at, command):
+            follows = (
+                "The change had already started, and its remaining steps now wait for a review. "
+                f"To end it and keep what is done, run `remit cancel {command} --keep-done`"
+            )
         data = {"command_id": command, "withdrawn": True, "asked_anew": anew}
         Output(as_json).show(data, text_line(f"Withdrew the approval of {command}. {with_home(follows, home)}."))
 
     with_installation(home, run_unapprove)
+
+
+async def _has_waiting_steps(at: Installation, command_id: str) -> bool:
+    from execution.core._stop_here import awaits_ruling_on_withdrawal
+    from server._history.lookup import saga_of
+
+    return awaits_ruling_on_withdrawal(await saga_of(at, command_id))
 
 
 async def _is_started_plan(at: Installation, command_id: str) -> bool:
@@ -488,26 +500,19 @@ def cancel(
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    keep_done: Annotated[
+        bool, typer.Option("--keep-done", help="Stop without a rollback, and without a prompt. What is done stays.")
+    ] = False,
 ) -> None:
     """Cancel and undo a command before its point of no return.
 
+    After that point, a command of your own intent can be stopped where it is, while it is paused or waits for a person.
     A change in batches stops after its current batch, and keeps the finished ones until you undo it.
     """
-    from execution.core._calls.batches import runs_in_batches
-    from server._history.lookup import saga_of
+    from server.cli._approvals.cancel import cancel_command
 
     async def run_cancel(at: Installation) -> None:
-        await sign_and_apply(acting_operator(at, operator, OperatorVerb.CANCEL), command, reason=reason)
-        saga = await saga_of(at, command)
-        effect = "Its completed steps will be rolled back."
-        if any(row.is_pending for row in saga.members):
-            effect = "Its completed steps will be rolled back once the system has finished the job that is running."
-        if runs_in_batches(saga) and saga.attempts:
-            effect = f"It stops after its current batch. `remit status {command}` then says how far it got."
-        Output(as_json).show(
-            {"command_id": command, "cancelled": True},
-            text_line(f"Cancelled {command}. {effect}"),
-        )
+        await cancel_command(at, command, operator=operator, reason=reason, keep_done=keep_done, as_json=as_json)
 
     with_installation(home, run_cancel, urgent=True)
 

@@ -12,7 +12,7 @@ import typer
 from rich.console import RenderableType
 
 from _remit.error_codes import ErrorCode
-from execution.core._calls.batches import SKIPPED_SOME
+from execution.core._calls.batches import SKIPPED_SOME, STOPPED_EARLY
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core.states import CommandKind
 from execution.text._phrases import for_people, step_label
@@ -434,6 +434,12 @@ async def _work_undo_advice(at: Installation, view: CommandView) -> str:
     return f"Some changes were not undone. Run `remit status {view.command_id}` to see which, and how to go on."
 
 
+def _partly_done_advice(view: CommandView) -> str:
+    if view.error_code == STOPPED_EARLY and not view.group:
+        return "If the job should be finished, have the agent propose only what was not done."
+    return f"Finish the job with another plan, or undo the calls that ran: `remit undo {view.command_id}`."
+
+
 def next_operator_step(view: CommandView, stops: Sequence[Restriction] = ()) -> str:
     """Return the operator's next step. `stops` lists the freezes that block the command, if known."""
     if view.reviews:
@@ -462,7 +468,7 @@ def next_operator_step(view: CommandView, stops: Sequence[Restriction] = ()) -> 
     if view.error_code == SKIPPED_SOME and view.revision_advice:
         return view.revision_advice
     if view.state == "PARTLY_DONE":
-        return f"Finish the job with another plan, or undo the calls that ran: `remit undo {view.command_id}`."
+        return _partly_done_advice(view)
     if view.waiting_for is None:
         return "No action needed."
     if view.waiting_for.advice:
@@ -519,6 +525,8 @@ def _format_schedule(view: CommandView) -> str | None:
 
 def _describe_visibility(view: CommandView) -> str | None:
     """Describe whether this version is live. Return None for a withdrawal."""
+    if not view.reports_live and view.answers.executed == "partly":
+        return "partly done"
     if not view.reports_live and view.verified is not None:
         return "verified" if view.verified else "accepted, not verified"
     if view.takes_down or not view.reports_live:

@@ -11,6 +11,7 @@ from rich.console import RenderableType
 from execution.admission.repeat import describe_proposer
 from execution.core._plans.step_runs import kind_label
 from execution.core._reviews.verdicts import has_unknown_outcome
+from execution.core._stop_here import can_stop_here
 from execution.text.timestamps import format_age
 from execution.views.causes import causes_of
 from execution.views.review_case import LastLookup, ReviewCase, StepAttempts
@@ -122,12 +123,14 @@ def render_review(
     known: list[RenderableType] = [text_line("\nFacts", "bold"), render_fields(facts)] if facts else []
     if arguments := [(name, _format_argument(value, whole=whole)) for name, value in case.arguments.items()]:
         known += [text_line("\nArguments", "bold"), render_fields(arguments)]
+    stop_advice = f"To end the whole command and keep what is done, run `remit cancel {root.command_id} --keep-done`."
     answers = [(each.verdict.value, f"{each.label}. {each.gist or each.would}") for each in answers_of(case)]
     return [
         text_line(f"{case.asks}\n", "bold"),
         *([_render_briefing(case, briefing)] if briefing else []),
         text_line(f"\n{question_of(case)}", "bold"),
         render_fields(answers),
+        *([text_line(f"\n{stop_advice}")] if can_stop_here(case.saga) else []),
         text_line("\nDetails", "bold"),
         render_fields(head),
         *(text_line(f"\n{message}", "yellow") for message in case.messages),

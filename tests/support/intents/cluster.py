@@ -21,7 +21,8 @@ class Cluster:
         self.keys = set()
         self.refused = set(refused)
         self.pending = set(pending)
-        self.after_write = {}
+        self.before_lookup = {}
+        """By label, what happens once, when that step is next looked up. It takes the command's ID."""
 
 
 def label(ctx):
@@ -34,12 +35,12 @@ async def write(ctx):
         raise remit.Rejected("refused")
     cluster.writes.append(label(ctx))
     cluster.keys.add(ctx.key)
-    if label(ctx) in cluster.after_write:
-        await cluster.after_write.pop(label(ctx))(ctx.command_id)
     return remit.Result(label(ctx))
 
 
 async def find(ctx):
+    if label(ctx) in ctx.client.before_lookup:
+        await ctx.client.before_lookup.pop(label(ctx))(ctx.command_id)
     if ctx.key not in ctx.client.keys:
         return None
     if label(ctx) in ctx.client.pending:

@@ -83,6 +83,12 @@ async def test_the_rolling_upgrade_takes_one_node_at_a_time(recipes):
     assert shop.writes == ["drain", "upgrade", "restore"] * 2
 
 
+async def test_the_rolling_upgrade_is_stopped_after_its_second_node(recipes):
+    shop = Shop()
+    await recipes["test_stop_after_the_second_node"](shop)
+    assert shop.writes == ["drain", "upgrade", "restore"] * 2
+
+
 async def test_the_declared_rolling_upgrade_takes_one_node_at_a_time(api):
     drains, _, restores = map(api.collection, ("/drains", "/upgrades", "/restores"))
     async with declared_harness(api, parse_declared_intent(ROLLOUT)) as harness:

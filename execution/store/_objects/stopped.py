@@ -1,0 +1,30 @@
+"""Queries about commands that a person has stopped after their pivot."""
+
+from __future__ import annotations
+
+from execution.core._saga_outcome import StepOutcome, command_outcome
+from execution.core._stop_here import was_stopped_here
+from execution.core.command import Command, SagaState
+from execution.core.states import State
+from execution.store._commands import registry
+from execution.store.connection import Connection
+
+
+def stopped_original(conn: Connection, root: Command) -> SagaState | None:
+    """Return the stopped command that this one repeats, also if repeats without effect came between them."""
+    earlier = registry.find(conn, root.repeat_of) if root.repeat_of else None
+    while earlier is not None and earlier.state is not State.SUCCESS:
+        earlier = registry.find(conn, earlier.repeat_of) if earlier.repeat_of else None
+    if earlier is None or earlier.error_code is None:
+        return None
+    saga = registry.load_saga(conn, earlier.command_id)
+    return saga if was_stopped_here(saga) else None
+
+
+def repeated_steps(conn: Connection, repeat: SagaState) -> tuple[str, ...]:
+    """Return the steps of a repeat that took effect in its stopped original, or may have."""
+    original = stopped_original(conn, repeat.root)
+    if original is None:
+        return ()
+    done = command_outcome(original).steps_that_are(StepOutcome.STANDING, StepOutcome.UNKNOWN)
+    return tuple(row.command_type for row in done if repeat.find_part(row.command_type))
