@@ -45,7 +45,7 @@ async def get_request_for_corrected_draft(home, agent, command_id, outdated_hash
     assert (await status_once(agent, command_id, has_moved_on))["state"] == "AWAITING_APPROVAL"
 
 
-@pytest.mark.parametrize("release", ["22eabc42", "2fd7ef6e"], indirect=True)
+@pytest.mark.parametrize("release", ["22eabc42", "2fd7ef6e", "b2d8f313"], indirect=True)
 async def test_released_articles_with_edited_drafts_finish_as_approved(release, tmp_path, wordpress):
     old = home_for(release, tmp_path, wordpress)
     token = old.token.read_text().strip()

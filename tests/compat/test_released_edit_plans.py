@@ -52,7 +52,7 @@ async def ended(agent, command_id):
     return await status_once(agent, command_id, lambda status: status["done"])
 
 
-@pytest.mark.parametrize("release", ["2fd7ef6e"], indirect=True)
+@pytest.mark.parametrize("release", ["2fd7ef6e", "b2d8f313"], indirect=True)
 async def test_released_plans_of_markdown_edits_finish(release, tmp_path, wordpress):
     old = home_for(release, tmp_path, wordpress)
     plans = await leave_plans(old, wordpress, ("approved", "waiting"))

@@ -1,4 +1,4 @@
-"""Plans, undos and a folder rule of 0.3.0, on the reference filesystem server with the profile of that release."""
+"""Plans, undos and a folder rule of a release, on the reference filesystem server with the profile of that release."""
 
 import asyncio
 import subprocess
@@ -75,7 +75,7 @@ def writes(relay):
     return (relay / "writes").read_text().split()
 
 
-@pytest.mark.parametrize("release", ["13fc39c"], indirect=True)
+@pytest.mark.parametrize("release", ["13fc39c", "b2d8f313"], indirect=True)
 async def test_released_plans_finish_and_are_undone_and_a_folder_rule_still_approves(release, tmp_path):
     notes = Notes(tmp_path / "notes")
     (notes.folder / "drafts").mkdir(parents=True)

@@ -64,7 +64,7 @@ async def propose_credit(server, home, amount):
         return command_id
 
 
-@pytest.mark.parametrize("release", ["3df89e54"], indirect=True)
+@pytest.mark.parametrize("release", ["3df89e54", "b2d8f313"], indirect=True)
 async def test_released_people_invitations_and_sign_on_links_keep_working(release, lite, tmp_path):
     lite.sql("CREATE TABLE account (id integer PRIMARY KEY, credit integer); INSERT INTO account VALUES (1, 0), (2, 0)")
     old = wrapped_home(release, tmp_path, "shop", "--database", lite.path)
@@ -114,7 +114,7 @@ async def test_released_people_invitations_and_sign_on_links_keep_working(releas
 
 @pytest.mark.parametrize(
     ("release", "oldest_with_its_schema"),
-    [("3df89e54", "0.3.0"), ("01bb27b3", "0.6.0"), ("5bc3106b", "0.7.0")],
+    [("3df89e54", "0.3.0"), ("01bb27b3", "0.6.0"), ("5bc3106b", "0.7.0"), ("b2d8f313", "0.12.0")],
     indirect=["release"],
 )
 def test_a_released_backup_replaces_a_released_home_without_its_removed_person(
