@@ -13,6 +13,7 @@ from typing import Final
 
 from _remit.collector import end_start_up
 from execution.settings import EngineSettings, TenantQuotas
+from execution.store._access import changes
 from execution.store.errors import StoreUnusable
 from execution.store.incarnation import (
     JournalIdentity,
@@ -27,7 +28,7 @@ from execution.views.status import StatusReader
 from server._connections.database_clock import journal_clock
 from server._connections.journal import mark_postgresql, open_journal
 from server._connections.wakeups import OccasionalSender
-from server.configuration import _access_edits, _restored_people
+from server.configuration import _access_edits, _removed_people, _restored_people
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.configuration.settings import Settings
 from server.configuration.windows import parse_windows
@@ -63,6 +64,10 @@ async def open_installation(config: Config, *, skip_invalid_intents: bool = Fals
     people of a restored home are confirmed.
     """
     async with _open_installation(config, _establish_identity, skip_invalid_intents) as at:
+        if _removed_people.remembered(config.home).change_count:
+            from server.jobs._removal_watch import require_confirmation_if_due
+
+            require_confirmation_if_due(at.config)
         if not skip_invalid_intents:
             _restored_people.check_confirmed(config.home)
         check = RestoreCheck(config, at.store, at.clock, at.ids)
@@ -99,6 +104,7 @@ async def _open_installation(
         clock = await cleanup.enter_async_context(journal_clock(store))
         ids = UlidGenerator(clock)
         identity = await identify(config, store, clock, ids)
+        config = await _without_removed_people(config, store)
         if config.uses_postgresql:
             from server.intents import sharing
 
@@ -119,6 +125,17 @@ async def _open_installation(
         cleanup.push_async_callback(sender.close)
         end_start_up()
         yield replace(at, wake=sender.publish)
+
+
+async def _without_removed_people(config: Config, store: Store) -> Config:
+    """Apply the removals that the journal records. A home whose access has never changed loads nothing for that."""
+    if not await store.hot(changes.count):
+        _removed_people.remember(config.home, _removed_people.RemovedPeople())
+        return config
+    from server.jobs._removal_watch import read_removals
+
+    await read_removals(config, store)
+    return replace(config, settings=_removed_people.without_removed(config.settings, config.home))
 
 
 async def _establish_identity(config: Config, store: Store, clock: SystemClock, ids: UlidGenerator) -> JournalIdentity:

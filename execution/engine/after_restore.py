@@ -18,8 +18,9 @@ from execution.core.next_action import reject_ruling, review_only_context
 from execution.core.states import TERMINAL, AttemptCause, CommandKind, EffectClass, Phase, State
 from execution.core.transitions import TRANSITIONS, Trigger
 from execution.core.unit_of_work import UnitOfWork
-from execution.policy.restrictions import COPIED_OR_RESTORED, freeze_everything
+from execution.policy.restrictions import COPIED_OR_RESTORED, ITSELF, freeze_everything
 from execution.ports import Clock, IdGenerator
+from execution.store._access import removed_credentials
 from execution.store._commands import registry
 from execution.store._commands.units import apply_unit
 from execution.store._drivers import history
@@ -49,8 +50,11 @@ def recover_from_restore(conn: Connection, ids: IdGenerator, now_ms: int) -> int
 
     Return the number of unfinished sagas, or None if another process has already recovered this PostgreSQL journal.
     """
-    if not history.stored_witness(conn).lost:
+    reason = history.stored_witness(conn).lost
+    if not reason:
         return None
+    if reason in history.RESTORES:  # the home that has to ask who has access may not be this one
+        removed_credentials.record_restore(conn, ids.new("act"), by=ITSELF, reason=reason, now_ms=now_ms)
     incarnation, count = ids.new("inc"), 0
     freeze_everything(conn, ids.new("act"), reason=COPIED_OR_RESTORED, now_ms=now_ms)
     after: registry.PageCursor | None = None

@@ -414,6 +414,9 @@ def log_issued_token(path: Path, claims: Claims, kid: str, by: str) -> None:
         "exp": claims.exp,
         "by": by,
     }
+    approvals = max((detail.constraints.approvals for detail in claims.details), default=0)
+    if approvals > 1:
+        line["approvals"] = approvals
     descriptor = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, PRIVATE_MODE)
     with os.fdopen(descriptor, "a", encoding="utf-8") as file:
         file.write("\n" * _ends_mid_line(path) + json.dumps(line) + "\n")

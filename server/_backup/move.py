@@ -7,16 +7,19 @@ from __future__ import annotations
 
 import json
 from dataclasses import dataclass, replace
+from functools import partial
 
 from execution.admin import move
 from execution.policy.restrictions import COPIED_OR_RESTORED, ITSELF, lost_events_act_id
 from execution.store import incarnation
-from execution.store._access import authority
+from execution.store._access import authority, changes
+from execution.store._access.removed_credentials import CONFIRM_RESTORE
 from execution.store._commands import acts
 from execution.store._drivers import history
 from execution.store.connection import Connection
 from server._access.signing import ActingOperator
 from server._repair.apply_act import apply_signed_act
+from server.configuration._removed_people import remembered
 from server.configuration._restored_people import accept_copy
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed
@@ -59,6 +62,8 @@ async def confirm_move(who: ActingOperator, reason: str) -> MoveConfirmation:
     for root_id in waiting:
         await move.resume_after_move(at.store, at.clock, root_id, incarnation=current, operator=operator)
     await at.store.transact(_accept_earlier_tokens)
+    if remembered(at.config.home).is_restore_unconfirmed:
+        await at.store.transact(partial(_confirm_people, at, operator))
     accept_copy(at.config.home)
     if await at.store.read(_is_frozen_only_by_move):
         await apply_signed_act(at, await replace(who, verb=OperatorVerb.FREEZE_OFF).signed(authority.FROZEN_ALL))
@@ -70,6 +75,19 @@ async def _check_checkpoints(at: Installation) -> None:
         exported = read_exported(export_file(at.config), load_public_key(at.config))
         if (await compare_checkpoints(at, exported)).findings:
             raise _history_lost_error("it does not match its signed checkpoints (see `remit verify`)")
+
+
+def _confirm_people(at: Installation, operator: str, conn: Connection) -> None:
+    """A journal that was only moved has lost no removal."""
+    change = changes.AccessChange(
+        change_id=at.ids.new("act"),
+        by=operator,
+        action=CONFIRM_RESTORE,
+        subject="people",
+        details="the journal was only moved",
+        at_ms=at.clock.now_ms(),
+    )
+    changes.record(conn, change)
 
 
 def _is_frozen_only_by_move(conn: Connection) -> bool:

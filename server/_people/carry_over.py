@@ -37,6 +37,7 @@ from server._permissions.operators import KEY_SUFFIX, KEYS_FOLDER, operators_wit
 from server._permissions.person_limits import bot_agent
 from server.configuration._access_edits import PASSKEY, configured_access, take_edits
 from server.configuration._client_secrets import SECRET_KEYS
+from server.configuration._removed_people import public_keys
 from server.configuration._restored_people import has_several_people, is_unconfirmed
 from server.configuration._sso import memberships
 from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError, load_settings_as_written
@@ -281,6 +282,7 @@ def _removals(settings: Settings, names: Collection[str], conn: Connection) -> l
             at_ms=0,
             aliases=settings.operator[name].aliases,
             decisions=tuple(each.decision_id for each in every if owners.of_decision(each) == name),
+            keys=public_keys(settings.operator[name]),
         )
         for name in sorted(names)
     ]

@@ -26,8 +26,11 @@ from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.store._access import invitations as stored
 from execution.text.timestamps import format_timestamp
 from server._people.operator_config import add_passkey, is_writable
+from server.configuration._inviters import SERVER
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
+from server.jobs._access_watch import record_waiting_edits
+from server.jobs._removal_watch import follow_removals
 from server.machine import new_secret
 
 FOLDER: Final = "invitations"
@@ -43,6 +46,7 @@ class Invitation(BaseModel, frozen=True):
     expires_at_ms: int
     valid_s: int = DEFAULT_VALID_S
     secret: str = Field(repr=False)
+    invited_by: str = ""
 
     @property
     def id(self) -> str:
@@ -61,7 +65,9 @@ class Invitation(BaseModel, frozen=True):
         return registered_passkey(registration, self.id, self.origin) if authentic else None
 
 
-async def invite(at: Installation, name: str, section: dict[str, Any] | None, valid_s: int) -> Invitation:
+async def invite(
+    at: Installation, name: str, section: dict[str, Any] | None, valid_s: int, *, invited_by: str = SERVER
+) -> Invitation:
     """Create an invitation, which replaces any earlier one for that name. Raises CommandFailed."""
     file, origin = _invitation_file(at, name), at.config.settings.console.origin()
     if origin is None:
@@ -80,6 +86,7 @@ async def invite(at: Installation, name: str, section: dict[str, Any] | None, va
         expires_at_ms=at.clock.now_ms() + valid_s * 1000,
         valid_s=valid_s,
         secret=new_secret(),
+        invited_by=invited_by,
     )
     file.parent.mkdir(mode=0o700, exist_ok=True)
     replace_file(file, invitation.model_dump_json().encode(), mode=PRIVATE_MODE)
@@ -107,8 +114,14 @@ def with_earlier_terms(earlier: Mapping[str, Any], given: Mapping[str, Any]) -> 
 async def confirm_invitation(at: Installation, name: str, code: str, *, by: str = "") -> Passkey:
     """Add the invited person's passkey to remit.toml if it has that code. Raises CommandFailed."""
     invitation, passkey = await check_code(at, name, code)
-    add_passkey(at.config.home, name, passkey, format_timestamp(at.clock.now_ms()), invitation.section, by=by)
+    section = invitation.section
+    if section is not None and invitation.invited_by:
+        section = {**section, "invited_by": invitation.invited_by}
+    add_passkey(at.config.home, name, passkey, format_timestamp(at.clock.now_ms()), section, by=by)
     await cancel_invitation(at, name)
+    # The record tells this passkey from those of a removed person of the same name, whatever the clocks say.
+    await record_waiting_edits(at)
+    await follow_removals(at.config, at.store)
     return passkey
 
 

@@ -24,6 +24,7 @@ from capabilities.keyfile import replace_file
 from execution.core._principals import PERSON
 from server._permissions.operators import named_operator, operator_with_key, operators_with_role
 from server.configuration._access_edits import config_lock, configured_access, save_edit
+from server.configuration._removed_people import without_removed
 from server.configuration.loader import (
     CONFIG_BYTES_MAX,
     CONFIG_NAME,
@@ -124,7 +125,8 @@ def remove_operator(home: Path, name: str, *, dry_run: bool = False, by: str = "
     fix = f"Add a replacement first. To block a device now, run `remit people remove {name} --passkey CODE`."
 
     def edit_document(document: Any, settings: Settings) -> None:
-        named_operator(settings, name)
+        if name not in document.get("operator", {}):  # `settings` lacks someone whose removal is on record
+            named_operator(settings, name)
         for role in (OperatorRole.ISSUE, OperatorRole.APPROVE):
             if operators_with_role(settings, role) == (name,):
                 raise CommandFailed("operator_needed", f"{name} is the only operator with the {role} role.", fix)
@@ -132,7 +134,7 @@ def remove_operator(home: Path, name: str, *, dry_run: bool = False, by: str = "
 
     try:
         if dry_run and is_writable(home):
-            _changed_config(home / CONFIG_NAME, edit_document)
+            _changed_config(home, edit_document)
         else:
             edit_config(home, edit_document, by=by)
     except ConfigError as error:
@@ -182,7 +184,7 @@ def edit_config(home: Path, change: Callable[[Any, Settings], None], *, by: str 
         status, settings = path.stat(), load_settings_as_written(home)
         config = Config(home=home, settings=settings, log_level="info", token_file=None)
         try:
-            replace_file(path, _changed_config(path, change), mode=stat.S_IMODE(status.st_mode))
+            replace_file(path, _changed_config(home, change), mode=stat.S_IMODE(status.st_mode))
         except KeyFileError:
             raise unwritable from None
         with suppress(PermissionError):  # workers may read the file as its owner or through its group
@@ -195,13 +197,14 @@ def edit_config(home: Path, change: Callable[[Any, Settings], None], *, by: str 
 def preview_edit(home: Path, change: Callable[[Any, Settings], None]) -> Settings:
     """Return the settings that `edit_config` would write. Raises CommandFailed or ConfigError."""
     path = home / CONFIG_NAME
-    return parse_settings(files.decode(_changed_config(path, change), path), path)
+    return parse_settings(files.decode(_changed_config(home, change), path), path)
 
 
-def _changed_config(path: Path, change: Callable[[Any, Settings], None]) -> bytes:
+def _changed_config(home: Path, change: Callable[[Any, Settings], None]) -> bytes:
+    path = (home / CONFIG_NAME).resolve()
     raw = files.read_bytes(path, bytes_max=CONFIG_BYTES_MAX)
     text, encoding = files.decode(raw, path), files.encoding_of(raw)
-    settings = parse_settings(text, path)
+    settings = without_removed(parse_settings(text, path), home)
     document, expected = tomlkit.parse(text), tomllib.loads(text)
     change(document, settings)
     change(expected, settings)

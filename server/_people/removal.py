@@ -31,6 +31,8 @@ from server._access.operation_errors import explain_refusals
 from server._people.invitations import cancel_invitation
 from server._people.operator_config import remove_operator
 from server._permissions.agent_owners import AgentOwners, agent_of
+from server.configuration._removed_people import public_keys
+from server.configuration.loader import load_settings_as_written
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
@@ -78,7 +80,7 @@ class Ended:
 
 async def remove_person(at: Installation, name: str, administrator: str = "") -> Ended:
     """Remove a person with everything that acts for them, or finish an earlier removal. Raises CommandFailed."""
-    ended = Ended(account=name in at.config.settings.operator)
+    ended = Ended(account=name in load_settings_as_written(at.config.home).operator)
     reason = f"{name} was removed"
     if ended.account:
         remove_operator(at.config.home, name, dry_run=True)
@@ -98,13 +100,15 @@ async def remove_person(at: Installation, name: str, administrator: str = "") ->
 async def remove_account(at: Installation, name: str, administrator: str = "") -> None:
     """Delete the person from remit.toml, after recording which agents were theirs. Raises CommandFailed."""
     remove_operator(at.config.home, name, dry_run=True)
+    person = load_settings_as_written(at.config.home).operator[name]
 
     def record(conn: Connection) -> None:
         removal = people.Removal(
             name=name,
             at_ms=at.clock.now_ms(),
-            aliases=at.config.settings.operator[name].aliases,
+            aliases=person.aliases,
             decisions=tuple(each.decision_id for each in decisions_of(at, name, conn)),
+            keys=public_keys(person),
         )
         people.record_removal(conn, at.ids.new("act"), removal, by=ITSELF, administrator=administrator)
 

@@ -11,6 +11,7 @@ from pydantic import BaseModel
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.policy.restrictions import ITSELF
 from execution.store._access import changes, people
+from execution.store._access.removed_credentials import CONFIRM_RESTORE, KEY_KEEP
 from execution.store._maintenance import ended_access
 from execution.store._maintenance.ended_access import EndedAccess
 from execution.store.connection import Connection
@@ -22,8 +23,10 @@ from server.configuration._access_edits import configured_access
 from server.configuration._restored_people import FILE_NAME
 from server.configuration.loader import load_settings_as_written
 from server.configuration.settings import Settings
+from server.exits import CommandFailed
 from server.installation import Installation
 from server.jobs._access_watch import record_changes
+from server.jobs._removal_watch import read_removals
 
 
 class PendingRestore(BaseModel, frozen=True):
@@ -81,9 +84,18 @@ async def confirm_people(at: Installation, by: str) -> None:
     await record_changes(at)
     names = ", ".join(sorted(at.config.settings.operator))
     await at.store.transact(
-        partial(record_access_change, at, by=by, action="people confirm-restore", subject="people", details=names)
+        partial(record_access_change, at, by=by, action=CONFIRM_RESTORE, subject="people", details=names)
     )
     (at.config.home / FILE_NAME).unlink(missing_ok=True)
+
+
+async def keep_key(at: Installation, name: str, by: str) -> None:
+    """Let the key file work that remit.toml has for a removed name. Raises CommandFailed."""
+    person = load_settings_as_written(at.config.home).operator.get(name)
+    if person is None or not person.key:
+        raise CommandFailed("unknown_operator", f'remit.toml has no key file for "{name}".', "Check the name.")
+    await at.store.transact(partial(record_access_change, at, by=by, action=KEY_KEEP, subject=name, details=person.key))
+    await read_removals(at.config, at.store)
 
 
 def sign_in_steps(settings: Settings) -> list[str]:

@@ -16,6 +16,7 @@ from server._access import tokens
 from server._access.limit_options import LimitOptions
 from server._people.operator_config import edit_config, preview_edit
 from server._permissions.operators import known_operators, named_operator, operators_with_role
+from server.configuration._inviters import provider_decides_approval
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorRole, OperatorVerb
 from server.configuration.settings import OperatorSection, Settings
@@ -109,7 +110,7 @@ def _check_only_ends_confirmation(
     settings: Settings, name: str, roles: Mapping[OperatorRole, bool], limits: Mapping[str, list[str]] | None
 ) -> None:
     """Refuse a change that the person's groups would override."""
-    is_trusted = settings.sso is not None and settings.sso.trust_approvers
+    is_trusted = provider_decides_approval(settings, settings.operator[name])
     if is_trusted or limits is not None or roles != {OperatorRole.APPROVE: False}:
         fix = f"Change their groups at the provider. Confirm an approver with `remit sso confirm {name} CODE`."
         raise CommandFailed("sso_decides", f"Single sign-on decides the access of {name}.", fix, ExitCode.USAGE)

@@ -24,6 +24,7 @@ from server._permissions.agent_owners import agent_of
 from server._permissions.operators import KEY_SUFFIX, KEYS_FOLDER, named_operator
 from server._sso.provider import load_refresh_token, save_refresh_token, sso_of
 from server._sso.unrecognized import find_unrecognized
+from server.configuration._inviters import provider_decides_approval
 from server.configuration._sso.memberships import Membership, changing_memberships, read_memberships
 from server.configuration._sso_sections import LinkSection
 from server.configuration.loader import Config
@@ -160,7 +161,7 @@ def add_device(home: Path, link: LinkSection, passkey: PasskeySection) -> None:
                 ErrorCode.USAGE, f"You have {PASSKEYS_MAX} passkeys.", "Ask an administrator to remove one."
             )
         grantable = {OperatorRole.USE}
-        if sso_of(settings).trust_approvers:
+        if provider_decides_approval(settings, person):
             grantable.add(OperatorRole.APPROVE)
         is_added = person.sso.follows_groups and grantable.issuperset(person.roles)
         if is_added:

@@ -52,7 +52,8 @@ def configured_access(settings: Settings) -> Access:
         access[f"[webhook.{name}]"] = _settings_of(webhook, secret_files)
     for name, person in settings.operator.items():
         passkeys = {PASSKEY + each.passkey().code: json.dumps(each.origin) for each in person.passkeys}
-        access[name] = {**_settings_of(person, {"passkeys"}), "roles": json.dumps(sorted(person.roles)), **passkeys}
+        rights = _settings_of(person, {"passkeys", "invited_by"})
+        access[name] = {**rights, "roles": json.dumps(sorted(person.roles)), **passkeys}
     return access
 
 

@@ -27,7 +27,7 @@ from adapters.transport.network import NetworkSettings, Proxy, tls_context
 from capabilities.errors import KeyFileError
 from capabilities.file_cache import cache_until_changed
 from capabilities.keyfile import read_private_file, read_secret
-from server.configuration import _isolation, _known_homes
+from server.configuration import _isolation, _known_homes, _removed_people
 from server.configuration.connectors import with_connectors
 from server.configuration.listeners import ConfigSection
 from server.configuration.private_files import describe_key_file_error
@@ -346,6 +346,7 @@ def load_config(
         fix = f"Use its console, or put `sudo {moved.admin}` in place of `remit` and leave out --home."
         raise ConfigError(str(home), f"this home was moved to the account {moved.account}", fix)
     settings, ignored_timings = _load_settings(home / CONFIG_NAME)
+    settings = _removed_people.without_removed(settings, home)
     if any(person.sso for person in settings.operator.values()):
         from server.configuration._sso.access import with_current_access
 

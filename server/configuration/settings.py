@@ -247,6 +247,8 @@ class OperatorSection(ConfigSection):
     """Decisions that someone else signed for this person's agents, and that this person confirmed in the console."""
     sso: LinkSection | None = None
     """The person's account at the single sign-on provider."""
+    invited_by: str = ""
+    """Who invited the person. Where changes need two approvers, that administrator cannot widen their access."""
 
     @property
     def limits(self) -> AccessLimits:

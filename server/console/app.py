@@ -63,6 +63,7 @@ from server.console.rendering import OperatorRequest, render_page, serve_static
 from server.console.sessions import SessionStore
 from server.exits import CommandFailed
 from server.installation import Installation
+from server.jobs._removal_watch import follow_removals
 from server.machine import SystemClock, new_secret
 from server.rate_limit import RateLimiter
 from server.transport.forms import BadForm, read_form
@@ -274,7 +275,7 @@ class SessionGuard:
         """Wrap a page so that it requires a session."""
 
         async def guarded_endpoint(request: Request) -> Response:
-            visit = self._authenticated_request(request, active=PASSIVE not in request.query_params)
+            visit = await self._authenticated_request(request, active=PASSIVE not in request.query_params)
             if visit is None:
                 return _redirect_to_login(request)
             if not request.url.path.startswith(_WITHOUT_COUNT) and show not in (inbox_page, pages.overview_page):
@@ -292,7 +293,7 @@ class SessionGuard:
 
         async def guarded_endpoint(request: Request) -> Response:
             _require_same_origin(self._at, request)
-            visit = self._authenticated_request(request, active=True)
+            visit = await self._authenticated_request(request, active=True)
             if visit is None:
                 return json_response(401, {"go": "/login"})
             form = await _read_form(request, signed=deed is not signing.prepare_action)
@@ -320,7 +321,7 @@ class SessionGuard:
 
         async def guarded_endpoint(request: Request) -> Response:
             _require_same_origin(self._at, request)
-            visit = self._authenticated_request(request, active=True)
+            visit = await self._authenticated_request(request, active=True)
             if visit is None:
                 return json_response(401, {"go": "/login"})
             if not hmac.compare_digest(request.headers.get("x-csrf", "").encode(), visit.session.csrf.encode()):
@@ -335,6 +336,7 @@ class SessionGuard:
 
     async def login(self, request: Request) -> Response:
         """Show the login form, or log in the operator whose key or passkey signed the challenge."""
+        await self._follow_removals(request)
         settings = self._reloaded_installation().config.settings
         if request.method != "POST":
             to = _safe_local_path(request.query_params.get("to", "/"))
@@ -401,6 +403,7 @@ class SessionGuard:
 
     async def sign_on(self, request: Request) -> Response:
         """Handle a step of single sign-on. None needs a session."""
+        await self._follow_removals(request)
         if self._reloaded_installation().config.settings.sso is None:
             return RedirectResponse("/login", 303)
         if request.method != "POST":
@@ -422,6 +425,7 @@ class SessionGuard:
         """Keep the pad of a login link that an operator has signed."""
         form = await _read_form(request)
         pad = form.get("pad", "")
+        await self._follow_removals(request)
         if signer_of(self._reloaded_installation().config.settings, link_id(pad), form.get("signature", "")) is None:
             return _error_response(403, *_NO_OPERATOR)
         self._pads.add(pad)
@@ -449,10 +453,17 @@ class SessionGuard:
 
     async def session(self, request: Request) -> Response:
         """Report the session's remaining time without extending it."""
-        visit = self._authenticated_request(request, active=False)
+        visit = await self._authenticated_request(request, active=False)
         return json_response(200, {"left_s": 0 if visit is None else visit.left_s})
 
-    def _authenticated_request(self, request: Request, *, active: bool) -> OperatorRequest | None:
+    async def _follow_removals(self, request: Request) -> None:
+        """Learn of removals that this host's remit.toml lacks. On PostgreSQL, a page relies on `RestoreCheck`."""
+        if request.method == "POST" or not self._at.config.uses_postgresql:
+            await follow_removals(self._at.config, self._at.store)
+
+    async def _authenticated_request(self, request: Request, *, active: bool) -> OperatorRequest | None:
+        if _cookie_name(request) in request.cookies:
+            await self._follow_removals(request)
         at = self._reloaded_installation()
         session = self._sessions.find(request.cookies.get(_cookie_name(request), ""), at.config.settings, active=active)
         if session is None:

@@ -12,6 +12,7 @@ from typing import Final
 from capabilities.file_cache import file_stamp
 from execution.core._principals import PERSON
 from execution.store._access import changes, people
+from execution.store._access.removed_credentials import PASSKEY_ADD, PASSKEY_REMOVE
 from execution.store._approvals import loosening_log
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
@@ -19,12 +20,10 @@ from server.configuration import _access_edits as edits
 from server.configuration._access_edits import PASSKEY, TEAM, Access, AccessEdit, is_person
 from server.configuration.loader import CONFIG_NAME, ConfigError, load_settings_as_written
 from server.installation import Installation
+from server.jobs._removal_watch import BY_HAND, follow_removals
 
 NOTICE_KIND: Final = "access"
-BY_HAND: Final = CONFIG_NAME
-"""The author of a change that no command made."""
 _PEOPLE_ADD: Final = "people add"
-_PASSKEY_ADD: Final = "passkey add"
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +44,7 @@ class AccessWatch:
         stamp = file_stamp(self._at.config.home / CONFIG_NAME)
         if stamp != self._seen:
             await record_changes(self._at)
+            await follow_removals(self._at.config, self._at.store)  # an older file may have come back
             self._seen = stamp
 
 
@@ -125,7 +125,7 @@ def _differences(subject: str, before: Mapping[str, str], after: Mapping[str, st
         yield _Difference("people set" if is_person(subject) else "settings change", "; ".join(details))
     for name in names:
         if name.startswith(PASSKEY):
-            yield _Difference(_PASSKEY_ADD if name in after else "passkey remove", name)
+            yield _Difference(PASSKEY_ADD if name in after else PASSKEY_REMOVE, name)
 
 
 def _in_words(setting: str | None) -> str:
@@ -167,8 +167,8 @@ def _is_narrower(name: str, before: str | None, after: str | None) -> bool:
 
 def _notice(edit: AccessEdit, subject: str, found: list[_Difference], now_ms: int) -> loosening_log.Loosening:
     author = f"An edit of {CONFIG_NAME}" if edit.by == BY_HAND else edit.by.removeprefix(PERSON)
-    added = [each.details for each in found if each.action == _PASSKEY_ADD]
-    details = "; ".join(each.details for each in found if each.action != "passkey remove")
+    added = [each.details for each in found if each.action == PASSKEY_ADD]
+    details = "; ".join(each.details for each in found if each.action != PASSKEY_REMOVE)
     if found[0].action == _PEOPLE_ADD:
         text, undo = f"{author} added {subject} ({details}).", f"run `remit people remove {subject}`"
     elif details == "; ".join(added):

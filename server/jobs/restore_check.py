@@ -2,7 +2,8 @@
 
 No write relies on this check to notice a new server, because every write transaction compares the server itself. The
 check answers roll calls, starts the recovery, keeps the home's record and the list of synchronous standbys at most a
-second old, and applies erasures. It therefore runs every second, and finds out in one read whether there is work.
+second old, and applies erasures and the removals of people. It therefore runs every second, and finds out in one read
+whether there is work.
 """
 
 from __future__ import annotations
@@ -11,12 +12,13 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
 from execution.ports import Clock, IdGenerator
 from execution.store import incarnation
+from execution.store._access import changes
 from execution.store._batches.jobs import PrefetchingWork
 from execution.store._commands import artifacts
 from execution.store._drivers import history
@@ -25,6 +27,7 @@ from execution.store._sql.statements import fetch_each
 from execution.store.connection import Connection
 from execution.store.errors import StoreError, StoreUnavailable
 from execution.store.writer import Store
+from server.configuration._removed_people import remembered
 from server.configuration.loader import Config
 from server.jobs.supervisor import restart_on_failure
 
@@ -42,10 +45,15 @@ class RestoreCheck:
     clock: Clock
     ids: IdGenerator
     erasures: tuple[int, int] | None = None
+    _has_new_access_changes: bool = field(default=False, init=False)
 
     async def run(self) -> None:
         """Check once, and recover the journal if it may have lost commits. Raises StoreError."""
         due = await self._due_upkeep()
+        if self._has_new_access_changes:
+            from server.jobs._removal_watch import read_removals
+
+            await read_removals(self.config, self.store)
         if due is history.DueUpkeep.NOTHING:
             return
         if due is history.DueUpkeep.CHECK_IN:
@@ -60,12 +68,14 @@ class RestoreCheck:
 
         def read_journal(conn: Connection) -> history.DueUpkeep:
             due = history.due_upkeep(conn, guard)
+            self._has_new_access_changes = changes.count(conn) != remembered(self.config.home).change_count
             if (guard.generation, erased.shared_count(conn)) != self.erasures:
                 return history.DueUpkeep.CHECK_IN
             return due
 
         def prefetch(conn: Connection) -> None:
             fetch_each(conn, history.upkeep_queries(guard))
+            changes.count(conn)
             erased.shared_count(conn)
 
         return await self.store.hot(PrefetchingWork(read_journal, prefetch))

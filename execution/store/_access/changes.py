@@ -8,12 +8,16 @@ from typing import Final
 
 from sqlalchemy import Connection, delete, func, insert, select
 
-from execution.store.schema import ACCESS_CHANGES, KNOWN_ACCESS
+from execution.store._sql.statements import CompiledQuery
+from execution.store.schema import ACCESS_CHANGES, KNOWN_ACCESS, REMOVED_PEOPLE
 
 LOCKS: Final = ("access changes",)
 """Needed to compare and replace the known access."""
 Access = dict[str, dict[str, str]]
 """The value of each setting, by subject."""
+_CHANGE_COUNT: Final = select(func.count()).select_from(ACCESS_CHANGES).scalar_subquery()
+_REMOVAL_COUNT: Final = select(func.count()).select_from(REMOVED_PEOPLE).scalar_subquery()
+_COUNT: Final = CompiledQuery(select(_CHANGE_COUNT + _REMOVAL_COUNT))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,6 +40,12 @@ class AccessChange:
 def record(conn: Connection, change: AccessChange) -> None:
     """Add a change to the audit trail."""
     conn.execute(insert(ACCESS_CHANGES).values(asdict(change)))
+
+
+def count(conn: Connection) -> int:
+    """Return a number that rises with every change, and with a removal from before the audit trail. 0 means none."""
+    row = _COUNT.first(conn)
+    return 0 if row is None else int(row[0])
 
 
 def is_recorded(conn: Connection, change_id: str) -> bool:

@@ -20,21 +20,28 @@ REMOVE: Final = "people remove"
 _SUBJECT: Final = "people"
 _ALIAS: Final = "alias"
 _DECISION: Final = "decision"
+_KEY: Final = "key"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Removal:
-    """Says which agents and decisions were a person's, once the configuration no longer does. It grants nothing."""
+    """Says which agents and decisions were a person's, once the configuration no longer does. It grants nothing.
+
+    `keys` are the public keys of their key file and passkeys. Releases up to 0.12.0 recorded none.
+    """
 
     name: str
     at_ms: int
     aliases: tuple[str, ...]
     decisions: tuple[str, ...]
+    keys: tuple[str, ...] = ()
 
 
 def record_removal(conn: Connection, act_id: str, removal: Removal, *, by: str, administrator: str = "") -> None:
     """Store a removal and add it to the audit trail, with the administrator who made it if that is known."""
     details = {"name": removal.name, "aliases": list(removal.aliases), "decisions": list(removal.decisions)}
+    if removal.keys:
+        details["keys"] = list(removal.keys)
     if administrator:
         details["administrator"] = administrator
     what = canonical(details)
@@ -46,7 +53,7 @@ def record_removal(conn: Connection, act_id: str, removal: Removal, *, by: str, 
         changes.AccessChange(change_id=act_id, by=author, action=REMOVE, subject=removal.name, at_ms=removal.at_ms),
     )
     conn.execute(insert(schema.REMOVED_PEOPLE).values(removal_id=act_id, name=removal.name, at_ms=removal.at_ms))
-    for kind, values in ((_ALIAS, removal.aliases), (_DECISION, removal.decisions)):
+    for kind, values in ((_ALIAS, removal.aliases), (_DECISION, removal.decisions), (_KEY, removal.keys)):
         for value in set(values):
             conn.execute(insert(schema.REMOVED_IDENTITIES).values(removal_id=act_id, kind=kind, value=value))
 
@@ -65,6 +72,7 @@ def removals(conn: Connection) -> list[Removal]:
             at_ms=row.at_ms,
             aliases=tuple(sorted(identities[row.removal_id, _ALIAS])),
             decisions=tuple(sorted(identities[row.removal_id, _DECISION])),
+            keys=tuple(sorted(identities[row.removal_id, _KEY])),
         )
         for row in removed
     ]

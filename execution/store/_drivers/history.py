@@ -48,6 +48,11 @@ ACTIVE_MS: Final = 60_000
 ANCHOR: Final = "origin"
 """A row of `host_marks` that is never updated. Its transaction ID survives VACUUM FULL, but not being loaded again."""
 MISSING_COMMITS: Final = "it lacks commits that a host has recorded"
+_LOADED: Final = "it was loaded from a dump, copied or upgraded"
+_RECOVERED: Final = "the server was recovered from a backup instead of being promoted as a streaming standby"
+_BASE_BACKUP: Final = "a base backup was restored"
+RESTORES: Final = (_LOADED, _RECOVERED, _BASE_BACKUP)
+"""The reasons for a recovery that no failover can have."""
 H: Final = schema.HOST_MARKS.c
 
 _STARTED: Final = "(extract(epoch FROM pg_postmaster_start_time()) * 1000)::bigint"
@@ -205,14 +210,14 @@ def _loss_reason(conn: Connection, known: ServerWitness, server: ServerWitness, 
     if known.lost:
         return known.lost
     if not _is_same_origin(known.origin, server.origin):
-        return "it was loaded from a dump, copied or upgraded"
+        return _LOADED
     if _was_standby_promoted(conn, known, server):
         if known.synchronous == SynchronousStandbys.NONE:
             return "a standby was promoted without synchronous replication, or a base backup was restored"
         if probes.probe_value(conn, probes.WAS_STANDBY, server.started_ms) is False:
-            return "the server was recovered from a backup instead of being promoted as a streaming standby"
+            return _RECOVERED
     elif known.started_ms != server.started_ms and _backup_label_s(conn, server) > known.backup_s >= 0:
-        return "a base backup was restored"
+        return _BASE_BACKUP
     return MISSING_COMMITS if record.generation >= known.generation and is_behind(conn, record) else ""
 
 

@@ -74,7 +74,11 @@ def apply(conn: Connection, ended: EndedAccess) -> None:
     for act in ended.without(read(conn)).removals.values():
         what = json.loads(act.what)
         removal = people.Removal(
-            name=what["name"], at_ms=act.at_ms, aliases=tuple(what["aliases"]), decisions=tuple(what["decisions"])
+            name=what["name"],
+            at_ms=act.at_ms,
+            aliases=tuple(what["aliases"]),
+            decisions=tuple(what["decisions"]),
+            keys=tuple(what.get("keys", ())),
         )
         people.record_removal(conn, act.act_id, removal, by=act.by, administrator=what.get("administrator", ""))
     for change in ended.without(read(conn)).trail.values():

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
@@ -29,6 +29,10 @@ def confirm_restore(
     operator: AdministratorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    keep_key: Annotated[
+        list[str] | None,
+        typer.Option(metavar="NAME", help="Let this name's key file work although the name was removed. Repeatable."),
+    ] = None,
 ) -> None:
     """Check who has access after a restore.
 
@@ -40,6 +44,11 @@ def confirm_restore(
 
     async def run_confirm_restore(at: Installation) -> None:
         output, author = Output(as_json), shell_author(at.config, operator)
+        at = await _decide_on_keys(at, keep_key or [], author, may_ask=not (yes or as_json))
+        if keep_key and not is_unconfirmed(at.config.home):
+            said = f"The key file of {', '.join(keep_key)} works again."
+            output.show({"confirmed": False, "kept_keys": keep_key}, text_line(said))
+            return
         if not is_unconfirmed(at.config.home):
             output.show({"confirmed": False}, text_line("No restore is waiting for confirmation."))
             return
@@ -55,6 +64,26 @@ def confirm_restore(
         output.show({"confirmed": True, "people": people}, *map(text_line, done))
 
     with_installation(home, run_confirm_restore, urgent=True)
+
+
+async def _decide_on_keys(at: Installation, kept: list[str], author: str, *, may_ask: bool) -> Installation:
+    """Settle the key files of removed names, and return the installation with those that were kept.
+
+    `--yes` keeps none, because a script cannot know whether a key is the removed person's.
+    """
+    from server._people import restored_access
+    from server.configuration.loader import load_config
+    from server.jobs._removal_watch import doubtful_keys
+
+    for name in kept:
+        await restored_access.keep_key(at, name, author)
+    for name in doubtful_keys(at.config):
+        problem = f"{name} was removed, but remit.toml has a key file for that name."
+        if not may_ask or not confirm(f"{problem} Was it added again on purpose?", default=False):
+            fix = f"Run `remit people remove {name}`. If it was added again on purpose, pass --keep-key {name}."
+            raise CommandFailed("people_unconfirmed", problem, fix)
+        await restored_access.keep_key(at, name, author)
+    return replace(at, config=load_config(at.config.home))
 
 
 async def _people_with_passkeys(at: Installation) -> list[dict[str, Any]]:

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from capabilities._access_limits import ANY_TABLE, AccessLimits
 from server.configuration._end_dates import NO_ACCESS
+from server.configuration._inviters import provider_decides_approval
 from server.configuration._limit_keys import keys_of
 from server.configuration._sso.memberships import Memberships, Standing, read_memberships, standing_of
 from server.configuration._sso_sections import ALL_SYSTEMS, GroupSection, SsoSection
@@ -103,7 +104,7 @@ def _with_groups(settings: Settings, person: OperatorSection, groups: Collection
         return person.model_copy(update=NO_ACCESS)
     granted = granted_by(settings.sso, groups)
     roles = set() if has_unconfirmed_passkey(person) else set(person.roles) - {OperatorRole.USE}
-    if settings.sso.trust_approvers:
+    if provider_decides_approval(settings, person):
         roles.add(OperatorRole.APPROVE)
         person = person.model_copy(update={"systems": None, "intents": None, "sites": None})
     mapped = [section for name, section in settings.sso.group.items() if name in groups]

@@ -32,6 +32,7 @@ class PreparedChange:
         gains: What it allows in addition.
         notes: What else to know before signing.
         acts: Further acts that the same touch of the passkey signs.
+        check: Raises CommandFailed if this administrator may not make it. It runs before and after the signature.
         apply: Makes the change, given the current installation and those acts with their signatures.
     """
 
@@ -41,6 +42,7 @@ class PreparedChange:
     gains: Sequence[str] = ()
     notes: Sequence[str] = ()
     acts: Sequence[OperatorAct] = ()
+    check: Callable[[Installation], Awaitable[None]] | None = None
 
 
 def management_obstacle(visit: OperatorRequest) -> CommandFailed | None:

@@ -94,6 +94,8 @@ class PeopleDrafts:
             raise in_form_words(error) from None
         except ConfigError as error:
             raise _invalid_configuration(error) from None
+        if change.check is not None:
+            await change.check(visit.at)
         details = f"{change.title}. {change.effect}"
         verb = OperatorVerb.PEOPLE_CHANGE
         act = await unsigned_act(visit.at, visit.operator, verb, name, details=details, widens=list(change.gains))
@@ -148,6 +150,8 @@ class PeopleDrafts:
                 raise CommandFailed("passkey_required", "Nothing was changed: only a passkey can sign this.")
             verify_act(at, act)
         _require_unchanged(at, signed[0].subject, draft.version)
+        if draft.change.check is not None:  # two approvers may have been required meanwhile
+            await draft.change.check(at)
         del self._drafts[_key(visit)]
         async with recording_act(at, signed[0]):
             return await draft.change.apply(at, signed[1:])

@@ -19,6 +19,7 @@ from server._people.invitation_terms import InvitationTerms, check_new_name
 from server._people.operator_config import remove_operator
 from server._people.removal import agents_signed_for_others, remove_person
 from server._people.role_changes import change_access, limit_keys, sign_out_excess_agents
+from server._people.second_administrator import check_confirmation, check_widening, needs_second_administrator
 from server._people.table_check import check_tables
 from server._people.wording import describe_access
 from server.configuration._system_limits import systems_key
@@ -62,21 +63,28 @@ async def invite(visit: OperatorRequest, name: str, form: Mapping[str, str]) -> 
     notes = await check_tables(visit.at, section.get("tables", ()), through_worker_for=PERSON + visit.operator)
     if invitations.earlier_terms(visit.at, name):
         notes.append(f"The earlier invitation for {name} will stop working.")
+    who_confirms = "you confirm"
+    next_step = "They will send you a code, which you enter on the People page."
+    if await needs_second_administrator(visit.at, section["roles"]):
+        who_confirms = "another administrator confirms"
+        next_step = "They must send their code to another administrator, because some changes need two approvers."
 
     async def apply(at: Installation, _: Sequence[OperatorAct]) -> Outcome:
-        invitation = await invitations.invite(at, name, section, invitations.DEFAULT_VALID_S)
+        invitation = await invitations.invite(at, name, section, invitations.DEFAULT_VALID_S, invited_by=visit.operator)
         secrets = {"Link to open in a browser": invitation.url}
         if OperatorRole.USE in fields.roles:
             secrets["Or a command that also connects their agent"] = f'remit join "{invitation.url}" --for claude-code'
         message = phrase(
-            "Send {name} this invitation. It works once, until {end}. "
-            "They will send you a code, which you enter on the People page.",
+            "Send {name} this invitation. It works once, until {end}. {next_step}",
             name=name,
+            next_step=next_step,
             end=timestamp(invitation.expires_at_ms),
         )
         return Outcome(message, secrets)
 
-    effect = phrase("Once you confirm their code, {name} can {abilities}.", name=name, abilities=_abilities(section))
+    effect = phrase(
+        "Once {who} their code, {name} can {abilities}.", who=who_confirms, name=name, abilities=_abilities(section)
+    )
     return PreparedChange(title=f"Invite {name}", effect=effect, gains=[_newcomer(section)], notes=notes, apply=apply)
 
 
@@ -101,6 +109,7 @@ async def confirm(visit: OperatorRequest, name: str, form: Mapping[str, str]) ->
         ),
         gains=[_newcomer(section)],
         notes=[f"Make sure that this code came from {name}."],
+        check=partial(check_confirmation, visit.operator, invitation),
         apply=apply,
     )
 
@@ -138,8 +147,7 @@ async def limit(visit: OperatorRequest, name: str, form: Mapping[str, str]) -> P
         raise CommandFailed(ErrorCode.USAGE, "Nothing differs from their current access.")
     after = change_access(visit.at.config.home, name, roles, systems, keys, dry_run=True).model_dump(mode="json")
     gains = person_gains(before.model_dump(mode="json"), after, _describe_role)
-    if gains:
-        _refuse_own_gain(visit, name)
+    check = partial(check_widening, visit.operator, name, after["roles"]) if gains else None
     notes = await check_tables(visit.at, keys.get("tables") or (), through_worker_for=PERSON + visit.operator)
     if gains and keys and OperatorRole.USE in before.roles:
         notes.append("Their agents get wider limits with their next token, within 15 minutes.")
@@ -153,6 +161,7 @@ async def limit(visit: OperatorRequest, name: str, form: Mapping[str, str]) -> P
         effect=phrase("{name} will be able to {abilities}.", name=name, abilities=_abilities(after)),
         gains=gains,
         notes=notes,
+        check=check,
         apply=partial(_apply_access, PERSON + visit.operator, name, roles, systems, keys),
     )
 
@@ -192,8 +201,6 @@ async def remove(visit: OperatorRequest, name: str, _: Mapping[str, str]) -> Pre
 async def set_emergency(visit: OperatorRequest, name: str, _: Mapping[str, str], *, allowed: bool) -> PreparedChange:
     """Give or take emergency access."""
     written_section(visit.at, name)
-    if allowed:
-        _refuse_own_gain(visit, name)
     effect = f"{name} {'can' if allowed else 'cannot'} approve their own changes in an emergency."
 
     async def apply(at: Installation, _: Sequence[OperatorAct]) -> Outcome:
@@ -201,7 +208,9 @@ async def set_emergency(visit: OperatorRequest, name: str, _: Mapping[str, str],
         return Outcome(effect)
 
     gains = ["changes that no colleague has approved"] if allowed else []
-    return PreparedChange(title=f"Change the emergency access of {name}", effect=effect, gains=gains, apply=apply)
+    check = partial(check_widening, visit.operator, name, ()) if allowed else None
+    title = f"Change the emergency access of {name}"
+    return PreparedChange(title=title, effect=effect, gains=gains, check=check, apply=apply)
 
 
 async def _apply_access(
@@ -223,13 +232,6 @@ async def _apply_access(
     if systems is not None and OperatorRole.USE in section.roles:
         sentences.append("To use a new system, they must connect their agents again.")
     return Outcome(join_phrases(sentences))
-
-
-def _refuse_own_gain(visit: OperatorRequest, name: str) -> None:
-    if name == visit.operator:
-        raise CommandFailed(
-            ErrorCode.ROLE_MISSING, "You cannot widen your own access here.", "Ask another administrator."
-        )
 
 
 async def _signed_access_notes(at: Installation, name: str) -> list[str]:

@@ -11,49 +11,15 @@ from capabilities.base64url import decode
 from server._access import tokens
 from server.app import open_installation
 from server.configuration.loader import load_config, load_settings_as_written
-from server.console.app import console_app
 from tests.server.console.passkeys import Device
 from tests.server.console.visitor import text
 from tests.server.people.conftest import URL, rename
+from tests.support.access.administrators import APPROVER, USER, administrator, messages_of
 from tests.testbeds.bots import GRANT, token_endpoint
 from tests.testbeds.outcome_receiver import outcome_receiver
 
-APPROVER = {"role.approve": "on", "system.shop": "on", "writes": "all"}
-USER = {"role.use": "on", "all_systems": "on", "writes": "all"}
 AUDITED = """CREATE TABLE audit (id INTEGER PRIMARY KEY, what TEXT);
 CREATE TRIGGER audited AFTER UPDATE ON customer BEGIN INSERT INTO audit (what) VALUES (NEW.name); END"""
-
-
-class Administrator(Device):
-    async def send(self, path, fields):
-        csrf = re.search(r'name="csrf" value="(.*?)"', (await self.get("/people/invite")).text)[1]
-        return (await self.post(path, {"csrf": csrf, **fields})).json()
-
-    async def prepares(self, verb, name, fields=()):
-        """Return the page to sign, or the refusal."""
-        result = await self.send("/people", {"verb": verb, "subject": name, **dict(fields)})
-        return await self.get(result["go"]) if "go" in result else result
-
-    async def signs(self, page, signature=None):
-        messages = messages_of(page)
-        signature = signature or self.sign(*map(decode, messages))
-        return await self.send(page.url.path, {f"signature.{index}": signature for index in range(len(messages))})
-
-    async def changes(self, verb, name, fields=()):
-        """Return the texts of the page to sign and of the one after it."""
-        page = await self.prepares(verb, name, fields)
-        assert not isinstance(page, dict), page
-        result = await self.signs(page)
-        assert "go" in result, result
-        return text(page), text(await self.get(result["go"]))
-
-    async def invites(self, name):
-        _, after = await self.changes("invite", name, APPROVER)
-        return re.search(r"https://\S+/join#\S+", after)[0]
-
-
-def messages_of(page):
-    return re.findall(r'data-message="(.*?)"', page.text)
 
 
 def people(team):
@@ -68,11 +34,7 @@ def in_days(days):
 async def admin(team, monkeypatch):
     # The team's worker sends no heartbeats.
     monkeypatch.setattr("server._previews.dry_runs.is_worker_running", lambda *_, **__: True)
-    device = Administrator(console_app(team.at), address=URL)
-    await device.joins((await team.run("people", "invite", "olivia", "--add-device")).document["url"])
-    await team.run("people", "confirm", "olivia", device.code)
-    assert (await device.logs_in()).status_code == 200
-    return device
+    return await administrator(team, "olivia")
 
 
 async def test_an_invited_person_approves_until_they_are_ended_or_removed(team, admin):

@@ -9,6 +9,7 @@ from server.doctor.support_bundle import secret_redactor
 from tests.server.console.visitor import text
 from tests.server.people.conftest import rename
 from tests.server.sso.conftest import GROUPS, refusal, setup_command
+from tests.support.access.administrators import USER, administrator
 from tests.testbeds.third_party.identity_provider import CLIENT_SECRET
 
 pytestmark = [pytest.mark.services, pytest.mark.xdist_group("sso-sign-in")]
@@ -204,3 +205,20 @@ async def test_bad_setups_change_nothing_and_no_secret_leaves_its_file(server, t
     words = [*setup_command(server.provider, tmp_path), *GROUPS]
     words[2] += "/"
     assert (await server.run(*words)).document["issuer"] == server.provider.issuer
+
+
+@pytest.mark.parametrize("needs_two", [False, True])
+async def test_a_trusted_provider_makes_no_second_approver_of_a_name_from_the_console(server, needs_two):
+    await server.run("sso", "setup", "--trust-approvers")
+    if needs_two:
+        await server.run("people", "two-approvers", "shop", "--deleted-rows", "0")
+    olivia = await administrator(server.team, "olivia")
+    eve = server.person("olivia-at-work", "staff", "dba")
+    await eve.joins(await olivia.invites("eve", USER))
+    await olivia.changes("confirm", "eve", {"code": eve.code})
+    assert await eve.logs_in_with_passkey() is None
+    await eve.signs_in((await eve.submit(await eve.get("/passkeys"), "/passkeys/link")).json()["go"])
+    assert server.section("eve").sso is not None
+    assert server.roles("eve") == ({"use"} if needs_two else {"use", "approve"})
+    await server.run("sso", "confirm", "eve", eve.code)
+    assert server.roles("eve") == {"use", "approve"}
