@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, nullcontext
 from dataclasses import replace
 from typing import Final
 
@@ -33,7 +33,6 @@ from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.configuration.settings import Settings
 from server.configuration.windows import parse_windows
 from server.installation import Installation, throttle_rules
-from server.jobs.restore_check import RestoreCheck
 from server.machine import SystemClock, SystemJitter, UlidGenerator, new_secret
 
 __all__ = [
@@ -70,11 +69,19 @@ async def open_installation(config: Config, *, skip_invalid_intents: bool = Fals
             require_confirmation_if_due(at.config)
         if not skip_invalid_intents:
             _restored_people.check_confirmed(config.home)
-        check = RestoreCheck(config, at.store, at.clock, at.ids)
-        async with check.repeating() if config.uses_postgresql else nullcontext():
+        async with _checking_for_restores(at):
             await _record_access_edits(at)
             yield at
             await _record_access_edits(at)
+
+
+def _checking_for_restores(at: Installation) -> AbstractAsyncContextManager[None]:
+    """Only a PostgreSQL journal can be restored under a running process."""
+    if not at.config.uses_postgresql:
+        return nullcontext()
+    from server.jobs.restore_check import RestoreCheck
+
+    return RestoreCheck(at.config, at.store, at.clock, at.ids).repeating()
 
 
 async def _record_access_edits(at: Installation) -> None:
@@ -148,6 +155,8 @@ async def _establish_identity(config: Config, store: Store, clock: SystemClock, 
         _check_identity(config, known)
     incarnation = ids.new("inc")
     if (guard := attach_home(store, config.home, ids.new("host"))) is not None:
+        from server.jobs.restore_check import RestoreCheck
+
         if known is None:
             installation = config.settings.installation.id
             await establish_identity(store, installation=installation, incarnation=incarnation, now_ms=clock.now_ms())

@@ -386,6 +386,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.console._approvals.pending:load_pending_work",
         "server.jobs.outages:current_outages",
     ),
+    "server.app": ("server.jobs.restore_check:RestoreCheck",),
     "server.authoring.fault_test": ("execution.api.model:Effect",),
     "server.console.signing": ("execution.core._principals:PERSON as OPERATOR",),
     "server.doctor.intents": ("server.intents._profiles:matching_profile", "server.intents.loading:server_text"),
