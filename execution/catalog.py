@@ -312,6 +312,8 @@ class CatalogEntry:
     """Returns the entry as it was at that version, if Remit's own update has replaced it. Signed steps stay on it."""
     is_harmless: bool = False
     """Running it twice does no harm, so no other command with the same values can keep it from running."""
+    is_exclusive: bool = False
+    """Its commands take turns on their target."""
     repeats: RepeatSupport | None = None
     objects: Callable[[Proposal], tuple[str, ...]] = lambda proposal: ()
     """Returns the hashes of the external objects that a proposal changes, as far as they are known."""
@@ -551,6 +553,11 @@ class Catalog:
         """Return which other commands the command's writes wait for. Only those of wrapped servers wait."""
         server = self.servers.get(root.object_kind)
         return WriteOrder.PARALLEL if server is None else server.write_order
+
+    def is_exclusive(self, root: Command) -> bool:
+        """Whether the command locks its target. The intent's newest version decides that for all of its commands."""
+        definition = self.find_or_newest(root.command_type, root.definition_version)
+        return definition is not None and self.intents[definition.intent].is_exclusive
 
     def is_harmless(self, command_type: str) -> bool:
         """Whether commands of this type have only harmless steps, as a purge does."""

@@ -110,6 +110,7 @@ def compile_intent(
         grant=intent.name,
         runs_each_time=intent.is_harmless,
         is_harmless=intent.is_harmless,
+        is_exclusive=intent.exclusive,
         takes_pictures=media is not None and bool(media.pictures or media.illustrated),
         argument_limits=lambda place: media.limits(places[place].settings) if media else {},
         places=places,

@@ -575,6 +575,8 @@ class Intent:
         target: Names the object that is changed, if `key` identifies only the request. It has the same forms as `key`.
             A later command on the same target replaces the earlier one, which is then neither live nor audited.
         target_kind: Intents with the same value share their targets. Defaults to the intent's name.
+        exclusive: Two of its commands never work on one `target` at once, and neither does an undo. An approved command
+            waits before its first write until the earlier one has ended. Changing this keeps the intent's version.
         erasable: Store the arguments, title and results so that `remit artifact erase COMMAND` can erase them.
         plain_key: Keep the key readable in the object ID of an erasable intent. Otherwise that ID is a hash.
 
@@ -605,6 +607,7 @@ class Intent:
     target_kind: str = ""
     erasable: bool = False
     plain_key: bool = False
+    exclusive: bool = False
 
     def __post_init__(self) -> None:
         where = f'Intent "{self.name}"'
@@ -690,6 +693,10 @@ class Intent:
             )
         _require_valid_definition(
             self.key or self.is_harmless, f"{where} needs a key: the argument that identifies the business object."
+        )
+        _require_valid_definition(
+            self.target or not self.exclusive,
+            f"{where} is exclusive, but has no target. Add target, naming the argument that identifies what is locked.",
         )
         for option, names in (("key", self.key), ("target", self.target or ())):
             for name in () if callable(names) else (names,) if isinstance(names, str) else names:

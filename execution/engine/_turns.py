@@ -6,6 +6,9 @@ the next ones, and polling covers for a lost wake-up. After a restore or a move,
 
 A write with a footprint also waits for any agent's running write of the same objects. If such a write must be resent,
 it waits for nothing but those that are being sent, because earlier calls may be waiting for it.
+
+A command of an exclusive intent waits for the lock on its target, which its first fence takes. That fence is refused if
+another command has had the lock since the turn was checked, so the checks before the write have seen all of its work.
 """
 
 from __future__ import annotations
@@ -31,7 +34,7 @@ from execution.policy.approvers import rule_name
 from execution.store._batches.jobs import PrefetchingWork
 from execution.store._commands import turns
 from execution.store._commands.registry import load_saga, load_saga_if
-from execution.store._objects import writers
+from execution.store._objects import exclusive, writers
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound, Stale
 
@@ -47,6 +50,7 @@ class Turn:
     held_after: the call of its selection that did not succeed.
     objects, last_writes: those of its footprint, and what was last written to them.
     follows_other_write: another command may have changed one of them since the preview.
+    lock: the lock on an exclusive target that the fence must take. It is then also the only one of `objects`.
     is_harmless: tells by their type which other calls can give up their turn.
     """
 
@@ -58,6 +62,7 @@ class Turn:
     last_writes: writers.LastWrites = writers.LastWrites()  # noqa: RUF009 (it is frozen)
     follows_other_write: bool = False
     is_resend: bool = False
+    lock: str | None = None
     is_harmless: Callable[[str], bool] = lambda command_type: False
 
     @property
@@ -67,7 +72,7 @@ class Turn:
 
     def fence_guard(self, root: Command, other: Guard | None) -> Guard | None:
         """Add the check of the turn to a fence's guard, which also records the write under its objects."""
-        if self.order is WriteOrder.PARALLEL:
+        if self.order is WriteOrder.PARALLEL and self.lock is None:
             return other
 
         def guard(conn: Connection, unit: CommitUnit) -> None:
@@ -91,7 +96,7 @@ class Turn:
 
     def read_line(self, conn: Connection, root: Command) -> turns.Line:
         """Return the calls that go first because of the server's order."""
-        if self.is_resend:
+        if self.is_resend or self.order is WriteOrder.PARALLEL:
             return turns.Line()
         return turns.read_line(conn, root, self.order, self.is_harmless, in_batches=self.in_batches)
 
@@ -108,6 +113,8 @@ async def check_turn(env: WorkerContext, saga: SagaState) -> Turn:
     link = link_of(saga.root)
     if link is not None and not link.rollback and await env.store.hot(partial(_is_plan_paused, link.group_id)):
         return Turn(line=turns.Line(ahead=(link.group_id,)))
+    if env.catalog.is_exclusive(saga.root) and not saga.root.is_terminal:
+        return await env.store.hot(partial(_read_turn_on_target, env, saga.root))
     order = env.catalog.write_order(saga.root)
     if order is WriteOrder.PARALLEL:
         return _UNORDERED
@@ -129,6 +136,18 @@ def _is_plan_paused(plan_id: str, conn: Connection) -> bool:
     except CommandNotFound:  # only in an altered journal, which the fence refuses
         return False
     return plan.root.ending is None and is_awaiting_restore_review(plan)
+
+
+def _read_turn_on_target(env: WorkerContext, root: Command, conn: Connection) -> Turn:
+    lock = exclusive.lock_of(conn, root)
+    if lock is None:
+        return _UNORDERED
+    # The last write is read first, so that its command has either ended by now or is seen as the holder.
+    last = writers.last_writes(conn, root.tenant, [lock])
+    queue = exclusive.read_queue(conn, root, env.catalog.is_exclusive)
+    if queue.holder == root.command_id:
+        return _UNORDERED
+    return Turn(line=turns.Line(ahead=queue.ahead[:2]), lock=lock, objects=(lock,), last_writes=last)
 
 
 def _read_turn(saga: SagaState, turn: Turn, conn: Connection) -> Turn:
@@ -234,6 +253,10 @@ def resume_after_turn(draft: UnitOfWork) -> None:
 
 async def wake_next_in_line(env: WorkerContext, root: Command) -> None:
     """Wake the calls that may have waited for this one. That can be the call itself, if its turn came meanwhile."""
+    if root.is_terminal and env.catalog.is_exclusive(root):
+        waiter = await env.store.hot(lambda conn: exclusive.first_waiter(conn, root, env.catalog.is_exclusive))
+        if waiter is not None:
+            env.wake(DueSaga(waiter, root.tenant))
     if env.catalog.write_order(root) is not WriteOrder.PARALLEL:
         for due in await env.store.hot(PrefetchingWork(partial(turns.next_in_line, tenant=root.tenant))):
             env.wake(due)

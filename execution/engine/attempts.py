@@ -75,6 +75,7 @@ from execution.core.states import AttemptCause, AttemptSettlement, Blocker, Effe
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import Authorization, Fence, UnitOfWork
 from execution.engine._context_switches import end_waiting_for_write
+from execution.engine._exclusive import ask_again_if_changed, wait_for_target
 from execution.engine._hooks import ApprovalCheck
 from execution.engine._long_previews import run_preview
 from execution.engine._own_changes import preview_after_own_change
@@ -99,7 +100,7 @@ from execution.policy.fence import fence_for, was_scheduled_or_frozen
 from execution.ports import Clock, Ports
 from execution.store._batches.jobs import PrefetchingWork
 from execution.store._fleet.outages import has_lost_write
-from execution.store.errors import FenceRefusalReason, FenceRefused, StoreError, UnknownCommit
+from execution.store.errors import FenceRefusalReason, FenceRefused, LocksHeld, StoreError, UnknownCommit
 from execution.store.incarnation import current_incarnation, record_position, send_permit, wait_for_permit
 
 _LOG: Final = logging.getLogger("remit.attempting")
@@ -189,7 +190,8 @@ async def _decide_condition(leased: LeasedSaga, command_id: str) -> Next | None:
         return None
     from execution.engine._conditions import skip_unless_condition_holds  # few steps have one
 
-    not_running = await skip_unless_condition_holds(leased, command_id)
+    # The decision is final, so it must not rest on what the command ahead is about to change.
+    not_running = await wait_for_target(leased, command_id) or await skip_unless_condition_holds(leased, command_id)
     if isinstance(not_running, CannotTell):
         return await _record_failed_read(leased, command_id, not_running)
     return not_running
@@ -254,6 +256,12 @@ async def _record_unprepared(leased: LeasedSaga, command_id: str, refusal: Refus
     # After a write the preview cannot be replaced, so asking again would show nothing new.
     if refusal.code == NEW_RISK and is_untouched(leased.saga):
         return await return_for_approval(leased, command_id, NEW_RISK, NEW_RISK)
+    if refusal.failure in (FailureClass.BUSINESS, FailureClass.CONFLICT):
+        asked_again = await ask_again_if_changed(leased, command_id)
+        if isinstance(asked_again, CannotTell):
+            return await _record_failed_read(leased, command_id, asked_again)
+        if asked_again is not None:
+            return asked_again
     # Any other refusal concerns only this command, and must not pause the whole system.
     if refusal.retry_after_s is not None or is_unavailable(refusal.code):
         leased.report_to_throttle(command_id, refusal)
@@ -401,7 +409,7 @@ async def _run_attempt(
     except SagaAborted:
         # Even an empty commit advances the saga, which abandons the step or puts it back.
         return await leased.commit(lambda draft: None)
-    except (LateResultArrived, TurnLost):
+    except (LateResultArrived, TurnLost, LocksHeld):
         return None
 
     # 4. Send, within the budget or not at all. Reconciliation relies on that limit when it concludes that this attempt
@@ -502,6 +510,8 @@ async def _commit_attempt_before_sending(
             draft.fence = replace(draft.fence, approved_until_ms=renewal_end_ms)
         if limit_problem and not (draft.fence and draft.fence.finish_only):
             raise OutsideAccess(limit_problem)
+        if turn.lock is not None:
+            draft.take_locks((turn.lock,))
         # The prior state is stored with the attempt, because it cannot be read once the write has happened.
         readings = readings_before(prepared)
         if readings is not None:

@@ -235,6 +235,7 @@ def undo_entry(entry: CatalogEntry, name: str, binding: BoundIntent, *, is_erasa
         least=entry.least,
         grant=entry.grant,
         places=entry.places,
+        is_exclusive=entry.is_exclusive,
         wording=StatusWording(
             noun="undo", past="completed", messages={**(entry.wording.messages if entry.wording else {}), **messages}
         ),

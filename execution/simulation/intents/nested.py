@@ -13,7 +13,7 @@ from typing import Any, Final, Literal
 
 from pydantic import BaseModel
 
-from execution.api.model import Compensation, Context, Intent, Rejected, Saga, Step
+from execution.api.model import Compensation, Context, Intent, Loop, Rejected, Saga, Step
 from execution.core.states import ReviewKind, State, Verdict
 from execution.simulation.intents.world import FinishedProposal, IntentWorld
 
@@ -93,7 +93,7 @@ class _ExpectedWrites:
         self.writes: list[str] = []
         self.last_failed = ""
 
-    def run(self, parts: Sequence[Step | Saga]) -> bool:
+    def run(self, parts: Sequence[Step | Loop | Saga]) -> bool:
         before = len(self._done)
         if all(map(self._part_succeeds, parts)):
             return True
@@ -101,7 +101,8 @@ class _ExpectedWrites:
             self.writes.append(f"undo_{self._done.pop()}")
         return False
 
-    def _part_succeeds(self, part: Step | Saga) -> bool:
+    def _part_succeeds(self, part: Step | Loop | Saga) -> bool:
+        assert not isinstance(part, Loop), "these sagas have no loops"
         if isinstance(part, Saga):
             if self.run(part.steps):
                 return True

@@ -13,6 +13,7 @@ from execution.core.states import IN_DOUBT, Blocker
 from execution.proposal import CommandView
 from execution.store._commands import turns
 from execution.store._commands.registry import load_saga
+from execution.store._objects.exclusive import read_queue
 from execution.store.connection import Connection
 from execution.text._phrases import with_agent_advice
 from execution.views.messages import next_action, poll_after_s
@@ -40,6 +41,8 @@ def with_turn(conn: Connection, view: CommandView, saga: SagaState, catalog: Cat
         return view.with_notes(why)
     if outdated_by(saga) and Blocker.AWAITING_APPROVAL in saga.root.blocked_by:
         return view.with_notes(_PREVIEWED_AGAIN)
+    if view.state == Blocker.AWAITING_TURN and catalog.is_exclusive(saga.root):
+        return _with_turn_on_target(conn, view, saga, catalog)
     order = catalog.write_order(saga.root)
     if view.state != Blocker.AWAITING_TURN or view.waiting_for is None or order is WriteOrder.PARALLEL:
         return view
@@ -65,6 +68,25 @@ def with_turn(conn: Connection, view: CommandView, saga: SagaState, catalog: Cat
         waiting_for=replace(waiting, who="an operator"),
         next_action=next_action(blocker, done=False, ruled=False),
         next_poll_after_s=poll_after_s(blocker, done=False, ruled=False),
+    )
+
+
+def _with_turn_on_target(conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog) -> CommandView:
+    """Name the command that goes first on an exclusive target."""
+    queue = read_queue(conn, saga.root, catalog.is_exclusive)
+    if not queue.ahead or view.waiting_for is None:
+        return view
+    first = load_saga(conn, queue.ahead[0]).root
+    waiting = replace(view.waiting_for, what=f"the command {first.command_id}, which changes the same target")
+    view = view.with_message(replace(view.message_parts, activity=f"It is waiting for {waiting.what}."))
+    needs_person = first.human_review_required or bool(first.blocked_by - {Blocker.AWAITING_TURN, Blocker.SCHEDULED})
+    if first.command_id != queue.holder or not needs_person:
+        return replace(view, waiting_for=waiting)
+    return replace(
+        view.with_notes("That command cannot go on until a person acts."),
+        waiting_for=replace(waiting, who="an operator", advice=f"Run `remit why {first.command_id}`."),
+        next_action=next_action(Blocker.HELD, done=False, ruled=False),
+        next_poll_after_s=poll_after_s(Blocker.HELD, done=False, ruled=False),
     )
 
 

@@ -157,6 +157,7 @@ def _build_intent(
             summary=declaration.summary,
             **(models or _build_models(declaration, older)),
             target_kind=declaration.target_kind,
+            exclusive=declaration.exclusive,
             erasable=declaration.erasable,
             plain_key=declaration.plain_key,
             steps=list(_build_steps(declaration)),

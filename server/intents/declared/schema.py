@@ -678,6 +678,8 @@ class Declaration(DeclarationTable):
     """
     target_kind: str = ""
     """Intents with the same value share their targets. The default is the intent's name."""
+    exclusive: bool = False
+    """Two commands never work on one `target` at once. An approved one waits until the earlier one has ended."""
     erasable: bool = False
     """Store the arguments, title and results so that `remit artifact erase` can erase them."""
     plain_key: bool = False

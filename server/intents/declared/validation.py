@@ -64,9 +64,7 @@ class DeclarationValidator:
                 f'"{name}" is not an argument',
                 suggest_spelling(name, arguments["args"]),
             )
-        for name in declaration.target:
-            fix = suggest_spelling(name, arguments["args"])
-            require(name in arguments["args"], "target", f'"{name}" is not an argument', fix)
+        self.check_target(arguments["args"])
         if name := declaration.object_version or "":
             valid = name in declaration.arguments and declaration.arguments[name].type == "integer"
             require(valid, "object_version", f'"{name}" is not an integer argument', "Name one that is.")
@@ -110,6 +108,13 @@ class DeclarationValidator:
         self.check_limits()
         for number, entry in enumerate(declaration.undo or (), 1):
             self.check_undo(f"undo.{number}", entry, names | self.state_names("before"), arguments)
+
+    def check_target(self, arguments: Names) -> None:
+        declaration = self.declaration
+        for name in declaration.target:
+            require(name in arguments, "target", f'"{name}" is not an argument', suggest_spelling(name, arguments))
+        fix = "Add target, naming the argument that identifies what is locked."
+        require(declaration.target or not declaration.exclusive, "exclusive", "needs a target", fix)
 
     def names_in_step(self, step: schema.StepTable, names: Names) -> Names:
         """In a loop, add the item, and the keys and results of the steps for the same item."""

@@ -89,6 +89,21 @@ async def test_the_rolling_upgrade_is_stopped_after_its_second_node(recipes):
     assert shop.writes == ["drain", "upgrade", "restore"] * 2
 
 
+async def test_the_exclusive_rollout_waits_for_the_one_before_it(recipes):
+    async with Harness(recipes["exclusive_rollout"], client=Shop()) as harness:
+        first = await harness.propose(service="web", version="2", nodes=["a"])
+        await harness.hold(first, after="drain_1")
+        await harness.approve(first)
+        second = await harness.run(service="web", version="3", nodes=["a"])
+        assert (await harness.status(second.command_id)).state == "AWAITING_TURN"
+
+
+def test_a_declared_intent_is_exclusive_only_with_a_target():
+    assert parse_declared_intent(f'target = "version"\nexclusive = true\n{ROLLOUT}').exclusive
+    with pytest.raises(ConfigError, match="needs a target"):
+        parse_declared_intent(f"exclusive = true\n{ROLLOUT}")
+
+
 async def test_the_declared_rolling_upgrade_takes_one_node_at_a_time(api):
     drains, _, restores = map(api.collection, ("/drains", "/upgrades", "/restores"))
     async with declared_harness(api, parse_declared_intent(ROLLOUT)) as harness:
