@@ -69,7 +69,9 @@ if TYPE_CHECKING:
     )
     from execution.core._calls.batches import Progress
     from execution.core._calls.changes import Change, ChangeAction, ChangeList, DecimalText
+    from execution.core._calls.findings import Finding
     from execution.core._calls.footprint import FieldUse, Footprint
+    from execution.core._calls.risk_kinds import RiskKind
     from execution.core._calls.written_values import WrittenValue
     from execution.core._plans.readiness import Readiness, ReadinessState, Startup
     from execution.core._plans.undo_notes import report_edit
@@ -121,6 +123,7 @@ __all__ = [
     "FailureClass",
     "FieldUse",
     "FileError",
+    "Finding",
     "Followed",
     "Footprint",
     "Foreign",
@@ -152,6 +155,7 @@ __all__ = [
     "Reply",
     "Result",
     "RetryPolicy",
+    "RiskKind",
     "Saga",
     "Secrecy",
     "Secret",
@@ -190,6 +194,7 @@ _MODULES = (
     "execution.api._previews.compare",
     "execution.api._connectors.definition",
     "execution.core._calls.changes",
+    "execution.core._calls.findings",
     "execution.core._calls.written_values",
     "execution.core._plans.readiness",
     "execution.api._secrets.credentials",

@@ -184,7 +184,7 @@ class CustomApprovalScreen(RequestScreen):
             yield Risk(RiskKind.REPEAT, f"Every step runs again, even if it succeeded in {earlier}.")
         if self.same_values:
             yield Risk(RiskKind.SAME_VALUES, self.same_values)
-        yield from unknown_outcome_risks(self.recent)
+        yield from unknown_outcome_risks(each for each in self.recent if each.command_id not in self.with_other_keys)
 
 
 def argument_risks(signed: Mapping[str, Any], shown: Mapping[str, Any]) -> list[Risk]:

@@ -9,41 +9,23 @@ import posixpath
 import re
 from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Final
 
 from capabilities.details import GrantAction
 from execution.core._calls.call_risks import counted
 from execution.core._calls.changes import Change, ChangeAction
-from execution.core._calls.risk_kinds import Gravity, Risk, RiskKind, risks_of_kind
 from execution.proposal import CallView
 from execution.views._results.change_lists import PAST, changes_of, count_changes, describe_reversibility, is_undo
 from execution.views.titles import shorten_title
-from server._approvals.call_screen import argument_risks
 from server._approvals.html_text import readable_lines
-from server._approvals.unusual_calls import changed_lines, is_path, unusual_calls
+from server._approvals.plan_highlights import Highlight, plan_highlights
+from server._approvals.unusual_calls import changed_lines, is_path
 
 NAMED_MAX: Final = 3
 """How many calls or objects one line names."""
 _EXCERPT_CHARS_MAX: Final = 70
 _QUOTED_EDITS_MAX: Final = 4
-_BRIEFLY: Final = {
-    RiskKind.REPEAT: "Repeats an earlier call.",
-    RiskKind.UNSEEN_RESULT: "Uses a result that you cannot see in advance.",
-    RiskKind.LOOKALIKE: "Has letters that only look Latin.",
-    RiskKind.INVISIBLE: "Has invisible characters.",
-}
-"""For risks whose full texts stand under their own heading, and would keep similar calls apart."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Highlight:
-    """Calls that need a look for the same reasons. `reasons` are those of the first call."""
-
-    calls: Sequence[CallView]
-    reasons: str
-    is_grave: bool
-    is_risk: bool
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -80,48 +62,11 @@ def summarize_plan(calls: Sequence[CallView]) -> PlanSummary:
         counts=count_changes(list(map(changes_of, calls))),
         reversibility=describe_reversibility(calls),
         is_undo=is_undo(calls),
-        highlights=_highlights(calls, folder),
+        highlights=plan_highlights(calls, folder),
         lines=_summary_lines(calls, folder),
         folder=folder,
         targets=list(dict.fromkeys(filter(None, (changes_of(call).target for call in calls)))),
     )
-
-
-def risks_in_plan(call: CallView) -> list[Risk]:
-    """Return the risks that one call has by itself, with its position."""
-    risks = list(call.risks)
-    if call.repeat_of:
-        risks.append(Risk(RiskKind.REPEAT, f"It runs again, although {call.repeat_of} made it before."))
-    risks += risks_of_kind(RiskKind.UNSEEN_RESULT, call.references)
-    risks += argument_risks(call.arguments, call.arguments)
-    return [replace(risk, call=call.position) for risk in risks]
-
-
-def _highlights(calls: Sequence[CallView], folder: str) -> list[Highlight]:
-    """Calls with the same reasons share an entry, so that many of them cannot push a single one out of view."""
-    unusual = {} if is_undo(calls) else unusual_calls(calls, folder)
-    grouped: dict[tuple[Gravity, str, str], list[tuple[CallView, str]]] = defaultdict(list)
-    for call in calls:
-        found = []
-        for risk in risks_in_plan(call):
-            is_repeated_undo = risk.kind is RiskKind.REPEAT and call.undoes
-            if risk.gravity is not Gravity.LABEL and not is_repeated_undo:
-                found.append((risk.gravity, _BRIEFLY.get(risk.kind, risk.text)))
-        found += [(Gravity.UNUSUAL, text) for text in unusual.get(call.position, ())]
-        if found:
-            found.sort(key=lambda each: each[0])
-            reasons = " ".join(dict.fromkeys(text for _, text in found))
-            grouped[found[0][0], call.tool, re.sub(r"[\d,]+", "", reasons)].append((call, reasons))
-    ordered = sorted(grouped.items(), key=lambda item: (item[0][0], len(item[1])))
-    return [
-        Highlight(
-            calls=[call for call, _ in members],
-            reasons=members[0][1],
-            is_grave=gravity.is_grave,
-            is_risk=gravity.is_warning,
-        )
-        for (gravity, _, _), members in ordered
-    ]
 
 
 def _summary_lines(calls: Sequence[CallView], folder: str) -> list[SummaryLine]:

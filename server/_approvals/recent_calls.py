@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import chain
 from typing import Final
 
-from execution.core._plans.groups import is_group
-from execution.core.command import Command
+from execution.admission._groups import StoredCall
+from execution.core._plans.groups import calls_of_steps, is_group
+from execution.core.command import Command, parse_params
+from execution.proposal import CommandView
 from execution.store._batches.lockstep import read_each
 from execution.store._commands import registry
+from execution.store._commands.groups import load_documents
 from execution.store.connection import Connection
 from server._approvals.plan_screen import PlanApprovalScreen
 from server._approvals.request import RequestScreen
-from server._approvals.unknown_outcomes import may_have_taken_effect
+from server._approvals.unknown_outcomes import has_other_key, may_have_taken_effect
 from server.installation import Installation
 
 RECENT_CALLS_MAX: Final = 5
@@ -32,7 +36,16 @@ def with_recent_calls(at: Installation, conn: Connection, screen: RequestScreen)
         return screen
     call = screen.saga.root
     others = _others_among(_latest_of_tool(conn, call), call)
-    return replace(screen, recent=tuple(read_each(conn, others, at.status.read_listed_view)))
+    return _with_calls(screen, others, read_each(conn, others, at.status.read_listed_view))
+
+
+def _with_calls(screen: RequestScreen, others: Sequence[Command], views: Sequence[CommandView]) -> RequestScreen:
+    call = screen.saga.root
+    unrelated = set()
+    for other, view in zip(others, views, strict=True):
+        if may_have_taken_effect(view) and has_other_key(other, call.object_id, parse_params(call.params)["plan"]):
+            unrelated.add(other.command_id)
+    return replace(screen, recent=tuple(views), with_other_keys=frozenset(unrelated))
 
 
 def each_with_recent_calls(at: Installation, conn: Connection, screens: Sequence[RequestScreen]) -> list[RequestScreen]:
@@ -45,27 +58,42 @@ def each_with_recent_calls(at: Installation, conn: Connection, screens: Sequence
 
     def with_own(screen: RequestScreen) -> RequestScreen:
         others = recent.get(screen.saga.root.command_id, ())
-        return replace(screen, recent=tuple(views[other.command_id] for other in others))
+        return _with_calls(screen, others, [views[other.command_id] for other in others])
 
     return [with_own(screen) for screen in screens]
 
 
 def _with_unknown_calls(at: Installation, conn: Connection, plan: PlanApprovalScreen) -> PlanApprovalScreen:
-    """An earlier call belongs to the first of the plan's calls that has its tool."""
-    positions: dict[tuple[str, str], int] = {}
+    """An earlier call belongs to the first of the plan's calls that may repeat it."""
+    positions: dict[tuple[str, str], list[int]] = defaultdict(list)
     for call in plan.group.calls:
         intent = at.catalog.intents.get(call.intent)
         if intent is not None and intent.in_group is None:  # an edit is tied to a version of its post
-            positions.setdefault((intent.definition.name, call.site), call.position)
+            positions[intent.definition.name, call.site].append(call.position)
     recent = []
     by_command = {}
-    for (command_type, site), position in positions.items():
+    for (command_type, site), of_tool in positions.items():
         alone = replace(plan.saga.root, command_type=command_type, site=site)
         others = _others_among(_latest_of_tool(conn, alone), alone)
-        for view in filter(may_have_taken_effect, read_each(conn, others, at.status.read_listed_view)):
-            recent.append(view)
-            by_command[view.command_id] = position
+        for other, view in zip(others, read_each(conn, others, at.status.read_listed_view), strict=True):
+            if may_have_taken_effect(view) and (position := _first_possible_retry(conn, plan, of_tool, other)):
+                recent.append(view)
+                by_command[view.command_id] = position
     return replace(plan, recent=tuple(recent), positions_of_recent=by_command)
+
+
+def _first_possible_retry(
+    conn: Connection, plan: PlanApprovalScreen, positions: Sequence[int], earlier: Command
+) -> int | None:
+    entries = calls_of_steps(plan.subject["calls"], plan.subject["steps"])
+    hashes = {position: entries[position - 1]["sha256"] for position in positions}
+    documents = load_documents(conn, list(hashes.values()))
+    for position, sha256 in hashes.items():
+        call = StoredCall.of(documents[sha256]) if sha256 in documents else None
+        # A call that uses an earlier result gets its key only at its turn.
+        if call is None or call.uses or not has_other_key(earlier, call.proposal.object_id, call.params):
+            return position
+    return None
 
 
 def _is_single_call(screen: RequestScreen) -> bool:

@@ -66,6 +66,8 @@ class RequestScreen:
     """The latest other calls of a custom intent's tool in this place. A reworded retry is a separate command."""
     repeated_steps: tuple[str, ...] = ()
     """If it repeats a command that was stopped, its steps that were done in that command or may have been."""
+    with_other_keys: frozenset[str] = frozenset()
+    """The IDs of the `recent` calls of unknown outcome that have another business key, so this one is no retry."""
     high_risk: bool = False
     kept_drafts: tuple[str, ...] = ()
     """Notes about the drafts of earlier proposals that hold an editor's work."""

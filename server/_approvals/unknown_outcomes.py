@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from typing import Any
 
 from execution.core._calls.risk_kinds import Risk, RiskKind
+from execution.core.command import Command, parse_params
 from execution.core.states import State
 from execution.proposal import CommandView
 
@@ -12,6 +14,17 @@ from execution.proposal import CommandView
 def may_have_taken_effect(call: CommandView) -> bool:
     """A call that is being sent just now does not count."""
     return not call.done and call.state != State.RUNNING and call.answers.executed == "unknown"
+
+
+def has_other_key(earlier: Command, object_id: str, plan: Mapping[str, Any]) -> bool:
+    """Whether a call with this object and plan is certainly no retry of an earlier call of its tool.
+
+    A call that is keyed by its arguments gets another key from any rewording. So may one after its tool was edited.
+    """
+    earlier_plan = parse_params(earlier.params)["plan"]
+    if plan.get("by_arguments") or earlier_plan.get("by_arguments"):
+        return False
+    return plan.get("definition") == earlier_plan.get("definition") and object_id != earlier.object_id
 
 
 def unknown_outcome_risks(recent: Iterable[CommandView], positions: Mapping[str, int] | None = None) -> list[Risk]:

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from execution.core._calls.changes import Change, ChangeAction
+from execution.core._calls.risk_kinds import Risk, RiskKind
 from execution.proposal import CallView
 from execution.views._results.change_lists import changes_of
 from execution.views.titles import shorten_title
@@ -34,8 +35,8 @@ def changed_lines(diff: str) -> tuple[list[str], list[str]]:
     return removed, added
 
 
-def unusual_calls(calls: Sequence[CallView], folder: str) -> dict[int, list[str]]:
-    """Return sentences about each unusual call, by position. `folder` contains all the paths."""
+def unusual_calls(calls: Sequence[CallView], folder: str) -> list[Risk]:
+    """Return what is unusual about each such call, with its position. `folder` contains all the paths."""
     found: dict[int, list[str]] = defaultdict(list)
     traits: dict[tuple[ChangeAction, str], list[tuple[int, object, str]]] = defaultdict(list)
     for call in calls:
@@ -50,7 +51,7 @@ def unusual_calls(calls: Sequence[CallView], folder: str) -> dict[int, list[str]
         if len(rare) <= len(members) * (1 - USUAL_SHARE):
             for position, _, sentence in rare:
                 found[position] = found[position] or [sentence]
-    return found
+    return [Risk(RiskKind.EXCEPTION, text, call=position) for position, texts in found.items() for text in texts]
 
 
 def _traits(call: CallView, change: Change, folder: str) -> Iterator[tuple[str, object, str]]:

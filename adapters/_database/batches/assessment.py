@@ -26,6 +26,7 @@ from adapters._database.batches.violations import find_violations
 from adapters._database.connection.client import Database
 from adapters._database.preview.clock import clock_reads, moment_note, read_moment
 from adapters._database.preview.derivation import Underivable
+from adapters._database.preview.findings import Findings
 from adapters._database.preview.forecast import Forecast, scope_of
 from adapters._database.preview.prediction import COUNT_DIFFERS, Effect, count_cascades
 from adapters._database.preview.sequence import Requested
@@ -36,7 +37,7 @@ from adapters._database.review.summary import rows
 from adapters._database.rows import display
 from adapters._database.rows.hidden_errors import without_secret_values, without_setting_values
 from adapters._database.rows.source import RowSource, open_catalog
-from remit import ErrorCode, Rejected, report_progress
+from remit import ErrorCode, Rejected, RiskKind, report_progress
 
 
 @dataclass(frozen=True)
@@ -47,7 +48,7 @@ class Counted:
     survey: Survey
     effect: Effect
     undo_bytes: int
-    warnings: Sequence[str]
+    findings: Findings
     invalid: InvalidRows
     sample_keys: Sequence[tuple[str, ...]]
 
@@ -59,7 +60,7 @@ class Assessment:
     moment: datetime
     writes: Sequence[Counted]
     samples: Sequence[Forecast]
-    warnings: Sequence[str]
+    findings: Findings
     notes: Sequence[str]
     scope: TriggerScope
 
@@ -130,7 +131,9 @@ async def _assess(database: Database, requested: Requested, ignored: Sequence[st
     samples = [await _sample(database, each) for each in writes]
     if scope.unknown:  # each batch asks as the writer, who may find a table that the reader cannot
         scope = await _writers_scope(database, writes)
-    return Assessment(moment, writes, samples, choice_warnings(feedback, retest), notes, scope)
+    findings = Findings()
+    findings.add(RiskKind.UNNOTICED_EDITS, *choice_warnings(feedback, retest))
+    return Assessment(moment, writes, samples, findings, notes, scope)
 
 
 async def _writers_scope(database: Database, writes: Sequence[Counted]) -> TriggerScope:
@@ -163,13 +166,14 @@ async def _count(target: Target, expected_rows: int) -> Counted:
         await CyclicCascades(target).count(effect)
     elif target.action != "insert":
         await count_cascades(target.derivation, effect)
-    warnings = [*await find_violations(target, cells, totals), *doubts(target)]
+    findings = Findings()
+    findings.add(RiskKind.MAY_FAIL, *await find_violations(target, cells, totals), *doubts(target))
     undo_bytes = await estimate_bytes(target, cells, effect)
     invalid = InvalidRows() if target.action == "insert" else await find_invalid_rows(target, totals.rows)
     sample_keys = totals.keys
     if is_leaf := " AND ".join(f"NOT EXISTS (SELECT 1 {referring_rows(target, key)})" for key in tree_keys(target)):
         sample_keys = await outer_keys(await target.in_transaction(target.source, target.narrowed(is_leaf)))
-    return Counted(target, totals, effect, undo_bytes, warnings, invalid, sample_keys)
+    return Counted(target, totals, effect, undo_bytes, findings, invalid, sample_keys)
 
 
 def _require_expected_count(target: Target, found: int, expected: int) -> None:

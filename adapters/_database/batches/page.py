@@ -15,8 +15,9 @@ from adapters._database.batches.terms import Terms, called_code_digest, schema_d
 from adapters._database.batches.undo_outlook import keyless_insert_obstacle, obstacle, space_note
 from adapters._database.connection.client import Database
 from adapters._database.markers import Marker
-from adapters._database.preview.explicit_ids import ExplicitIds, with_cautions
-from adapters._database.preview.forecast import Forecast, broken_value_warnings
+from adapters._database.preview.explicit_ids import ExplicitIds
+from adapters._database.preview.findings import Findings, with_finding
+from adapters._database.preview.forecast import Forecast, broken_values
 from adapters._database.preview.overwritten_columns import overwrite_notes
 from adapters._database.preview.time_limit import ATTEMPT_S, query_timeout_s
 from adapters._database.preview.trigger_guard import BATCHES_GUARD
@@ -25,7 +26,7 @@ from adapters._database.review.listing import Part, counted_entry, list_changes
 from adapters._database.review.summary import rows
 from adapters._database.rows import display
 from adapters._database.rows.catalog import Table, Trigger
-from remit import Call, ChangeList, Fact, Preview
+from remit import Call, ChangeList, Fact, Finding, Preview, RiskKind
 
 NOT_ATOMIC: Final = (
     "This runs in batches, and is not atomic. The application sees it partly done, and a cancellation or an error "
@@ -47,7 +48,7 @@ async def preview(call: Call[Any, Database]) -> Preview:
         f"The same statement already changed {rows(lost.counts['done'])} by {lost.written_at[:10]}. The journal lacks "
         "that command, as after a restore from a backup. Approving this one starts again from the first row."
     )
-    return replace(shown, warning=f"{warning} {shown.warning}")
+    return with_finding(shown, Finding(RiskKind.RAN_BEFORE, warning), is_first=True)
 
 
 async def dry_run(call: Call[Any, Database]) -> Preview:
@@ -79,19 +80,10 @@ async def _describe(
     writes = list(zip(found.writes, found.samples, strict=True))
     reason = next(filter(None, (_undo_obstacle(write, sample, found.undo_bytes) for write, sample in writes)), "")
     lists = [await _list(database, write, sample, reason, is_for_agent=is_for_agent) for write, sample in writes]
-    sampled = [effect for sample in found.samples for effect in (sample if is_for_agent else sample.unmasked).effects]
-    warnings = [*broken_value_warnings(dialect, sampled, is_sample=True), NOT_ATOMIC, *found.warnings]
-    undo_limits = []
-    for write, sample in writes:
-        warnings += [*write.warnings, *map(_for_batches, sample.effects[0].warnings)]
-        if not reason:
-            warnings += write.invalid.warnings
-            undo_limits += [*write.invalid.warnings, *sample.effects[0].undo_limits]
+    findings = _findings(found, runs, is_for_agent=is_for_agent, is_undoable=not reason)
+    findings.extend(await _id_findings(database, found))
     totals = [line for write in found.writes for line in write.survey.summary]
     notes = [*_notes(found, is_undoable=not reason), *(note for each in lists for note in each.notes)]
-    if not effect.has_exact_counts:
-        reached = display.joined(sorted({link.child.label for link in target.links}))
-        warnings.append(f"Through foreign keys, rows that Remit cannot count may also change in {reached}.")
     preview = Preview(
         replace(
             lists[0],
@@ -102,18 +94,36 @@ async def _describe(
         ),
         state=asdict(terms),
         facts=_facts(found),
-        warning=" ".join([repeat_warning(runs), *dict.fromkeys(warnings)]).strip(),
+        findings=tuple(findings),
         in_batches=True,
-        undo_limits=" ".join(dict.fromkeys(undo_limits)),
+        undo_limits="" if reason else findings.undo_limits,
         memo=BATCHES_GUARD.memo(found.scope),
         timeout_s=_attempt_timeout_s(database, effect.rows),
     )
     unrestored = "" if reason else found.scope.unrestored_note(dialect, effect.events)
-    changes = with_cautions(preview.changes, await _id_cautions(database, found))
-    return replace(preview, changes=found.scope.applied_to(changes, unrestored))
+    return replace(preview, changes=found.scope.applied_to(preview.changes, unrestored))
 
 
-async def _id_cautions(database: Database, found: Assessment) -> list[str]:
+def _findings(found: Assessment, runs: Sequence[Run], *, is_for_agent: bool, is_undoable: bool) -> Findings:
+    sampled = [effect for sample in found.samples for effect in (sample if is_for_agent else sample.unmasked).effects]
+    findings = Findings()
+    findings.add(RiskKind.RAN_BEFORE, repeat_warning(runs))
+    findings.extend(broken_values(found.target.source.dialect, sampled, is_sample=True))
+    findings.add(RiskKind.NOT_ATOMIC, NOT_ATOMIC)
+    findings.extend(found.findings)
+    for write, sample in zip(found.writes, found.samples, strict=True):
+        findings.extend(write.findings)
+        findings.extend(replace(each, text=_for_batches(each.text)) for each in sample.effects[0].findings)
+        if is_undoable:
+            findings.add(RiskKind.UNDO_MAY_FAIL, *write.invalid.warnings)
+    if not found.writes[0].effect.has_exact_counts:
+        reached = display.joined(sorted({link.child.label for link in found.target.links}))
+        text = f"Through foreign keys, rows that Remit cannot count may also change in {reached}."
+        findings.add(RiskKind.UNLISTED_CHANGES, text)
+    return findings
+
+
+async def _id_findings(database: Database, found: Assessment) -> list[Finding]:
     """The database has found the lowest and the highest new number of all rows."""
     ids = ExplicitIds(found.target.source.dialect)
     for write in found.writes:
@@ -123,7 +133,7 @@ async def _id_cautions(database: Database, found: Assessment) -> list[str]:
     if ids.is_empty:
         return []
     async with database.reading_markers() as session:
-        return await ids.cautions(session)
+        return await ids.findings(session)
 
 
 def _attempt_timeout_s(database: Database, count: int) -> float:

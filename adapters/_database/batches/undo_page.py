@@ -15,6 +15,7 @@ from adapters._database.batches.page import NOT_ATOMIC, trigger_note
 from adapters._database.batches.pending import PendingRows, pending_chunks
 from adapters._database.batches.undo_survey import UndoSurvey
 from adapters._database.connection.client import Database
+from adapters._database.preview.findings import Findings
 from adapters._database.preview.masked_values import page_salt
 from adapters._database.preview.overwritten_columns import as_stored, overwrite_notes
 from adapters._database.preview.prediction import SAMPLE_ROWS
@@ -29,7 +30,7 @@ from adapters._database.rows.source import RowSource, open_catalog
 from adapters._database.statement.clauses import Action
 from adapters._database.undo.reversal import reversed_changes
 from adapters._database.undo.transaction import original_marker, page_labels, require_record
-from remit import Call, Change, ErrorCode, Preview, Rejected
+from remit import Call, Change, ErrorCode, Preview, Rejected, RiskKind
 
 _LEFT: Final = (
     "A row is left as it is if someone has since edited the values that the command wrote, or if it now conflicts "
@@ -86,7 +87,7 @@ async def preview(call: Call[Any, Database]) -> Preview:
             all_changes=(),
         ),
         state={"rows": counts.total(), "lost": migration.lost, "assumed": migration.assumed, "salt": salt},
-        warning=f"{obstacles} {NOT_ATOMIC} {migration.warning}".strip(),
+        findings=tuple(_findings(obstacles, migration.warning)),
         facts=display.facts(counts, columns, counts.total()),
         in_batches=True,
         memo=UNDO_GUARD.memo(scope),
@@ -114,3 +115,11 @@ def _reversed_event(event: str) -> tuple[str, Action]:
 
 def _counted(label: str, action: Action, count: int) -> Change:
     return Change(kind="row", name=f"{label}: {rows(count)} not shown", action=display.ACTIONS[action], count=count)
+
+
+def _findings(obstacles: str, after_migration: str) -> Findings:
+    findings = Findings()
+    findings.add(RiskKind.WARNING, obstacles)
+    findings.add(RiskKind.NOT_ATOMIC, NOT_ATOMIC)
+    findings.add(RiskKind.WARNING, after_migration)
+    return findings

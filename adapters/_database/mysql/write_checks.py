@@ -26,7 +26,7 @@ from adapters._database.rows.catalog import Name, Table, Trigger
 from adapters._database.rows.display import joined
 from adapters._database.rows.source import RowSource
 from adapters._database.statement.clauses import Action
-from remit import ErrorCode, Rejected
+from remit import ErrorCode, Rejected, RiskKind
 
 _OTHER_DATABASES: Final = "If other databases on this server have foreign keys to these rows, Remit may not see them."
 
@@ -49,7 +49,9 @@ class MysqlWriteChecks(WriteChecks):
             if problem := await self._lasting_write(own, trigger):
                 raise Rejected("unsupported_table", problem)
             if unseen := self._unseen(own, trigger):
-                effect.warnings.append(f"{unseen} What that writes outside InnoDB would stay after a rollback.")
+                effect.findings.add(
+                    RiskKind.UNLISTED_CHANGES, f"{unseen} What that writes outside InnoDB would stay after a rollback."
+                )
         if lack := _lack(table, effect.action, effect.written) or _lack(table, "update", effect.updated):
             raise Rejected(ErrorCode.PERMISSION_DENIED, lack)
         self._require_generated_key(effect)

@@ -20,6 +20,7 @@ from adapters._database.rows.changes import Overlay, Row
 from adapters._database.rows.source import RowSource
 from adapters._database.settings import quoted
 from adapters._database.statement.routine_code import tokens_of
+from remit import RiskKind
 
 _NAME: Final = r'(?:"[^"]+"|[\w$]++)'
 _FROM_ITEM: Final = re.compile(rf"(?:\b(?:from|join|table)\b|,)[\s(]*(?:only\s+)?((?:{_NAME}\.)?{_NAME})", re.I)
@@ -53,7 +54,7 @@ class UndoPolicies:
         self._earlier: list[Event] = []
 
     async def obstacles(self, effect: Effect) -> dict[Table, str]:
-        """Return why the policies would refuse the undo. What is only possible goes into the effect's warnings."""
+        """Return why the policies would refuse the undo. What is only possible goes into the effect's findings."""
         events = events_of(effect.changes)
         conditions = {condition for table, action, _ in events for condition, _ in undo_conditions(table, action)}
         unread = {each: policy_reads(self._source, each) for each in sorted(conditions - self._reads.keys())}
@@ -94,8 +95,7 @@ class UndoPolicies:
         is_likely = any(done == "delete" and each is not table for each, done, _ in untested)
         if is_likely and not await self._holds(table, condition, [dict.fromkeys(table.columns)], overlay, ()):
             return doubt
-        effect.warnings.append(doubt)
-        effect.undo_limits.append(doubt)
+        effect.findings.add(RiskKind.UNDO_MAY_FAIL, doubt)
         return ""
 
     async def _holds(

@@ -21,7 +21,7 @@ from adapters._database.preview.write_checks import WriteChecks
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import RowChange
 from adapters._database.statement.clauses import Action
-from remit import ErrorCode, Rejected
+from remit import ErrorCode, Rejected, RiskKind
 
 
 class PostgresqlWriteChecks(WriteChecks):
@@ -39,7 +39,7 @@ class PostgresqlWriteChecks(WriteChecks):
             if gap.is_certain:
                 raise Rejected(ErrorCode.PERMISSION_DENIED, str(gap))
         if gaps:
-            effect.warnings.append(f"The write may fail. {gaps[0]}")
+            effect.findings.add(RiskKind.MAY_FAIL, f"The write may fail. {gaps[0]}")
         if effect.rows and (null := await self._null(effect.table, effect.action, effect.written)):
             raise Rejected(ErrorCode.CONSTRAINT_VIOLATED, null)
         await self._require_policies(effect)
@@ -56,8 +56,8 @@ class PostgresqlWriteChecks(WriteChecks):
         for changes, verdict in zip(groups, await judge(self._database, self._source, groups), strict=True):
             table = changes[0].table
             if verdict.refusal and verdict.reads_tables and not self._source.overlay.is_empty:
-                effect.warnings.append(
-                    f"The write may fail, unless an earlier statement prevents it. {verdict.refusal}"
+                effect.findings.add(
+                    RiskKind.MAY_FAIL, f"The write may fail, unless an earlier statement prevents it. {verdict.refusal}"
                 )
             elif verdict.refusal:
                 raise Rejected(ErrorCode.PERMISSION_DENIED, verdict.refusal)

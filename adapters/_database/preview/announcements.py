@@ -7,6 +7,7 @@ from adapters._database.preview.trigger_adjustments import settable_columns, ski
 from adapters._database.rows.changes import Unknown
 from adapters._database.rows.dialect import Dialect
 from adapters._database.statement.routine_code import Reach
+from remit import RiskKind
 
 
 def announce(dialect: Dialect, effect: Effect) -> None:
@@ -23,11 +24,13 @@ def _announce_left_out_columns(effect: Effect) -> None:
     assigned = [name for name in withheld if name in (*effect.written, *effect.updated)]
     if names := [name for name in assigned if table.columns[name].is_masked]:
         listed = ", ".join(f"{table.label}.{name}" for name in names)
-        effect.warnings.append(f"This sets {listed}, which is masked. The agent has not seen the old value.")
+        text = f"This sets {listed}, which is masked. The agent has not seen the old value."
+        effect.findings.add(RiskKind.HIDDEN_VALUE, text)
     if names := [name for name in assigned if not table.columns[name].is_masked]:
         listed = ", ".join(f"{table.label}.{name}" for name in names)
-        effect.warnings.append(
-            f"This sets {listed}, which agents cannot read. The agent chose the new value, and no old value is shown."
+        effect.findings.add(
+            RiskKind.HIDDEN_VALUE,
+            f"This sets {listed}, which agents cannot read. The agent chose the new value, and no old value is shown.",
         )
 
 
@@ -42,9 +45,11 @@ def _announce_skipped_rows(dialect: Dialect, effect: Effect) -> None:
             "and Remit then rolls the whole call back."
         )
         if is_deletion:
-            effect.warnings.append(f"{text} If the application only marks rows as deleted, propose that UPDATE.")
+            effect.findings.add(
+                RiskKind.MAY_FAIL, f"{text} If the application only marks rows as deleted, propose that UPDATE."
+            )
         elif reach is Reach.ALWAYS:
-            effect.warnings.append(text)
+            effect.findings.add(RiskKind.MAY_FAIL, text)
         else:
             effect.notes.append(text)
 

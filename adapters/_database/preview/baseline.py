@@ -55,16 +55,6 @@ class Baseline:
         header = self.memo.get(_prefix(index) + table.root, "").partition("\n")[0]
         return [name for name in header.split("\t") if name in table.columns]
 
-    def notes(self, effects: Sequence[Effect]) -> list[str]:
-        """Tell the approver which of the page's values may be out of date at the write."""
-        names = dict.fromkeys(
-            f"{table.label}.{name}"
-            for index, effect in enumerate(effects)
-            for table in _existing(effect)
-            for name in self.columns(index, table)
-        )
-        return [f"The change still runs if only these times move forward: {joined(list(names))}."] if names else []
-
     def rewound(self, index: int, effect: Effect) -> Effect:
         """Return the effect with the listed times in place of newer ones."""
         earlier = {}

@@ -15,6 +15,7 @@ from adapters._database.rows.changes import RowChange, Unknown, Value
 from adapters._database.rows.dialect import Dialect
 from adapters._database.rows.display import row_key
 from adapters._database.rows.php_serialized import SERIALIZED_ADVICE, parse_serialized
+from remit import Finding, RiskKind
 
 _PHP_START: Final = re.compile(rb"\s*(?:[aOCEsidb]:|N;)")
 _JSON_START: Final = re.compile(rb"\s*[\[{]")
@@ -159,12 +160,12 @@ class BrokenValues:
         if change.table.visible_key and len(rows.names) < _NAMED_ROWS_MAX:
             rows.names.append(row_key(self._dialect, change.table, change.before or {}))
 
-    def warnings(self, *, is_sample: bool = False) -> list[str]:
-        """Return a warning for each column. Agents get them too, so they quote no value."""
-        warnings = []
+    def findings(self, *, is_sample: bool = False) -> list[Finding]:
+        """Return a finding for each column. Agents get them too, so they quote no value."""
+        findings = []
         for (damage, column), rows in self._found.items():
             place = f"{column} of {'at least ' if is_sample else ''}{rows.count:,} row{'' if rows.count == 1 else 's'}"
             if rows.names:
                 place += f" ({', '.join(rows.names)}{', …' if rows.count > len(rows.names) else ''})"
-            warnings.append(damage.value.format(place))
-        return warnings
+            findings.append(Finding(RiskKind.BROKEN_VALUE, damage.value.format(place), rows.count))
+        return findings

@@ -9,7 +9,7 @@ from adapters._database.preview.prediction import Effect, Mode
 from adapters._database.rows.cascades import BLOCKING
 from adapters._database.rows.references import Conflict, References, possible_conflicts
 from adapters._database.rows.source import RowSource
-from remit import ErrorCode, Rejected
+from remit import ErrorCode, Rejected, RiskKind
 
 
 class Failure(NamedTuple):
@@ -38,7 +38,7 @@ async def check_deletion_order(
     may_be_resolved = source.overlay.is_disturbed(child) or any(each.may_write(child.name) for each in effect.triggers)
     if failure.is_certain and not (may_be_resolved or effect.cascade.blind):
         raise Rejected(ErrorCode.CONSTRAINT_VIOLATED, failure.conflict.explained(is_certain=True))
-    effect.warnings.append(f"The write may fail. {failure.conflict.explained(is_certain=False)}")
+    effect.findings.add(RiskKind.MAY_FAIL, f"The write may fail. {failure.conflict.explained(is_certain=False)}")
 
 
 def _possible_failure(effect: Effect, rules: Collection[str]) -> Failure | None:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import replace
 from decimal import Decimal, InvalidOperation
 
 from adapters._database.connection.rounds import together
@@ -11,7 +9,7 @@ from adapters._database.connection.session import Session
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import RowChange
 from adapters._database.rows.dialect import Dialect
-from remit import ChangeList
+from remit import Finding, RiskKind
 
 
 class ExplicitIds:
@@ -52,27 +50,17 @@ class ExplicitIds:
             for number in ends:
                 self.add_value(table, name, number)
 
-    async def cautions(self, session: Session) -> list[str]:
+    async def findings(self, session: Session) -> list[Finding]:
         """Read the sequences as the writer, because the reader has no right to. Without such IDs, it asks nothing."""
-        found = await together(session, [self._caution(session, *column) for column in self._ends])
-        return list(filter(None, found))
+        found = await together(session, [self._warning(session, *column) for column in self._ends])
+        return [Finding(RiskKind.LATER_FAILURE, text) for text in found if text]
 
-    async def _caution(self, session: Session, table: Table, name: str) -> str:
+    async def _warning(self, session: Session, table: Table, name: str) -> str:
         lowest, highest = self._ends[table, name]
         coming = await self._dialect.coming_numbers(session, table, name)
         if not coming or highest < coming.start or lowest >= coming.stop:
             return ""
         return (
-            f"sets {table.label}.{name} to a number that its sequence may still give out, so a later INSERT by the "
-            f"application can fail. Leave {name} out, and let the database choose it"
+            f"Sets {table.label}.{name} to a number that its sequence may still give out, so a later INSERT by the "
+            f"application can fail. Leave {name} out, and let the database choose it."
         )
-
-
-def with_cautions(listed: ChangeList, cautions: Iterable[str]) -> ChangeList:
-    """Add cautions about the whole call to its first change."""
-    added = list(cautions)
-    if not (added and listed.changes):
-        return listed
-    first, *others = listed.changes
-    caution = "; ".join(filter(None, [first.caution, *added]))
-    return replace(listed, changes=(replace(first, caution=caution), *others))

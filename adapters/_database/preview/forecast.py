@@ -15,7 +15,8 @@ from adapters._database.connection.rounds import both
 from adapters._database.preview.baseline import Baseline
 from adapters._database.preview.broken_values import BrokenValues
 from adapters._database.preview.deferred_keys import judge_deferred_keys
-from adapters._database.preview.explicit_ids import ExplicitIds, with_cautions
+from adapters._database.preview.explicit_ids import ExplicitIds
+from adapters._database.preview.findings import Findings
 from adapters._database.preview.masked_values import Unmasked, unmask
 from adapters._database.preview.nullable_keys import nullable_keys
 from adapters._database.preview.overwritten_columns import overwrite_notes
@@ -35,7 +36,7 @@ from adapters._database.rows.catalog import Catalog, Name, Table, Trigger
 from adapters._database.rows.changes import Overlay, RowChange
 from adapters._database.rows.dialect import Dialect
 from adapters._database.rows.source import RowSource, open_catalog
-from remit import Change, ChangeAction, Fact, Preview, Rejected
+from remit import Change, ChangeAction, Fact, Finding, Preview, Rejected, RiskKind
 
 _DELETIONS_ARE_CHECKED: Final = (
     "If triggers delete rows that an undo would not bring back, Remit rolls the change back and you are asked again."
@@ -177,7 +178,7 @@ async def scope_of(source: RowSource, effects: Sequence[Effect]) -> TriggerScope
 
 async def _check_deferred_keys(source: RowSource, effects: Sequence[Effect]) -> None:
     listed = [change for effect in effects if effect.mode is Mode.LISTED for change in effect.changes]
-    effects[-1].warnings += await judge_deferred_keys(source, listed)
+    effects[-1].findings.add(RiskKind.MAY_FAIL, *await judge_deferred_keys(source, listed))
 
 
 def _shown_rows(effects: Sequence[Effect]) -> list[RowChange]:
@@ -197,24 +198,24 @@ def explicit_ids(found: Forecast) -> ExplicitIds:
     return ids
 
 
-def broken_value_warnings(dialect: Dialect, effects: Sequence[Effect], *, is_sample: bool = False) -> list[str]:
-    """Return the warnings about the documents that these statements leave unreadable."""
+def broken_values(dialect: Dialect, effects: Sequence[Effect], *, is_sample: bool = False) -> list[Finding]:
+    """Return the findings about the documents that these statements leave unreadable."""
     listed = BrokenValues(dialect)
     listed.add_in_turn(change for effect in effects if effect.mode is Mode.LISTED for change in effect.changes)
-    warnings = listed.warnings(is_sample=is_sample)
+    findings = listed.findings(is_sample=is_sample)
     for effect in effects:
         if effect.broken:
             sample = BrokenValues(dialect)  # only the sample has the values of masked columns
             for change in effect.changes:
                 sample.add(change)
-            warnings += effect.broken.warnings() or sample.warnings(is_sample=True)
-    return warnings
+            findings += effect.broken.findings() or sample.findings(is_sample=True)
+    return findings
 
 
 def describe(
     found: Forecast,
     earlier: Overlay,
-    cautions: Sequence[str] = (),
+    about_ids: Sequence[Finding] = (),
     *,
     is_brief: bool = False,
     advises_batches: bool = False,
@@ -230,12 +231,11 @@ def describe(
             for part in parts
         ]
     listed = list_changes(parts, found.labels, is_proposal=True, proposed=_proposed_strings(found))
-    listed = with_cautions(listed, cautions)
-    warnings = broken_value_warnings(found.dialect, found.unmasked.effects)
+    findings = Findings([*broken_values(found.dialect, found.unmasked.effects), *about_ids])
     notes = display.trigger_notes(found.scope.others)
     for index, effect in enumerate(found.effects):
         subject = f"Statement {index + 1}" if len(parts) > 1 else "The statement"
-        warnings += _warnings(effect, subject, advises_batches=advises_batches)
+        findings.extend(_findings(effect, subject, advises_batches=advises_batches))
         notes += effect.notes
         notes += [
             f"Row security may hide rows of {table.label}. If the write reaches a hidden row, it is rolled back."
@@ -244,19 +244,21 @@ def describe(
         ]
     if suspected := [note for effect in found.effects for note in suspected_deletions(effect)]:
         notes += [*suspected, _DELETIONS_ARE_CHECKED] if found.is_reversible else suspected
-    notes += _undo_notes(found)
+    notes += _overwrite_notes(found)
+    details = [*_trial_notes(found), *listed.notes]
+    findings.add(RiskKind.DETAIL, *details)
     is_complete = all(
         effect.mode is not Mode.UNKNOWN and effect.has_exact_counts and not effect.cascade.blind
         for effect in found.effects
     )
-    listed = replace(listed, is_complete=is_complete, notes=(*notes, *listed.notes))
+    listed = replace(listed, is_complete=is_complete, notes=(*notes, *details))
     return Preview(
         found.scope.applied_to(listed, found.unrestored_note),
         state=found.state,
         facts=_facts(found.effects),
-        warning=" ".join(dict.fromkeys(warnings)),
+        findings=tuple(findings),
         is_provisional=not earlier.is_exact,
-        undo_limits=" ".join(dict.fromkeys(limit for effect in found.effects for limit in effect.undo_limits)),
+        undo_limits=findings.undo_limits,
     )
 
 
@@ -265,19 +267,21 @@ def _proposed_strings(found: Forecast) -> set[str]:
     return {token.text for token in tokens if token.kind == "string"}
 
 
-def _undo_notes(found: Forecast) -> list[str]:
+def _overwrite_notes(found: Forecast) -> list[str]:
     if not found.is_reversible:
         return []
     deleted = (change.table for effect in found.effects for change in effect.changes if change.after is None)
-    notes = list(overwrite_notes(found.dialect, deleted))
-    if not found.scope.others:
-        return notes
-    if names := "; ".join(f"{each.kind} {each.name} on {table.label}" for each, table in found.trial_triggers.items()):
-        notes.append(
-            f"An undo can also run these: {names}. If triggers delete rows or add some that could block the undo, "
-            "Remit runs it on trial and rolls it back before it commits this change."
-        )
-    return notes
+    return list(overwrite_notes(found.dialect, deleted))
+
+
+def _trial_notes(found: Forecast) -> list[str]:
+    names = "; ".join(f"{each.kind} {each.name} on {table.label}" for each, table in found.trial_triggers.items())
+    if not (names and found.is_reversible and found.scope.others):
+        return []
+    return [
+        f"An undo can also run these: {names}. If triggers delete rows or add some that could block the undo, "
+        "Remit runs it on trial and rolls it back before it commits this change."
+    ]
 
 
 def _part(effect: Effect, irreversible: dict[Table, str]) -> Part:
@@ -299,21 +303,24 @@ def _reached_tables(effect: Effect) -> list[tuple[str, str]]:
     return sorted({(link.child.label, link.action) for link in (*effect.links, *effect.cascade.blind)})
 
 
-def _warnings(effect: Effect, subject: str, *, advises_batches: bool) -> list[str]:
+def _findings(effect: Effect, subject: str, *, advises_batches: bool) -> Findings:
     reached = ", ".join(f"{_PAST[action]} in {label}" for label, action in _reached_tables(effect))
-    warnings = list(effect.warnings)
+    findings = Findings(effect.findings)
     if effect.mode is Mode.UNKNOWN:
-        warnings.append(
+        findings.add(
+            RiskKind.UNLISTED_CHANGES,
             f"{subject}'s rows are unknown, because {effect.reason}. "
-            f"Remit checks only that it changes {counted(effect.rows)} of {effect.table.label}."
+            f"Remit checks only that it changes {counted(effect.rows)} of {effect.table.label}.",
         )
     elif effect.mode is Mode.COUNTED:
-        warnings.append(f"{subject} changes too much to list, so only a sample is shown.")
+        text = f"{subject} changes too much to list, so only a sample is shown."
+        findings.add(RiskKind.SAMPLE_ONLY, text, count=effect.rows)
         if advises_batches and effect.table.key:
-            warnings.append(_UNDO_IN_BATCHES)
+            findings.add(RiskKind.WARNING, _UNDO_IN_BATCHES)
     if reached and (effect.mode is not Mode.COUNTED or not effect.has_exact_counts):
-        warnings.append(f"Through foreign keys, rows that Remit cannot count may also be {reached}.")
-    return warnings
+        text = f"Through foreign keys, rows that Remit cannot count may also be {reached}."
+        findings.add(RiskKind.UNLISTED_CHANGES, text)
+    return findings
 
 
 def _facts(effects: Sequence[Effect]) -> dict[str, Fact]:

@@ -16,6 +16,7 @@ from adapters._database.connection.rounds import together_by_key
 from adapters._database.preview.broken_values import BrokenValues
 from adapters._database.preview.derivation import Derivation, SearchDerivation, Underivable
 from adapters._database.preview.explicit_ids import ExplicitIds
+from adapters._database.preview.findings import Findings
 from adapters._database.preview.inserts import derive
 from adapters._database.preview.screening import Screened, writable_column
 from adapters._database.preview.secret_conditions import without_secret_conditions
@@ -81,8 +82,7 @@ class Effect:
         updated: The columns that ON CONFLICT DO UPDATE assigns.
         adjusted: The assigned columns in which, as the page says, a trigger may store another value.
         notes: Sentences for the approver.
-        warnings: Sentences for the approver that also keep a rule from approving.
-        undo_limits: Those of the warnings that are about an undo.
+        findings: Its risks.
     """
 
     screened: Screened
@@ -104,8 +104,7 @@ class Effect:
     updated: tuple[str, ...] = ()
     adjusted: set[str] = field(default_factory=set)
     notes: list[str] = field(default_factory=list)
-    warnings: list[str] = field(default_factory=list)
-    undo_limits: list[str] = field(default_factory=list)
+    findings: Findings = field(default_factory=Findings)
 
     @property
     def table(self) -> Table:

@@ -10,9 +10,10 @@ from dataclasses import replace
 from typing import Any, Final
 
 from adapters._database.connection.client import Database
+from adapters._database.preview.findings import with_finding
 from adapters._database.settings import Settings
 from adapters._database.tools import ATTEMPT_S as ATTEMPT_S
-from remit import Call, ErrorCode, Preview, Rejected, report_progress
+from remit import Call, ErrorCode, Finding, Preview, Rejected, RiskKind, report_progress
 
 TOO_LARGE: Final = ErrorCode.TOO_LARGE_TO_PREVIEW
 COUNTED_ROWS_MAX: Final = 2_000_000
@@ -105,7 +106,7 @@ def _with_deadline(shown: Preview, database: Database, elapsed_s: float) -> Prev
             f"The preview was slow, so this change or its undo may need more than the {limit_s:g} s that a "
             "transaction may take. That transaction would be rolled back."
         )
-        shown = replace(shown, warning=f"{shown.warning} {warning}".strip())
+        shown = with_finding(shown, Finding(RiskKind.MAY_FAIL, warning))
     work_s = elapsed_s - _UNLOCKED_ROUND_TRIPS * database.network.round_trip_s
     lock_s = min(_EXPECTED_PREVIEWS * work_s, limit_s)
     if lock_s > _BRIEF_LOCK_S and shown.changes.changes:

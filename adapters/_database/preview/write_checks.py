@@ -27,7 +27,7 @@ class WriteChecks(Part):
         return nullcontext()
 
     async def require_allowed(self, effect: Effect) -> None:
-        """Raises Rejected if the write is certain to be refused. What is uncertain goes into the effect's warnings."""
+        """Raises Rejected if the write is certain to be refused. What is uncertain goes into the effect's findings."""
 
     async def undo_obstacles(self, effect: Effect) -> dict[Table, str]:
         """Return why the writer could not reverse the changes to each table."""

@@ -7,13 +7,15 @@ from adapters._database.preview.prediction import Effect
 from adapters._database.preview.write_checks import WriteChecks
 from adapters._database.rows.references import References
 from adapters._database.sqlite.quoted_names import quoted_name_warnings
+from remit import RiskKind
 
 
 class SqliteWriteChecks(WriteChecks):
     """SQLite has no privileges, so the writer may make every change."""
 
     async def require_allowed(self, effect: Effect) -> None:
-        effect.warnings += await quoted_name_warnings(self._source.session, effect.screened.statement.text)
+        warnings = await quoted_name_warnings(self._source.session, effect.screened.statement.text)
+        effect.findings.add(RiskKind.WARNING, *warnings)
         await check_deletion_order(self._source, effect, _first_failure, rules=("restrict",))
 
 

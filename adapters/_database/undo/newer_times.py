@@ -10,7 +10,7 @@ from adapters._database.preview.bookkeeping import bookkeeping_columns
 from adapters._database.rows.changes import Row, RowChange, RowId, by_table
 from adapters._database.rows.dialect import Dialect
 from adapters._database.rows.display import joined
-from adapters._database.rows.timestamps import can_advance, is_newer, records_activity
+from adapters._database.rows.timestamps import is_newer, records_activity
 from adapters._database.statement.clauses import Statement
 
 
@@ -71,19 +71,6 @@ class NewerTimes:
         if names := joined(sorted(self._kept_labels)):
             return f"The undo does not set back the newer times in {names}, which came after the command."
         return ""
-
-    def notes(self, left: Iterable[RowChange]) -> list[str]:
-        """Tell the approver what has moved, and what may still move before the undo runs."""
-        labels = {
-            f"{change.table.label}.{name}"
-            for change in left
-            for name, value in (change.after or {}).items()
-            if name in self._columns(change) and can_advance(self._dialect, change.table.columns[name], value)
-        }
-        notes = [self.notice] if self.notice else []
-        if names := joined(sorted(labels)):
-            notes.append(f"If only these times move forward, the undo still runs and does not set them back: {names}.")
-        return notes
 
     def _columns(self, left: RowChange) -> Collection[str]:
         if left.before is None:  # the undo would delete this row, and new activity stops a deletion

@@ -10,6 +10,7 @@ from adapters._database.connection.client import Database
 from adapters._database.connection.rounds import both
 from adapters._database.connection.session import Session
 from adapters._database.markers import Marker, Record, claimed
+from adapters._database.preview.findings import Findings
 from adapters._database.preview.footprint import undo_footprint
 from adapters._database.preview.masked_values import page_salt
 from adapters._database.preview.overwritten_columns import as_stored, overwrite_notes
@@ -36,7 +37,7 @@ from adapters._database.undo.restoring import restore
 from adapters._database.undo.reversal import plan_reversal
 from adapters._database.undo.saved_rows import Saved, load
 from adapters._database.undo.unseen_rows import unseen_rows_warning
-from remit import Call, ChangeList, Preview, Rejected, Result
+from remit import Call, ChangeList, Preview, Rejected, Result, RiskKind
 
 _ALREADY_UNDONE: Final = "The database shows that the change has already been undone, so there is nothing to write."
 
@@ -90,11 +91,15 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
     notes = tuple(display.trigger_notes(scope.others, is_undo=True))
     notes += tuple(report.undo_notes(source.dialect, report.in_other_rows(effects, changes)))
     notes += tuple(overwrite_notes(source.dialect, (change.table for change in changes if change.before is None)))
-    notes += (*saved.migration.renamed, *reversal.newer.notes(saved.left))
+    notes += tuple(filter(None, (*saved.migration.renamed, reversal.newer.notice)))
+    findings = Findings()
+    findings.add(RiskKind.WARNING, saved.migration.warning)
+    findings.add(RiskKind.MAY_FAIL, unseen_warning)
+    findings.add(RiskKind.DETAIL, *listed.notes)
     return Preview(
         scope.applied_to(replace(listed, notes=(*notes, *listed.notes)), unrestored),
         state=original.key + salt + saved.migration.state_suffix,  # the marker fixes the rows and their values
-        warning=f"{saved.migration.warning} {unseen_warning}".strip(),
+        findings=tuple(findings),
         facts=display.facts(
             {(change.table.label, change.action) for change in changes},
             {f"{each.table.label}.{name}" for each in changes for name in each.written if name in each.table.visible},

@@ -14,6 +14,7 @@ from adapters._database.connection.rounds import ask_all, both
 from adapters._database.markers import Marker, Record
 from adapters._database.preview.baseline import Baseline
 from adapters._database.preview.earlier_calls import after_earlier_calls
+from adapters._database.preview.findings import with_finding
 from adapters._database.preview.footprint import footprint_of
 from adapters._database.preview.forecast import Forecast, describe, explicit_ids, forecast
 from adapters._database.preview.former_forecast import former_forecast
@@ -41,7 +42,7 @@ from adapters._database.write import commit, new_keys, repeats
 from adapters._database.write.verification import (
     CHANGED,
 )
-from remit import Call, ErrorCode, Preview, Rejected, Result, Write
+from remit import Call, ErrorCode, Finding, Preview, Rejected, Result, RiskKind, Write
 
 _OUTPUT_ROWS_MAX: Final = 20
 _OUTPUT_CHARS_MAX: Final = 200
@@ -61,13 +62,15 @@ async def _preview(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | 
     found = current.rewound(_baseline(call, current))
     async with call.client.reading_markers() as session:
         marker = Marker(session, call.write_key, undo_key=call.undo_key)
-        findings = both(session, learned.with_findings(session, current), explicit_ids(current).cautions(session))
+        findings = both(session, learned.with_findings(session, current), explicit_ids(current).findings(session))
         reads = both(session, findings, marker.record())
-        ((with_findings, cautions), lost), _ = await both(session, reads, ask_all(session, session.rollback_statements))
+        ((with_findings, about_ids), lost), _ = await both(
+            session, reads, ask_all(session, session.rollback_statements)
+        )
     # The last check before the write compares only the state, so nobody reads its page.
     is_brief = call.stage == "write" and bool(call.memo) and _is_long(found)
     advises_batches = await _advises_batches(call, found, is_divisible)
-    shown = describe(with_findings, earlier, cautions, is_brief=is_brief, advises_batches=advises_batches)
+    shown = describe(with_findings, earlier, about_ids, is_brief=is_brief, advises_batches=advises_batches)
     shown = replace(shown, state=found.signed_state, former_state=found.state)
     shown = _with_memo(shown, found, pinning)
     if call.stage != "write":
@@ -77,9 +80,9 @@ async def _preview(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | 
         shown = replace(shown, former_state=former.state)
     if lost is None or lost.command == call.command_id:
         return for_plans(shown, found, earlier)
-    warning = f"{_lost_command_warning(lost)} {shown.warning}".strip()
+    shown = with_finding(shown, Finding(RiskKind.RAN_BEFORE, _lost_command_warning(lost)), is_first=True)
     suffix = lost.state_suffix
-    return replace(shown, state=found.signed_state + suffix, former_state=found.state + suffix, warning=warning)
+    return replace(shown, state=found.signed_state + suffix, former_state=found.state + suffix)
 
 
 async def _advises_batches(call: Call[SqlWrite, Database], found: Forecast, is_divisible: _IsDivisible | None) -> bool:
@@ -103,7 +106,6 @@ def _with_memo(shown: Preview, found: Forecast, pinning: Pinning) -> Preview:
     baseline = Baseline.of(found.dialect, found.effects)
     return replace(
         shown,
-        changes=replace(shown.changes, notes=(*shown.changes.notes, *baseline.notes(found.effects))),
         memo={**baseline.memo, **pinning.kept},
         difference=Baseline(found.dialect, pinning.memo).difference(baseline),
     )
@@ -114,9 +116,9 @@ async def _dry_run(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | 
     found, earlier = await _forecast_after_earlier_calls(call, Pinning(None, call.planned))
     async with call.client.reading_markers() as session:
         ids = explicit_ids(found)
-        found, cautions = await both(session, learned.with_findings(session, found), ids.cautions(session))
+        found, about_ids = await both(session, learned.with_findings(session, found), ids.findings(session))
     masked = replace(found, unmasked=Unmasked(found.effects))
-    return describe(masked, earlier, cautions, advises_batches=await _advises_batches(call, found, is_divisible))
+    return describe(masked, earlier, about_ids, advises_batches=await _advises_batches(call, found, is_divisible))
 
 
 def _lost_command_warning(lost: Record) -> str:

@@ -52,10 +52,11 @@ from execution.core._calls.attachments import SEALED, seal_receipt
 from execution.core._calls.batches import BATCHES_IN_PLAN, BATCHES_IN_PLAN_MESSAGE, progress_in, with_progress
 from execution.core._calls.changes import ChangeList
 from execution.core._calls.check_fields import PreviewData, WarningKind
+from execution.core._calls.findings import Finding, findings_to_json, warning_without
 from execution.core._calls.preview_limit import TOO_LARGE
 from execution.core._calls.read_back import DIFFERS, PARTIAL, READ_BACK, UNCHANGED
 from execution.core._calls.readings import STATE_UNCLEAR, Reading, Readings, from_document, to_document
-from execution.core._calls.risk_kinds import RiskKind
+from execution.core._calls.risk_kinds import OF_FINDINGS, RiskKind
 from execution.core._calls.shown_values import LIMITED
 from execution.core._decisions.outage import is_outage
 from execution.core._decisions.restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
@@ -344,8 +345,14 @@ class ConnectorBinding(BoundIntent):
         return pack_footprint(preview.footprint, self.intent.name, call.place)
 
     def _with_warnings(self, data: PreviewData, call: Call[Any, Any], preview: Preview) -> PreviewData:
-        own = mask_secrets(preview.warning, secrets_of(call.settings))
-        kind = WarningKind.from_wording(own)
+        secrets = secrets_of(call.settings)
+        own = mask_secrets(preview.warning, secrets)
+        findings = [replace(each, text=mask_secrets(each.text, secrets)) for each in preview.findings]
+        if findings:
+            data = replace(data, findings_json=findings_to_json(findings))
+        kind = WarningKind.from_wording(warning_without(own, findings))
+        if any(each.kind is RiskKind.POSSIBLE_LOSS for each in findings):
+            kind = WarningKind.LOSS
         if self.operation is not self.write:
             return data.with_warning(own, kind)
         about_masks = unchecked_mask_warning(preview.changes, call.args.model_dump())
@@ -614,6 +621,14 @@ def _preview_problem(preview: object, secrets: Collection[str]) -> str:
         is_list = isinstance(fact, list | tuple) and all(isinstance(each, str) for each in fact)
         if not (is_list or isinstance(fact, str) or type(fact) is int):
             return f"Its fact {name} must be a text, a whole number or a list of texts."
+    return next(filter(None, map(_finding_problem, preview.findings)), "")
+
+
+def _finding_problem(finding: Finding) -> str:
+    if not (isinstance(finding.kind, RiskKind) and finding.kind in OF_FINDINGS):
+        return f"The kind of a finding must be one of {', '.join(sorted(kind.name for kind in OF_FINDINGS))}."
+    if not finding.text.strip() or type(finding.count) is not int or finding.count < 0:
+        return "A finding needs a text, and its count must be a whole number from 0."
     return ""
 
 

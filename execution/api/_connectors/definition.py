@@ -11,6 +11,7 @@ from pydantic import BaseModel
 from execution.api.model import ArgsT, ClientT, Context, DefinitionError, Result
 from execution.core._calls.batches import Progress
 from execution.core._calls.changes import ChangeList
+from execution.core._calls.findings import Finding
 from execution.core._plans.readiness import Startup
 
 if TYPE_CHECKING:  # only previews need it
@@ -116,6 +117,7 @@ class Preview:
             has changed since the agent read it. Remit calls it only for the previews that it compares with reads.
         has_lasting_harm: A `caution` of its changes names harm that an undo does not repair, such as access that
             someone can use in the meantime. No rule approves.
+        findings: Warnings with a kind and a count, which pages rank and plans add up. Their texts join `warning`.
     """
 
     changes: ChangeList
@@ -135,6 +137,12 @@ class Preview:
     footprint: Footprint | None = field(default=None, repr=False)
     replacements: Callable[[], Replacements] | None = field(default=None, repr=False, compare=False)
     has_lasting_harm: bool = False
+    findings: Sequence[Finding] = ()
+
+    def __post_init__(self) -> None:
+        added = [each.text for each in self.findings if each.is_warning and each.text not in self.warning]
+        if added:
+            object.__setattr__(self, "warning", " ".join([self.warning, *added]).strip())
 
 
 @dataclass(frozen=True)

@@ -19,6 +19,7 @@ from execution.api.calls import AnyContext, BoundIntent, _failed_lookup, _seal_i
 from execution.api.model import Check, Compensation, Result, Step
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._calls.check_fields import PreviewData, WarningKind
+from execution.core._calls.findings import Finding, findings_to_json
 from execution.core._calls.read_back import NOT_SHOWN_YET, was_accepted
 from execution.core._calls.readings import (
     CURRENT,
@@ -28,6 +29,7 @@ from execution.core._calls.readings import (
     is_same_state,
     to_document,
 )
+from execution.core._calls.risk_kinds import RiskKind
 from execution.core._calls.undo import CHANGED_SINCE, UNDOES
 from execution.core._plans.undo_projection import active_undo_projection
 from execution.core.command import SagaState, StepContext
@@ -52,6 +54,9 @@ CALLS: Final = "undo_calls"
 """The key of the frozen plan that lists the chosen calls of an `Inverse`."""
 SHOWN_CHARS_MAX: Final = 2_000
 _UNCERTAIN: Final = "The object has changed, perhaps by a later call. If someone else changed it, the undo stops here."
+_UNGUARDED: Final = (
+    "Remit does not check for other people's edits. If anyone has changed this since, the undo still runs."
+)
 _UNSEEN_USES: Final = (
     "Remit cannot see what uses this object. If someone has used it since it was created, "
     "deleting it may also remove it there."
@@ -156,6 +161,8 @@ class UndoBinding(BoundIntent):
             shown = replace(shown, data=warned.stored())
         state = hashlib.sha256(canonical([to_document(ctx.before), context.params.get(CALLS)]).encode()).hexdigest()
         preview = PreviewData.of({**undo_fields(ctx, self.inverse), **shown.data})
+        if not self.guard(ports, earlier).notices_edits():
+            preview = replace(preview, findings_json=findings_to_json([Finding(RiskKind.UNGUARDED, _UNGUARDED)]))
         return own_result(ctx, replace(preview, state_digest=state).stored()).receipt()
 
     def _warns_of_unseen_uses(self, ctx: UndoContext) -> bool:

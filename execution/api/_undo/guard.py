@@ -121,6 +121,17 @@ class UndoGuard:
         code = NOT_YET if obstacle == STILL_PENDING else CHANGED_SINCE
         return Verdict(is_unchanged=False, detail=obstacle, code=code)
 
+    def notices_edits(self) -> bool:
+        """Without readings, an edit shows only as another version, so each object needs a lookup that gives one."""
+        if self.watch is not None:
+            return True
+        results = self.original.results(self.context)
+        last_writers = {}
+        for step in self.original.intent.all_steps:
+            if step.name in results and not step.harmless:
+                last_writers[results[step.name].id] = step
+        return all(step.lookup is not None and results[step.name].version for step in last_writers.values())
+
     async def state(self) -> str | CannotTell:
         """Return a digest of the objects' present state, or `AS_LEFT`. Raises Unprepared."""
         root, call = await require_value(self.ports.journal, ErrorCode.ARTIFACT_MISSING).read(self._load)

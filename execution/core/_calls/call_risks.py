@@ -10,22 +10,19 @@ from typing import Any, Final
 from execution.core._calls import shown_values
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import PreviewData
+from execution.core._calls.findings import findings_from_json, warning_without
 from execution.core._calls.refusals import unchecked_placeholder
-from execution.core._calls.risk_kinds import Risk, RiskKind, refusal_by_rules, risks_of_kind
+from execution.core._calls.risk_kinds import OF_PREVIEW_WARNINGS, Risk, RiskKind, refusal_by_rules, risks_of_kind
 from execution.core._calls.signed_changes import UNKNOWN, is_exception, join_lists, own_lists
 from execution.text._plurals import plural
 from execution.text._titles import undeclared_warning
 
-CHECK_WARNINGS: Final = frozenset(
-    {
-        RiskKind.STALE_HELD,
-        RiskKind.STALE_ALLOWED,
-        RiskKind.POSSIBLE_LOSS,
-        RiskKind.WARNING,
-        RiskKind.DOUBT,
-        RiskKind.PLACEHOLDER,
-    }
-)
+CHECK_WARNINGS: Final = OF_PREVIEW_WARNINGS | {
+    RiskKind.STALE_HELD,
+    RiskKind.STALE_ALLOWED,
+    RiskKind.DOUBT,
+    RiskKind.PLACEHOLDER,
+}
 """The kinds that say what a write may destroy unseen."""
 STATUS_WARNINGS: Final = CHECK_WARNINGS | {
     RiskKind.UNDO_DOUBT,
@@ -107,8 +104,13 @@ def why_no_rule_approves(command_type: str, subject: Mapping[str, Any], undeclar
 def counted(changes: Sequence[Change]) -> str:
     """Return e.g. `3 rows`."""
     count = sum(change.count for change in changes)
+    return f"{count:,} {plural(unit_of(changes), count)}"
+
+
+def unit_of(changes: Sequence[Change]) -> str:
+    """Return the singular noun that fits all the changes."""
     kinds = {change.kind for change in changes}
-    return f"{count:,} {plural(kinds.pop() if len(kinds) == 1 else 'object', count)}"
+    return kinds.pop() if len(kinds) == 1 else "object"
 
 
 def _warnings(call: SignedCall, previews: Sequence[PreviewData]) -> Iterator[Risk]:
@@ -120,9 +122,7 @@ def _warnings(call: SignedCall, previews: Sequence[PreviewData]) -> Iterator[Ris
         if preview.stale_note:
             yield Risk(RiskKind.STALE_NOTE, str(preview.stale_note))
     for preview in previews:
-        if preview.warning is not None:
-            kind = RiskKind.POSSIBLE_LOSS if preview.warns_of_loss else RiskKind.WARNING
-            yield Risk(kind, str(preview.warning or "The preview has a warning."))
+        yield from _found_by_preview(preview, call.changes)
         if preview.doubt:
             yield Risk(RiskKind.DOUBT, str(preview.doubt))
     if placeholder := unchecked_placeholder(call.intent, call.arguments, call.results):
@@ -132,6 +132,20 @@ def _warnings(call: SignedCall, previews: Sequence[PreviewData]) -> Iterator[Ris
     if call.undeclared:
         yield Risk(RiskKind.UNDECLARED, undeclared_warning(call.undeclared))
     yield from risks_of_kind(RiskKind.EDIT_NOTICE, call.notices)
+
+
+def _found_by_preview(preview: PreviewData, listed: ChangeList) -> Iterator[Risk]:
+    """Yield a check's findings, and the part of its warning that has no kind."""
+    findings = findings_from_json(preview.findings_json)
+    for finding in findings:
+        unit = unit_of(listed.changes) if finding.count else ""
+        yield Risk(finding.kind, finding.text, count=finding.count, unit=unit)
+    if preview.warning is None:
+        return
+    rest = warning_without(str(preview.warning), findings)
+    if rest or not any(finding.is_warning for finding in findings):
+        kind = RiskKind.POSSIBLE_LOSS if preview.warns_of_loss else RiskKind.WARNING
+        yield Risk(kind, rest or "The preview has a warning.")
 
 
 def _risks_of_preview(preview: PreviewData, listed: ChangeList) -> Iterator[Risk]:
@@ -170,14 +184,15 @@ def _kind_of_cautions(preview: PreviewData, listed: ChangeList) -> tuple[RiskKin
 def _labels(call: SignedCall, listed: ChangeList) -> Iterator[Risk]:
     deleted = [change for change in listed.changes if change.action is ChangeAction.DELETE]
     if deleted:
-        yield Risk(RiskKind.DELETION, f"Deletes {counted(deleted)}.")
+        count = sum(change.count for change in deleted)
+        yield Risk(RiskKind.DELETION, f"Deletes {counted(deleted)}.", count=count, unit=unit_of(deleted))
     if call.is_undo:  # no undo can be undone, and its page shows the call that it reverses
         return
 
     reasons = {change.irreversible for change in listed.changes if change.irreversible}
     is_said = bool(reasons) and call.undo_note in ("", *reasons)
     if shown_values.is_on_request(call.undo_note):
-        yield Risk(RiskKind.NO_UNDO, call.undo_note)
+        yield Risk(RiskKind.UNDO_ON_REQUEST, call.undo_note)
     elif call.undo == "final" and not is_said:
         yield Risk(RiskKind.NO_UNDO, f"{_FINAL} {call.undo_note}".rstrip())
     elif call.undo == "stays" and listed.changes:

@@ -29,6 +29,8 @@ WARNING_KIND_FIELD: Final = "remit_severity"
 """The `WarningKind` of the most serious part of that warning. Releases up to 0.9.0 did not store it."""
 CAUTION_KIND_FIELD: Final = "remit_caution_kind"
 """The `RiskKind` of the cautions in the list of changes, unless it is the general one. Comparisons ignore it."""
+FINDINGS_FIELD: Final = "remit_findings"
+"""The findings of a connector's preview as JSON. They give its warning's sentences a kind. Comparisons ignore them."""
 LOST_TEXT_FIELD: Final = "remit_lost_text"
 """The texts of which the write removes much, as JSON: for each, where it is and how much it loses."""
 CUT_OFF_FIELD: Final = "remit_cut_off"
@@ -136,6 +138,7 @@ class PreviewData:
     warning_kind: str | None = _stored_as(WARNING_KIND_FIELD)
     doubt: str | None = _stored_as(DOUBT_FIELD)
     caution_kind: str | None = _stored_as(CAUTION_KIND_FIELD)
+    findings_json: str | None = _stored_as(FINDINGS_FIELD)
     changes_json: str | None = _stored_as(CHANGES_FIELD)
     packed_changes: str | None = _stored_as(ALL_CHANGES_FIELD)
     change_context_json: str | None = _stored_as(CHANGE_CONTEXT_FIELD)

@@ -118,6 +118,20 @@ class RiskKind(StrEnum):
     UNDECLARED = "undeclared", _UNUSUAL, _NONE, _UNDECLARED, "Arguments that this tool does not have"
     EDIT_NOTICE = "edit_notice", _UNUSUAL, _NONE, _APART, WARNING_HEADING  # of an intent that previews itself in a plan
 
+    # What a connector's preview can find, besides a general warning or a possible loss
+    BROKEN_VALUE = "broken_value", _DESTRUCTIVE, _NONE, _DESTROYS, WARNING_HEADING
+    HIDDEN_VALUE = "hidden_value", _UNUSUAL, _NONE, _DESTROYS, WARNING_HEADING  # the agent has not seen what it sets
+    UNLISTED_CHANGES = "unlisted_changes", _UNUSUAL, _NONE, _DESTROYS, WARNING_HEADING
+    SAMPLE_ONLY = "sample_only", _UNUSUAL, _NONE, _DESTROYS, WARNING_HEADING
+    UNNOTICED_EDITS = "unnoticed_edits", _UNUSUAL, _NONE, _DESTROYS, WARNING_HEADING
+    MAY_FAIL = "may_fail", _UNUSUAL, _NONE, _DESTROYS, WARNING_HEADING
+    UNDO_MAY_FAIL = "undo_may_fail", _UNUSUAL, _NONE, _DESTROYS, WARNING_HEADING
+    NOT_ATOMIC = "not_atomic", _UNUSUAL, _NONE, _DESTROYS, WARNING_HEADING
+    RAN_BEFORE = "ran_before", _UNUSUAL, _NONE, _DESTROYS, WARNING_HEADING
+    LATER_FAILURE = "later_failure", _UNUSUAL, _ALL, _APPROVES, ""  # it works, but can make another write fail
+    UNGUARDED = "unguarded", _LABEL, _ALL, _APPROVES, ""  # nothing notices another person's edit
+    DETAIL = "detail", _NOTE, _ALL, _APPROVES, ""  # a note that asks nothing of the approver, so lists fold it
+
     # A call's list of changes
     IRREVERSIBLE = "irreversible", _IRREVERSIBLE, _ALL, _FINAL, ""  # a connector has found that for this call
     DECLARED_FINAL = "declared_final", _IRREVERSIBLE, _ALL, _APPROVES, ""  # an intent says it of its own calls
@@ -132,6 +146,7 @@ class RiskKind(StrEnum):
     DELETION = "deletion", _LABEL, _ALL, _APPROVES, ""
     UNKNOWN_EFFECT = "unknown_effect", _LABEL, _ALL, _APPROVES, ""
     NO_UNDO = "no_undo", _LABEL, _ALL, _APPROVES, ""
+    UNDO_ON_REQUEST = "undo_on_request", _LABEL, _ALL, _APPROVES, ""
     HARMLESS_STAYS = "harmless_stays", _LABEL, _ALL, _APPROVES, ""  # no undo removes it, but a plan can still roll back
     LIMITED_UNDO = "limited_undo", _LABEL, _ALL, _APPROVES, ""
     SUMMARY = "summary", _NOTE, _ALL, _APPROVES, ""
@@ -208,9 +223,15 @@ class RiskKind(StrEnum):
 _GRAVITY_IN_PLAN: Final = {
     RiskKind.DELETION: Gravity.DESTRUCTIVE,
     RiskKind.UNKNOWN_EFFECT: Gravity.UNKNOWN,
+    RiskKind.UNGUARDED: Gravity.UNKNOWN,
     RiskKind.NO_UNDO: Gravity.IRREVERSIBLE,
 }
 """The title of a single call says what it does, but in a plan it is one of many. Without an undo, it ends rollback."""
+
+OF_PREVIEW_WARNINGS: Final = frozenset(kind for kind in RiskKind if kind.by_rule is _DESTROYS)
+"""The kinds whose texts form the warning of a preview."""
+OF_FINDINGS: Final = OF_PREVIEW_WARNINGS | {RiskKind.LATER_FAILURE, RiskKind.UNGUARDED, RiskKind.DETAIL}
+"""The kinds that a connector can give to a finding."""
 
 NOT_IN_STEPS: Final = frozenset({RiskKind.DOUBT, RiskKind.DECLARED_FINAL, RiskKind.UNDECLARED})
 """These follow from the tool and the templates that an operator has chosen, so every article would have them."""
@@ -242,6 +263,7 @@ class Risk:
 
     call: in a plan, the position of the call that has it. own_heading: replaces that of its kind.
     is_of_step: an article's added step has it. Like a plan's call, a step is not what the title describes.
+    count, unit: how many objects it concerns if that is known, and their singular noun.
     """
 
     kind: RiskKind
@@ -249,6 +271,8 @@ class Risk:
     call: int | None = None
     own_heading: str = ""
     is_of_step: bool = False
+    count: int = 0
+    unit: str = ""
 
     @property
     def heading(self) -> str:

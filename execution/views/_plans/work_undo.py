@@ -17,6 +17,7 @@ from execution._plans.preview import Preview
 from execution.catalog import Catalog
 from execution.core._calls.attachments import full_receipt
 from execution.core._calls.changes import ChangeAction
+from execution.core._calls.risk_kinds import Risk, RiskKind, risks_of_kind
 from execution.core._calls.shown_values import AS_SHOWN
 from execution.core._calls.signed_changes import signed_changes
 from execution.core._plans.blocking import goes_past_refusals
@@ -136,12 +137,16 @@ class ObjectDiff:
 
 
 @dataclass(frozen=True, slots=True)
-class Risk:
-    """A warning about the undos of these commands. `details` are the notes of single undos with the same cause."""
+class SharedRisk:
+    """A risk that the undos of these commands have. `details` are the notes of single undos with the same cause."""
 
-    text: str
+    risk: Risk
     command_ids: tuple[str, ...]
     details: tuple[str, ...] = ()
+
+    @property
+    def text(self) -> str:
+        return self.risk.text
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,7 +180,7 @@ class WorkUndo:
     selection: Selection
     stage: Stage
     stays: tuple[StayingChange, ...]
-    risks: tuple[Risk, ...]
+    risks: tuple[SharedRisk, ...]
     totals: tuple[Total, ...]
     diffs: tuple[ObjectDiff, ...]
     changes: tuple[UndoneChange, ...]
@@ -381,23 +386,27 @@ def _stage(own: Round) -> Stage:
     return Stage.AWAITING_APPROVAL if request else Stage.SORTING
 
 
-def _risks(conn: Connection, catalog: Catalog, undos: Iterable[_Undo]) -> tuple[Risk, ...]:
+def _risks(conn: Connection, catalog: Catalog, undos: Iterable[_Undo]) -> tuple[SharedRisk, ...]:
     """The notes of an undo that sets off more than it lists, as through triggers, are details of that one risk."""
+    by_text: dict[str, Risk] = {}
     commands: dict[str, list[str]] = defaultdict(list)
     details: dict[str, Counter[str]] = defaultdict(Counter)
     for undo in undos:
         listed = changes_of(undo.call)
-        texts = _warnings(conn, catalog, undo)
+        risks = _warnings(conn, catalog, undo)
         if listed.unlisted:
-            texts.append(listed.unlisted)
+            risks.append(Risk(RiskKind.UNLISTED_CHANGES, listed.unlisted))
             details[listed.unlisted].update(note for note in listed.notes if note not in listed.unlisted)
         else:
-            texts += listed.notes
+            risks += risks_of_kind(RiskKind.NOTE, listed.notes)
         if undo.call.may_ask_again:
-            texts.append(_PROVISIONAL)
-        for text in dict.fromkeys(filter(None, texts)):
+            risks.append(Risk(RiskKind.PROVISIONAL, _PROVISIONAL))
+        for risk in risks:
+            by_text.setdefault(risk.text, risk)
+        for text in dict.fromkeys(risk.text for risk in risks):
             commands[text].append(undo.write.command_id)
-    return tuple(Risk(text, tuple(ids), _most_common(details[text])) for text, ids in commands.items())
+    shared = [SharedRisk(by_text[text], tuple(ids), _most_common(details[text])) for text, ids in commands.items()]
+    return tuple(sorted(shared, key=lambda each: not each.risk.gravity.is_grave))
 
 
 def _most_common(notes: Counter[str]) -> tuple[str, ...]:
@@ -407,17 +416,22 @@ def _most_common(notes: Counter[str]) -> tuple[str, ...]:
     return tuple(shown)
 
 
-def _warnings(conn: Connection, catalog: Catalog, undo: _Undo) -> list[str]:
+def _warnings(conn: Connection, catalog: Catalog, undo: _Undo) -> list[Risk]:
     listed = changes_of(undo.call)
-    texts = [*undo.call.warnings, str(undo.call.arguments.get("note", ""))]
-    texts += [change.irreversible for change in listed.changes]
-    texts += [f"{each.caution[:1].upper()}{each.caution[1:]}." for each in listed.changes if each.caution]
-    is_said = any(AS_SHOWN in text for text in (*texts, listed.unlisted, *listed.notes))
+    # The totals and the diffs show deletions and exceptions.
+    risks = [risk for risk in undo.call.risks if _is_warning(risk) and risk.kind is not RiskKind.EXCEPTION]
+    risks += risks_of_kind(RiskKind.UNDO_DOUBT, [str(undo.call.arguments.get("note", ""))])
+    texts = (*(risk.text for risk in risks), listed.unlisted, *listed.notes)
+    is_said = any(AS_SHOWN in text for text in texts)
     if not is_said and is_undone_as_shown(conn, catalog, [undo.write.command_id]):
-        texts.insert(0, _GUESSED)
+        risks.insert(0, Risk(RiskKind.UNDO_DOUBT, _GUESSED))
     if undo.is_doubtful:
-        texts.append(_MAY_BE_AN_EDIT)
-    return texts
+        risks.append(Risk(RiskKind.UNDO_DOUBT, _MAY_BE_AN_EDIT))
+    return risks
+
+
+def _is_warning(risk: Risk) -> bool:
+    return risk.gravity.is_warning or risk.kind in (RiskKind.STALE_NOTE, RiskKind.UNGUARDED)
 
 
 def _results(
@@ -434,7 +448,8 @@ def _results(
             differences[text].append(DifferentChange(change, values))
         forecasts = [listed.unlisted] if listed.unlisted else listed.notes
         is_measured = bool(left.notices) or listed.reach is not None
-        texts = [*_warnings(conn, catalog, undo), *left.notices, *(() if is_measured else forecasts)]
+        warnings = [risk.text for risk in _warnings(conn, catalog, undo)]
+        texts = [*warnings, *left.notices, *(() if is_measured else forecasts)]
         for text in dict.fromkeys(filter(None, texts)):
             caveats[text].append(change)
     return tuple(Difference(*each) for each in differences.items()), dict(caveats)

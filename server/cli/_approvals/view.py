@@ -269,9 +269,13 @@ def _render_plan_summary(shown: PlanApprovalScreen) -> Iterator[RenderableType]:
         yield text_line("\nLook at these calls:", "bold yellow")
     for each in summary.highlights:
         first, *others = each.calls
-        named = list_first([str(call.position) for call in others], NAMED_MAX)
-        likewise = f" Likewise: {named}." if others else ""
+        named = list_first([_with_amount(call.position, each.amounts) for call in others], NAMED_MAX)
+        likewise = f" Likewise: {named}. {each.total}".rstrip() if others else ""
         yield quote_untrusted([f"Call {first.position}, {first.title}: {each.reasons}{likewise}"], {})
+
+
+def _with_amount(position: int, amounts: Mapping[int, str]) -> str:
+    return f"call {position} ({amounts[position]})" if position in amounts else f"call {position}"
 
 
 def _render_block(block: ArgumentBlock) -> Iterator[RenderableType]:

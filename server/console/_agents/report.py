@@ -63,7 +63,7 @@ def _risks(work: WorkUndo, shown: RequestScreen) -> list[RiskEntry]:
     risks = []
     for risk in work.risks:
         calls = [undos[command_id] for command_id in risk.command_ids if command_id in undos]
-        risks.append(RiskEntry(texts=[risk.text, *risk.details], calls=calls))
+        risks.append(RiskEntry(texts=[risk.text, *risk.details], is_grave=risk.risk.gravity.is_grave, calls=calls))
     return risks + [risk for risk in risks_of(shown) if not risk.calls]
 
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Final
 
 from execution.core._calls.risk_kinds import WARNING_HEADING, Risk, RiskKind
@@ -18,6 +18,7 @@ _HAS_OWN_PLACE: Final = frozenset(
         RiskKind.DELETION,
         RiskKind.UNKNOWN_EFFECT,
         RiskKind.NO_UNDO,
+        RiskKind.UNDO_ON_REQUEST,
         RiskKind.HARMLESS_STAYS,
         RiskKind.LIMITED_UNDO,
         RiskKind.PIVOT,
@@ -31,12 +32,14 @@ _HAS_OWN_PLACE: Final = frozenset(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RiskEntry:
-    """An entry of the box. `calls` are those of a plan that have this risk."""
+    """An entry of the box. `calls` are those of a plan that have this risk. See `Highlight` for the rest."""
 
     texts: Sequence[str]
     heading: str = ""
     is_grave: bool = False
     calls: Sequence[CallView] = ()
+    amounts: Mapping[int, str] = field(default_factory=dict)
+    total: str = ""
 
 
 def risks_of(request: RequestScreen) -> list[RiskEntry]:
@@ -46,7 +49,10 @@ def risks_of(request: RequestScreen) -> list[RiskEntry]:
     entries = []
     for each in request.summary().highlights:
         if each.is_risk:
-            entries.append(RiskEntry(texts=[each.reasons], is_grave=each.is_grave, calls=each.calls))
+            entry = RiskEntry(
+                texts=[each.reasons], is_grave=each.is_grave, calls=each.calls, amounts=each.amounts, total=each.total
+            )
+            entries.append(entry)
     entries += warning_entries(request.risks_beside_calls())
     return sorted(entries, key=lambda entry: not entry.is_grave)
 
@@ -56,6 +62,10 @@ def warning_entries(risks: Sequence[Risk]) -> list[RiskEntry]:
     # Pages and rows show the state of a draft apart, with its link.
     warnings = [risk for risk in risks if risk.gravity.is_warning and risk.kind is not RiskKind.DRAFT_STATE]
     entries = [RiskEntry(texts=[risk.text], is_grave=risk.gravity.is_grave) for risk in warnings if not risk.heading]
+    # Warnings of any gravity share the heading of the box, so the grave ones need an entry of their own.
+    grave = [risk for risk in warnings if risk.heading == WARNING_HEADING and risk.gravity.is_grave]
+    entries += [RiskEntry(texts=texts, is_grave=True) for texts in by_heading(grave).values()]
+    warnings = [risk for risk in warnings if risk not in grave]
     grave_headings = {risk.heading for risk in warnings if risk.gravity.is_grave}
     for heading, texts in by_heading(warnings).items():
         shown = "" if heading == WARNING_HEADING else heading  # the box itself has this heading

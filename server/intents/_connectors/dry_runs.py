@@ -98,7 +98,8 @@ def _findings(write: Write, preview: Preview, changes_max: int) -> dict[str, Any
     listed = preview.changes
     cautions = [f"{each.name}: {each.caution}." for each in listed.changes if each.caution]
     losses = [each.irreversible for each in listed.changes]
-    warnings = dict.fromkeys(filter(None, [preview.warning, *losses, *cautions[:_CHANGES_MAX]]))
+    others = [each.text for each in preview.findings if each.kind.gravity.is_warning and not each.is_warning]
+    warnings = dict.fromkeys(filter(None, [preview.warning, *losses, *others, *cautions[:_CHANGES_MAX]]))
     return {
         "counts": _counts([listed]),
         "irreversible": any(losses) or (write.undo is None and bool(listed.changes)),

@@ -6,9 +6,10 @@ from typing import Any
 
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import PreviewData
+from execution.core._calls.findings import Finding, findings_to_json
 from execution.core._calls.refusals import MASKS
-from execution.core._calls.risk_kinds import Risk, RiskKind
-from execution.core._calls.shown_values import LIMITED
+from execution.core._calls.risk_kinds import OF_FINDINGS, Risk, RiskKind
+from execution.core._calls.shown_values import LIMITED, ON_REQUEST
 from execution.core._draft_state import DraftState
 from execution.views._draft_states import DraftNotice
 from server._approvals.request import LiveArticle
@@ -64,6 +65,11 @@ def call(change=None, listed=None, **preview):
     return CallExample(result=checked(change, listed, **preview))
 
 
+def found(kind):
+    finding = Finding(kind, SAID)
+    return call(warning=SAID if finding.is_warning else None, findings_json=findings_to_json([finding]))
+
+
 def signed(name):
     return ArticleExample(subject={name: [SAID]})
 
@@ -90,6 +96,7 @@ _QUESTION = '{"@type": "Question", "name": "Does it cure colds?", "acceptedAnswe
 _LONG = "".join(f"<p>Paragraph {number} is about plums, pears and quinces.</p>\n" for number in range(60))
 
 EXAMPLES = {
+    **{kind: found(kind) for kind in OF_FINDINGS - {RiskKind.WARNING, RiskKind.POSSIBLE_LOSS}},
     RiskKind.STALE_HELD: call(stale_warning=SAID, is_held_as_stale=True),
     RiskKind.STALE_ALLOWED: call(stale_warning=SAID),
     RiskKind.STALE_NOTE: call(stale_note=SAID),
@@ -119,6 +126,7 @@ EXAMPLES = {
     ),
     RiskKind.UNKNOWN_EFFECT: CallExample(forms=PROPOSED, result={}, says="Remit cannot show"),
     RiskKind.NO_UNDO: CallExample(forms=PROPOSED, outlook=("final", SAID)),
+    RiskKind.UNDO_ON_REQUEST: CallExample(forms=PROPOSED, outlook=("final", f"{ON_REQUEST} {SAID}")),
     RiskKind.HARMLESS_STAYS: CallExample(forms=PROPOSED, outlook=("stays", SAID)),
     RiskKind.LIMITED_UNDO: CallExample(forms=PROPOSED, outlook=("undoable", f"{LIMITED} {SAID}")),
     RiskKind.SUMMARY: call(listed={"summary": (SAID,)}),

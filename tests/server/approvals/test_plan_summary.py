@@ -7,6 +7,7 @@ import pytest
 from execution.core._calls.call_risks import SignedCall, call_risks
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import DIFF_FIELD, PreviewData
+from execution.core._calls.shown_values import ON_REQUEST
 from execution.proposal import CallView
 from execution.text._lost_text import describe_loss
 from execution.views._results.change_lists import plan_sum, signed_changes
@@ -21,7 +22,14 @@ def plan(*calls):
 def previewed(warning=None, **fields):
     call = CallView(**fields)
     preview = PreviewData(changes_json=call.changes and call.changes.to_json(), warning=warning)
-    signed = SignedCall(intent="t", arguments={}, results=[preview.stored()], is_undo=bool(call.undoes), undo=call.undo)
+    signed = SignedCall(
+        intent="t",
+        arguments={},
+        results=[preview.stored()],
+        is_undo=bool(call.undoes),
+        undo=call.undo,
+        undo_note=call.undo_note,
+    )
     return replace(call, risks=tuple(call_risks(signed)))
 
 
@@ -77,9 +85,25 @@ def test_sorting_into_many_folders_is_not_unusual():
 
 def test_many_calls_with_one_reason_do_not_hide_a_single_one():
     final = [MOVES[0] | {"undo": "final"}] * 150
-    lost = MOVES[0] | {"warning": "The file that it replaces is lost for good."}
+    lost = final[0] | {"warning": "The file that it replaces is lost for good."}
     highlights = summarize_plan(plan(*final, lost, *final)).highlights
-    assert [len(each.calls) for each in highlights] == [1, 300]
+    assert [len(each.calls) for each in highlights] == [1, 301]
+
+
+def test_calls_that_differ_only_in_a_number_start_with_the_largest():
+    def cascade(rows):
+        change = Change(kind="row", name="1", action=ChangeAction.CHANGE, caution=f"also unlinks {rows} of item")
+        return {"changes": ChangeList((change,))}
+
+    (highlight,) = summarize_plan(plan(cascade("1 row"), cascade("4,000 rows"), cascade("12 rows"))).highlights
+    assert [call.position for call in highlight.calls] == [2, 3, 1]
+    assert highlight.reasons == "Also unlinks 4,000 rows of item."
+
+
+def test_values_that_can_be_put_back_are_no_risk_of_a_plan():
+    summary = summarize_plan(plan(*[EDITS[0] | {"undo": "final", "undo_note": ON_REQUEST}] * 2))
+    assert summary.highlights == []
+    assert "on request" in summary.reversibility
 
 
 def test_the_sum_counts_unknown_calls_and_admits_an_incomplete_list():

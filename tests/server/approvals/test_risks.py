@@ -49,7 +49,7 @@ NEVER_BY_RULE = {
 }
 OFFERED_WARNINGS = {
     *("undo_doubt", "irreversible", "declared_final", "caution", "blind", "lasting_harm", "cut_off", "exception"),
-    *("text_note", "server_restarted", "altered_read"),
+    *("text_note", "server_restarted", "altered_read", "later_failure"),
 }
 
 

@@ -13,6 +13,7 @@ from adapters._database.preview.prediction import Effect, Mode
 from adapters._database.rows.catalog import Column, Table
 from adapters._database.rows.changes import Row, known, pick
 from adapters._database.rows.source import RowSource
+from remit import RiskKind
 
 _KEYS_PER_QUERY: Final = 1000
 _TYPED_VALUE: Final = """
@@ -35,7 +36,7 @@ async def warn_of_typed_values(database: Database, source: RowSource, effect: Ef
         if not (rows and table.visible_key and "select" in table.rights):
             effect.notes.append(f"{subject} may have SQL decimals, times or binary values. {_CONSEQUENCE}")
         elif await _has_typed_value(database, source, table, table.columns[name], rows):
-            effect.warnings.append(f"{subject} has an SQL decimal, time or binary value. {_CONSEQUENCE}")
+            effect.findings.add(RiskKind.WARNING, f"{subject} has an SQL decimal, time or binary value. {_CONSEQUENCE}")
 
 
 def _rewritten(effect: Effect) -> dict[tuple[Table, str], list[Row]]:

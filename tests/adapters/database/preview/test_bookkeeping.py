@@ -38,7 +38,7 @@ def emails(db, condition):
 @pytest.mark.parametrize("is_touched_before_the_page", [True, False])
 async def test_an_update_runs_and_its_undo_keeps_the_newer_time(db, is_touched_before_the_page):
     proposed = await Writer(db, MEMBERS).propose((UPDATE.replace("id = 2", "id > 0"), 2))
-    assert "member.updated_at" in notes(proposed)
+    assert notes(proposed) == ""
     db.sql(f"UPDATE member SET updated_at = {NEWER}")
     await proposed.apply()
     undo = await proposed.propose_undo()
@@ -46,7 +46,7 @@ async def test_an_update_runs_and_its_undo_keeps_the_newer_time(db, is_touched_b
     if is_touched_before_the_page:
         undo = await proposed.propose_undo()
         assert undo.changes[1].after["updated_at"].startswith("2037")
-    assert "member.updated_at" in notes(undo)
+    assert ("member.updated_at" in notes(undo)) == is_touched_before_the_page
     assert "member.updated_at" in (await undo.apply()).result.notice
     assert (emails(db, f"updated_at = {NEWER}"), emails(db, f"updated_at = {FUTURE}")) == (["a"], ["b"])
 
@@ -69,7 +69,6 @@ async def test_new_activity_stops_a_deletion(db):
         ("UPDATE device SET last_login = 1700000000", "device 7"),
     ]:
         proposed = await writer.propose(DELETE)
-        assert "move forward" not in notes(proposed)
         db.sql(activity)
         error = await writer.refused(proposed.apply())
         assert error.code == "current_value_changed"
@@ -141,7 +140,6 @@ async def test_new_activity_stops_the_undo_of_an_insert(db):
     writer = Writer(db, MEMBERS)
     done = await writer.run(f"INSERT INTO member (id, email, last_seen_at) VALUES (3, 'c', {OLD})")
     undo = await done.propose_undo()
-    assert "move forward" not in notes(undo)
     db.sql(f"UPDATE member SET last_seen_at = {NEWER}")
     assert "last_seen_at" in (await writer.refused(done.propose_undo())).message
     assert (await writer.refused(undo.apply())).code == "changed_since"

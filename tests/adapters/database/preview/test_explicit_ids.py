@@ -22,7 +22,7 @@ ROWS = "; INSERT INTO item (name) VALUES ('a'), ('b'), ('c'); DELETE FROM item W
 
 
 def is_advised(proposed):
-    return any(ADVICE in each.caution for each in proposed.changes)
+    return any(ADVICE in each.text for each in proposed.preview.findings)
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -65,7 +65,7 @@ async def test_a_row_that_is_already_ahead_can_be_edited_and_restored_without_it
     writer = Writer(pg, f"{KINDS['serial']}{ROWS}; INSERT INTO item VALUES (50, 'x')")
     assert not is_advised(await writer.propose("UPDATE item SET id = 50, name = 'y' WHERE id = 50"))
     undo = await (await writer.run("DELETE FROM item WHERE id = 50")).propose_undo()
-    assert ([each.caution for each in undo.changes], undo.preview.warning) == ([""], "")
+    assert list(undo.preview.findings) == []
 
 
 async def test_every_row_of_a_large_change_counts(pg):
