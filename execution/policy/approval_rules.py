@@ -26,6 +26,7 @@ from execution.policy._draft_rules import PUBLISH, draft_mismatch, draft_needs_p
 from execution.policy._permissions import SIGNED_ACCESS, approver_refusal
 from execution.policy._rule_facts import FactLimit, fact_mismatch, parse_limits
 from execution.policy._rule_folders import is_under
+from execution.policy._rule_sums import split_at_list, value_in_item
 from execution.policy.approvers import Approvers
 from execution.store._approvals import rule_totals, rule_usage
 from execution.store._commands import acts
@@ -39,7 +40,7 @@ FACTS: Final = "facts."
 """`facts.CHECK.KEY` names a value in a check's result. Any other field is a dotted path into the arguments."""
 SHORT_RULE_S: Final = 3_600
 """The longest life of a rule that a token with `short_rule_or_human` accepts."""
-_OPTIONAL_TERMS: Final = ("repeats", "request_ids", "under", "same", "tools", "preview", "drafts", "plans")
+_OPTIONAL_TERMS: Final = ("sums", "repeats", "request_ids", "under", "same", "tools", "preview", "drafts", "plans")
 _TOOL_TERMS: Final = frozenset({"definition", "places", "under", "free"})
 _BARRED: Final = {
     "proposer_cannot_approve": "their own proposal",
@@ -79,6 +80,7 @@ class RuleTerms:
     definition, places: the intent's version and each place's policy hash. A change could give amounts another meaning.
     agents: the agents covered, or all if empty. where: the allowed values of some fields.
     amount: the field that `each` and `total` limit. `total` and `count` apply to any `period_s` seconds.
+    sums: `amount` has the form `LIST[*].FIELD`, and stands for the sum of that field over the list's items.
     repeats: whether it also approves deliberate repeats.
     request_ids: whether it also approves the values of an earlier command under a new request ID.
     under: the folders inside which some fields must be. same: the `value_digest` that some arguments must have.
@@ -105,6 +107,7 @@ class RuleTerms:
     reason: str
     repeats: bool = False
     request_ids: bool = False
+    sums: bool = False
     under: Mapping[str, Sequence[str]] = field(default_factory=dict)
     same: Mapping[str, str] = field(default_factory=dict)
     free: Sequence[str] | None = None
@@ -224,6 +227,8 @@ class ApprovalRule:
         ):
             return why
         amount = self.amount_of(subject)
+        if terms.sums and not amount:
+            return f"{terms.amount} is not a positive decimal number in each item"
         if terms.amount is not None and not amount:
             return f"{terms.amount} is not a positive decimal number"
         if terms.each is not None and amount > Decimal(terms.each):
@@ -232,6 +237,8 @@ class ApprovalRule:
 
     def amount_of(self, subject: Mapping[str, Any]) -> Decimal:
         """Return the request's amount, or zero if it has no valid one."""
+        if self.terms.sums and self.terms.amount:
+            return _sum_of_list(subject, self.terms.amount)
         return parse_amount(_subject_field_text(subject, self.terms.amount) if self.terms.amount else None)
 
     def counted_amount(self, subject: str) -> Decimal:
@@ -297,6 +304,22 @@ def parse_rules(*stored: acts.OperatorAct | None) -> list[ApprovalRule]:
 def parse_amount(text: str | None) -> Decimal:
     """Parse a plain decimal number. Anything else is zero, which never matches: some APIs read 0 as "everything"."""
     return Decimal(text) if text and _AMOUNT.fullmatch(text) else Decimal()
+
+
+def _sum_of_list(subject: Mapping[str, Any], path: str) -> Decimal:
+    """Return zero unless every item has a valid amount. A negative one could otherwise offset a large one."""
+    list_path, names = split_at_list(path)
+    items = _subject_field(subject, list_path)
+    if not isinstance(items, list):
+        return Decimal()
+    total = Decimal()
+    for item in items:
+        value = value_in_item(item, names)
+        amount = parse_amount(value if isinstance(value, str) else canonical(value))
+        if not amount:
+            return Decimal()
+        total += amount
+    return parse_amount(f"{total:f}")  # the sum is stored and read again, so it must be a valid amount too
 
 
 def value_digest(rule_name: str, value: object) -> str:

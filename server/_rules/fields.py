@@ -12,6 +12,7 @@ from _remit.error_codes import ErrorCode
 from execution.catalog import CatalogEntry
 from execution.core.definition import CheckGate
 from execution.core.events import canonical
+from execution.policy._rule_sums import EACH_ITEM, split_at_list
 from execution.policy.approval_rules import FACTS, RuleTerms
 from server.exits import CommandFailed, ExitCode
 
@@ -21,6 +22,7 @@ _VALUE_RULES: Final = (
     *("minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum"),
 )
 _CURRENCY_DEPTH_MAX: Final = 4
+_HOW_TO_SUM: Final = "To add up a list, write --amount 'LIST[*].FIELD', or 'LIST[*]' for a list of numbers."
 
 
 def check_fields(intent: CatalogEntry, terms: RuleTerms) -> None:
@@ -38,9 +40,29 @@ def check_fields(intent: CatalogEntry, terms: RuleTerms) -> None:
         if not any(name in each for each in types for name in ("string", "array")):
             raise _usage_error(f'"{field}" is not a path or URL.', "Pass a text argument to --under.")
     if terms.amount is not None:
-        types = [option.get("type", "number") for option in _schemas_of_field(intent, terms.amount)]
-        if not any(name in each for each in types for name in ("integer", "number", "string")):
-            raise _usage_error(f'"{terms.amount}" is not a number.', "Pass a numeric argument to --amount.")
+        _check_amount(intent, terms.amount, sums=terms.sums)
+
+
+def _check_amount(intent: CatalogEntry, field: str, *, sums: bool) -> None:
+    options = _schemas_of_item_field(intent, field) if sums else _schemas_of_field(intent, field)
+    types = [option.get("type", "number") for option in options]
+    if any(name in each for each in types for name in ("integer", "number", "string")):
+        return
+    fix = _HOW_TO_SUM if any("array" in each for each in types) else "Pass a numeric argument to --amount."
+    raise _usage_error(f'"{field}" is not a number.', fix)
+
+
+def _schemas_of_item_field(intent: CatalogEntry, field: str) -> list[_Schema]:
+    """Like `_schemas_of_field`, for a path through the items of a list."""
+    if not re.fullmatch(rf"[^][]+{re.escape(EACH_ITEM)}(\.[^][]+)?", field):
+        raise _usage_error(f'"{field}" is not a path through one list.', _HOW_TO_SUM)
+    list_path, names = split_at_list(field)
+    lists = [option for option in _schemas_of_field(intent, list_path) if "array" in option.get("type", "array")]
+    if not lists:
+        raise _usage_error(f'"{list_path}" is not a list.', f"Remove {EACH_ITEM}.")
+    schema = _argument_schema(intent)
+    items = [each for option in lists for each in schema_alternatives(option.get("items", True), schema)]
+    return _follow_names(intent, field, items, names)
 
 
 def currency_warnings(intent: CatalogEntry, terms: RuleTerms) -> tuple[str, ...]:
@@ -48,12 +70,27 @@ def currency_warnings(intent: CatalogEntry, terms: RuleTerms) -> tuple[str, ...]
     if terms.amount is None:
         return ()
     schema = _argument_schema(intent)
-    return tuple(
+    return _item_currency_warnings(intent, terms) + tuple(
         f"This rule counts amounts in different currencies as equal. Revoke it and add one rule for each currency, "
         f"with --where {field}=VALUE."
         for field in dict.fromkeys(_currency_fields(schema, schema, ()))
         if len(set(terms.where.get(field, ()))) != 1
     )
+
+
+def _item_currency_warnings(intent: CatalogEntry, terms: RuleTerms) -> tuple[str, ...]:
+    """No term limits a field of a list's items, so a currency there is always free."""
+    if not terms.sums or terms.amount is None:
+        return ()
+    list_path, _ = split_at_list(terms.amount)
+    schema = _argument_schema(intent)
+    try:
+        items = _schemas_of_item_field(intent, list_path + EACH_ITEM)
+    except CommandFailed:  # the intent has changed since the rule was signed
+        return ()
+    if not any(field for item in items for field in _currency_fields(item, schema, ())):
+        return ()
+    return (f"The items of {list_path} have their own currencies, and this rule counts all of them as equal.",)
 
 
 def _currency_fields(node: _Schema, root: _Schema, path: tuple[str, ...]) -> Iterator[str]:
@@ -102,13 +139,19 @@ def _schemas_of_field(intent: CatalogEntry, field: str) -> list[_Schema]:
             raise _usage_error(f'"{field}" does not name the result of a check.', fix)
         return [{}]
     schema = _argument_schema(intent)
-    options = schema_alternatives(schema, schema)
-    for name in field.split("."):
+    return _follow_names(intent, field, schema_alternatives(schema, schema), field.split("."))
+
+
+def _follow_names(intent: CatalogEntry, field: str, options: list[_Schema], names: list[str]) -> list[_Schema]:
+    schema = _argument_schema(intent)
+    for name in names:
         known = {key: value for option in options for key, value in option.get("properties", {}).items()}
         if name not in known:
             if any(option.get("additionalProperties") for option in options):
                 return [{}]
             fix = f"Use one of: {', '.join(known)}." if known else "A path can lead into objects only."
+            if any("array" in option.get("type", ()) for option in options):
+                fix = f"{fix} {_HOW_TO_SUM}"
             raise _usage_error(f'{intent.grant} has no argument "{field}".', fix)
         options = schema_alternatives(known[name], schema)
     return options

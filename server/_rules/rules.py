@@ -118,7 +118,7 @@ class RuleView:
                 if own.free
             ),
             ("may differ", ", ".join(limit.name for limit in terms.fact_limits if limit.is_free)),
-            ("each", terms.each and f"{terms.amount} up to {terms.each}"),
+            ("each", terms.each and f"{'the sum of ' if terms.sums else ''}{terms.amount} up to {terms.each}"),
             ("used", terms.amount and f"{usage.amount:f}{total} {per}, including {usage.reserved:f} reserved"),
             ("commands", f"{usage.count} of {terms.count} {per}" if terms.count else str(usage.count)),
             ("repeats", "also approved" if terms.repeats else ""),

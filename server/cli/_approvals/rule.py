@@ -76,7 +76,12 @@ def add(
         ),
     ],
     amount: Annotated[
-        str | None, typer.Option("--amount", metavar="FIELD", help="The argument that --each and --total limit.")
+        str | None,
+        typer.Option(
+            "--amount",
+            metavar="FIELD",
+            help="The argument that --each and --total limit. `LIST[*].FIELD` adds up a field of a list's items.",
+        ),
     ] = None,
     each: Annotated[str | None, typer.Option("--each", metavar="NUMBER", help="Maximum amount per command.")] = None,
     total: Annotated[str | None, typer.Option("--total", metavar="NUMBER", help="Maximum amount per period.")] = None,
@@ -128,6 +133,7 @@ def add(
     The preview of a change to a database or a cluster has facts, such as its tables and its number of rows. --fact
     limits them. A rule with --fact approves a call only if it names every fact of that call, with --fact or --any.
     """
+    from execution.policy._rule_sums import EACH_ITEM
     from server._access.agent_names import resolve_agent
     from server._rules.facts import limits_from_options
     from server._rules.rules import add_rule
@@ -145,6 +151,7 @@ def add(
             under=_parse_folders(under or []),
             preview=[limit.signed() for limit in limits_from_options(facts or (), free_facts or ())],
             amount=amount,
+            sums=EACH_ITEM in (amount or ""),
             each=each,
             total=total,
             count=count,
