@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from execution.core._calls import shown_values
 from execution.core._calls.order import WriteOrder
@@ -35,6 +35,9 @@ if TYPE_CHECKING:
     from execution.core._plans.step_copies import ArgumentLimits
     from execution.core.command import StepContext
     from execution.ports.media import DownloadFailed
+
+NOTHING_DERIVED: Final = {"nothing_derived": True}
+"""The `derived` of a plan's stored call that has none, which tells it from a new proposal."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -82,7 +82,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "execution.text._articles.markdown_syntax": ("collections.abc:Callable", "unicodedata:"),
     "execution.text._articles.sanitizer": (
-        "execution.text._articles.html_tokens:tokenize_with_source",
+        "execution.text._articles.html_tokens:Piece",
         "html:escape",
         "re:",
     ),

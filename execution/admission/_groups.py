@@ -13,7 +13,7 @@ from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
 from execution.admission.new_saga import PlannedProposal, grant_until_ms
-from execution.catalog import CatalogEntry, Plan, PreviousVersion
+from execution.catalog import NOTHING_DERIVED, CatalogEntry, Plan, PreviousVersion
 from execution.core._calls.attachments import SALT, document_digest
 from execution.core._calls.member_order import MEMBER_ORDER
 from execution.core._calls.objects import object_hash
@@ -325,7 +325,7 @@ class StoredCall:
                 member_order=order,
                 request=NamedRequest(key=request_key) if request_key else None,
                 values_key=document.get("values_key", ""),
-                derived=document.get("derived", {}),
+                derived=document.get("derived", NOTHING_DERIVED),
             ),
             proposer=Proposer(**claims),
             uses=tuple(Reference(**use) for use in document["uses"]),

@@ -23,7 +23,7 @@ from execution.core.states import IN_DOUBT, CommandKind, EffectClass, Phase, Sta
 from execution.proposal import IntakeRefused, StatusMessage
 from execution.store._commands import journal
 from execution.store.connection import Connection
-from execution.text._articles.advice import NOT_A_DRAFT
+from execution.text._articles.advice import NOT_A_DRAFT, layout_notes
 from execution.text._phrases import ForAgent, Remark, join_phrases, phrase, with_agent_advice, with_review_hint
 from execution.text._plurals import list_first
 from execution.views._kept_drafts import (
@@ -416,6 +416,7 @@ def article_warnings(saga: SagaState) -> tuple[str, ...]:
                     *as_of_the_proposal(_frozen_plan(saga).get("warnings", ()), latest_revision(saga)),
                     *_appendix_notes(saga),
                     *as_of_the_proposal(_frozen_plan(saga).get("text_notes", ()), latest_revision(saga)),
+                    *layout_notes(_frozen_plan(saga).get("removed_layout", ())),
                 ),
             )
         )

@@ -51,6 +51,7 @@ _NOT_COMPARED: Final = frozenset(
         "policy_hash",
         "proposal_hash",
         "removed",
+        "removed_layout",
         "request_digest",
         "source_ref",
         "target.expected_version",

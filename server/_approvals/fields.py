@@ -87,6 +87,7 @@ _NAMES: Final = {
     "baseline.status": "current status",
     "difference": "stored differently",
     "removed": "removed from HTML",
+    "removed_layout": "layout removed from HTML",
     "hidden": "hidden characters",
     "customer": "customer",
     "product": "product",

@@ -79,3 +79,24 @@ async def test_erasing_a_plan_erases_the_text_that_it_kept(room):
     await room.remit(f"artifact erase {plan['command_id']} --reason asked --yes")
     assert site.sql(with_html) == [(0,)]
     assert site.sql("SELECT command_id FROM commands WHERE instr(params, 'Quince')") == []
+
+
+async def test_a_plan_that_kept_no_text_joins_its_lines_as_its_release_did(room, monkeypatch):
+    site = Site(room)
+    posts = [await site.post(content="Old text.") for _ in range(2)]
+    addition = {"append": 'It rained.\nWe stayed in.\n\n<p align="center">The end</p>'}
+    edits = [(await room.query(post=str(each)))["edit"]["arguments"] | addition for each in posts]
+    render = edit_text.render
+
+    def render_as_released(*given, **options):
+        return replace(render(*given, **options | {"assume_wrapped": True}), removed_layout=())
+
+    with monkeypatch.context() as released:
+        released.setattr(edit_text, "render", render_as_released)
+        released.setattr(edit_text.EditedText, "to_derived", lambda text: {})
+        plan = await room.propose(**edits[0], more_edits=edits[1:])
+
+    assert (await room.desk.asks("upgrade", "--check")).code == 0
+    await site.approve(plan)
+    for post in posts:
+        assert "It rained. We stayed in." in (await site.stored(post))["content"]

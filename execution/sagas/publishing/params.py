@@ -106,6 +106,7 @@ class PublishParams:
     create_categories: missing categories may be created.
     public_media_only: the agent may not see hidden posts, and so cannot use the files that are attached to them.
     text_notes: places where the text may not read as its author meant. Unlike `warnings`, they restrict nothing.
+    removed_layout: like `removed`, for the HTML whose removal changes only the layout.
     """
 
     site: str
@@ -172,6 +173,7 @@ class PublishParams:
     public_media_only: bool = False
     create_categories: bool = False
     text_notes: tuple[str, ...] = ()
+    removed_layout: tuple[str, ...] = ()
 
     @property
     def makes_public(self) -> bool:
@@ -202,11 +204,12 @@ class PublishParams:
         return cls(**{**values, **frozen, "mode": PublishMode(values["mode"])})
 
 
-_OMITTED_IF_EMPTY: Final = ("undoes", "create_categories", "text_notes")
+_OMITTED_IF_EMPTY: Final = ("undoes", "create_categories", "text_notes", "removed_layout")
 """The rollback of a plan is planned again and compared, so parameters that were frozen without these stay the same."""
 _TUPLES: Final = frozenset(
     {
         "removed",
+        "removed_layout",
         "hidden",
         "categories",
         "tags",

@@ -24,6 +24,7 @@ from execution.text._articles.as_written.cjk_lines import cjk_breaks_to_keep
 from execution.text._articles.as_written.definitions import DEFINITION
 from execution.text._articles.as_written.line_breaks import line_breaks_to_keep
 from execution.text._articles.as_written.notes import find_doubts, notes_on
+from execution.text._articles.as_written.wrapping import is_wrapped, unwrapped_breaks_to_keep
 from execution.text._articles.blocks import EMBED, MATH, MORE, SHORTCODE
 from execution.text._articles.citation_marks import CITATION_MARK, without_citation_marks
 from execution.text._articles.html_tokens import BLOCK_LEVEL, ELEMENTS, VOID, HtmlTag, tokenize_html
@@ -58,8 +59,11 @@ class ConvertedMarkdown:
     warnings: tuple[ContentNotice, ...]
 
 
-def to_html(text: str) -> ConvertedMarkdown:
-    """Render Markdown that has LF line endings and no front matter. Raises ContentRefused (too_complex)."""
+def to_html(text: str, *, assume_wrapped: bool = False) -> ConvertedMarkdown:
+    """Render Markdown that has LF line endings and no front matter. Raises ContentRefused (too_complex).
+
+    `assume_wrapped` joins lines as releases up to 0.12.0 did in every document.
+    """
     if parsed_cost(text, ()) > COST_MAX:
         raise ContentRefused("too_complex")
     parser = _build_markdown_parser()
@@ -69,10 +73,14 @@ def to_html(text: str) -> ConvertedMarkdown:
     if linked > LINK_CHARS_MAX or len(re.findall(r"</?[a-zA-Z]", raw_html(tokens))) > RAW_TAGS_MAX:
         raise ContentRefused("too_complex")
     anchors = Counter[str]()
+    paragraphs = (
+        inline.content.split("\n") for opening, inline in pairwise(tokens) if opening.type == "paragraph_open"
+    )
+    breaks_to_keep = line_breaks_to_keep if assume_wrapped or is_wrapped(paragraphs) else unwrapped_breaks_to_keep
     for opening, inline in pairwise(tokens):
         env.setdefault("citation_marks", []).extend(_remove_citation_marks(inline.children or []))
         if opening.type == "paragraph_open":
-            _keep_line_breaks(inline)
+            _keep_line_breaks(inline, breaks_to_keep)
         _join_lines(inline.children or [])
         if opening.type == "heading_open":
             _add_anchor(opening, inline, anchors)
@@ -154,13 +162,13 @@ def _remove_citation_marks(children: list[Token]) -> list[str]:
     return removed
 
 
-def _keep_line_breaks(inline: Token) -> None:
+def _keep_line_breaks(inline: Token, breaks_to_keep: Callable[[Sequence[str]], list[bool]]) -> None:
     ends = [child for child in inline.children or () if child.type in ("softbreak", "hardbreak")]
     if not ends:
         return
     lines = without_citation_marks(inline.content).split("\n")
     if len(lines) == len(ends) + 1:
-        kept = line_breaks_to_keep(lines)
+        kept = breaks_to_keep(lines)
     else:  # a line also ends inside code, a formula or a tag, which in English means that the paragraph is wrapped
         texts = ("\n" if child.tag == "br" else child.content.replace("\n", " ") for child in inline.children or ())
         lines = "".join(texts).split("\n")

@@ -16,6 +16,7 @@ _UNSEEN: Final = frozenset({"iframe", "noscript", "script", "style", "template",
 _MEDIA: Final = frozenset(
     {"audio", "canvas", "embed", "form", "iframe", "img", "input", "object", "source", "svg", "video"}
 )
+_FORMATTING: Final = ("b", "code", "del", "em", "i", "s", "strong")
 _SOURCES: Final = ("src", "data", "data-src", "data-lazy-src", "data-orig-src", "data-original")
 _DYNAMIC_BLOCK: Final = re.compile(r"<!--\s+wp:.*/-->", re.DOTALL)
 _OBFUSCATED_LINK: Final = "/cdn-cgi/l/email-protection#"
@@ -92,7 +93,10 @@ class _OutlineParser:
             return
         if "code" in self._inside:
             self._code.append(decode_entities(source))
-        self._source.append(source.replace("[", "&#091;") if self._inside else source)
+        literal = source.replace("[", "&#091;") if self._inside else source
+        if "://" in source and "\n" not in source and any(self._open[name] for name in _FORMATTING):
+            literal = literal.replace("://", ":&#047;/")  # WordPress embeds no URL that has a tag on its line
+        self._source.append(literal)
         self._prose.append(OBJECT if self._inside else source)
         self._linked |= self._open["a"] > 0
 

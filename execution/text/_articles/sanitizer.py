@@ -7,7 +7,20 @@ from typing import Final
 
 import nh3
 
-from execution.text._articles.html_tokens import HtmlComment, HtmlTag, Piece, nesting_depth, tokenize_html
+from execution.text._articles.harmless_removals import (
+    is_harmless_attribute,
+    is_harmless_comment,
+    is_harmless_wrapper,
+    is_picture_variant,
+)
+from execution.text._articles.html_tokens import (
+    HtmlComment,
+    HtmlTag,
+    nesting_depth,
+    tokenize_html,
+    tokenize_with_source,
+)
+from execution.text._articles.markup_loss import style_declarations
 from execution.text._articles.notices import ContentRefused
 
 DEPTH_MAX: Final = 1_000
@@ -71,18 +84,43 @@ def inert_preview_html(html: str, pictures: Mapping[str, str] | None = None) -> 
 
 def removed_by_clean(raw: str) -> tuple[str, ...]:
     """Name the elements and attributes that `sanitize_html` removes, such as `script` and `a[onclick]`."""
-    return tuple(sorted({name for piece in tokenize_html(raw) for name in _removed_names(piece)}))
+    return tuple(sorted({name for name, _ in _removals(raw)}))
 
 
-def _removed_names(piece: Piece) -> Iterator[str]:
-    if isinstance(piece, HtmlComment):
-        yield "comment"
-    elif isinstance(piece, HtmlTag) and not piece.ends and piece.name not in ALLOWED_TAGS:
-        yield piece.name
-    elif isinstance(piece, HtmlTag) and not piece.ends:
-        allowed = _ANYWHERE | _ATTRIBUTES.get(piece.name, frozenset())
-        bad = (name for name, value in piece.attributes if name not in allowed or _is_bad_link(name, value))
-        yield from (f"{piece.name}[{name}]" for name in bad)
+def removed_layout(raw: str) -> tuple[str, ...]:
+    """Return those names of `removed_by_clean` whose removal changes only the layout, wherever they occur."""
+    removals = set(_removals(raw))
+    return tuple(sorted(name for name, is_harmless in removals if is_harmless and (name, False) not in removals))
+
+
+def _removals(raw: str) -> Iterator[tuple[str, bool]]:
+    """Yield the name of each removal, and whether it is harmless."""
+    lacks_image = False
+    for piece, source in tokenize_with_source(raw):
+        if isinstance(piece, HtmlComment):
+            yield "comment", is_harmless_comment(source)
+        if not isinstance(piece, HtmlTag):
+            continue
+        if piece.name == "picture" and piece.ends and lacks_image:
+            yield piece.name, False
+        if piece.ends:
+            continue
+        if piece.name in ("picture", "img"):
+            lacks_image = piece.name == "picture"
+        if piece.name not in ALLOWED_TAGS:
+            yield piece.name, is_harmless_wrapper(piece)
+            continue
+        for name, value in piece.attributes:
+            if _is_removed_attribute(piece, name, value):
+                yield f"{piece.name}[{name}]", is_harmless_attribute(name, value) or is_picture_variant(piece, name)
+
+
+def _is_removed_attribute(tag: HtmlTag, name: str, value: str) -> bool:
+    if name not in _ANYWHERE and name not in _ATTRIBUTES.get(tag.name, ()):
+        return True
+    if name == "style":
+        return any(key.lower() != "text-align" for key, _ in style_declarations(value))
+    return _is_bad_link(name, value)
 
 
 def _is_bad_link(name: str, value: str) -> bool:

@@ -1,4 +1,4 @@
-"""Handle a title that is repeated as the first heading, or written with markup.
+"""Handle a title that is repeated as the first heading, written with markup, or preceded by other text.
 
 Markdown documents usually begin with their title, and WordPress themes print the title above the content.
 """
@@ -11,7 +11,7 @@ from typing import Final
 from urllib.parse import unquote
 
 from execution.text._articles.comparison import same_text
-from execution.text._articles.html_tokens import HtmlTag, tokenize_html
+from execution.text._articles.html_tokens import HtmlTag, decode_entities, tokenize_html
 from execution.text._articles.notices import ContentNotice, notice_listing
 
 _FIRST_HEADING: Final = re.compile(
@@ -19,6 +19,7 @@ _FIRST_HEADING: Final = re.compile(
     r"(?P<heading><(?P<name>h[1-6])\b[^>]*+>.*?</(?P=name)>)",
     re.DOTALL | re.IGNORECASE,
 )
+TEXT_BEFORE_TITLE: Final = "text_before_title"
 _FORMATTING: Final = frozenset({"b", "code", "em", "i", "strong"})
 _MARKUP: Final = re.compile(r"^#{1,6} |(?<!\w)\*\*\w[^*]*+\*\*|`[^`]++`|&(?:amp|quot|apos|nbsp|#\d++);")
 
@@ -52,6 +53,27 @@ def title_warnings(html: str, title: str) -> Iterator[ContentNotice]:
         [title] if _title_heading(html, title) else [],
         "title_repeated",
         "The first heading repeats the title {}, so most themes will show it twice. Remove the heading.",
+    )
+
+
+def preamble_notes(html: str) -> Iterator[ContentNotice]:
+    """Yield a note on any text before the only first-level heading, which is where a model talks to its user."""
+    before: list[str] = []
+    headings = 0
+    is_code = False
+    for piece in tokenize_html(html):
+        if isinstance(piece, HtmlTag):
+            is_code = piece.name in ("script", "style", "title") and not piece.ends
+            if piece.name == "h1" and not piece.ends:
+                headings += 1
+        elif isinstance(piece, str) and not headings and not is_code:
+            before.append(decode_entities(piece))
+    text = "".join(before).strip().lstrip("\ufeff")
+    yield from notice_listing(
+        [text] if headings == 1 and text else [],
+        TEXT_BEFORE_TITLE,
+        "Readers get the text {} above the article's main heading. If it is a remark to the user, remove it.",
+        is_note=True,
     )
 
 

@@ -48,17 +48,27 @@ def test_lines_that_are_not_wrapped_prose_keep_their_breaks(source):
 @pytest.mark.parametrize(
     "source",
     [
-        f"It rained.\nWe stayed in.\n{LONG}",
-        "It rained.\nWe stayed in.",
-        "When it rains,\nwe stay in,\nand we read.",
         "Das ist ein schöner\nGarten.",
         "Read the\n[Guide](https://example.org/guide)\nfirst.",
-        f"**Note:** {LONG}\nBring a bag.",
         "[![A](https://example.org/a.png)](https://example.org)\n[![B](https://example.org/b.png)](https://example.org)",
     ],
 )
 def test_wrapped_prose_has_no_line_breaks(source):
     assert "<br>" not in html(source)
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        f"It rained.\nWe stayed in.\n{LONG}",
+        "It rained.\nWe stayed in.",
+        "When it rains,\nwe stay in,\nand we read.",
+        f"**Note:** {LONG}\nBring a bag.",
+    ],
+)
+def test_short_lines_are_joined_in_a_wrapped_document(source):
+    wrapped = textwrap.fill(f"{LONG} {LONG} {LONG}", 72)
+    assert "<br>" not in html(f"{wrapped}\n\n{source}")
 
 
 @pytest.mark.parametrize("width", [40, 60, 72, 80, 120])

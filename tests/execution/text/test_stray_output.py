@@ -49,8 +49,8 @@ def test_an_article_inside_a_fence_gets_a_note_and_stays_code(source):
         f"{'Markdown is easy to learn. ' * 15}\n\n```markdown\n{MARKDOWN * 9}\n```",
     ],
 )
-def test_an_article_with_samples_gets_no_note(source):
-    assert notes(source) == []
+def test_an_article_with_samples_is_not_taken_for_a_fenced_one(source):
+    assert "fenced_article" not in notes(source)
 
 
 @pytest.mark.parametrize(
@@ -99,3 +99,26 @@ def test_a_position_in_xmp_is_found():
     file = io.BytesIO()
     Image.new("RGB", (8, 8)).save(file, "JPEG", xmp=b'<x exif:GPSLatitude="51,30.03N"/>')
     assert (has_position(file.getvalue()), has_position(png(1))) == (True, False)
+
+
+@pytest.mark.parametrize("remark", ["I'll research this first.", "我先查一下资料。", "## Plan\n\n- Search"])
+def test_text_before_the_only_main_heading_gets_a_note_and_stays(remark):
+    source = f"{remark}\n\n# Rye\n\nText"
+    assert notes(source, "markdown", title="Rye") == ["text_before_title"]
+    assert remark[-6:] in render(source.encode(), "markdown", title="Rye").html
+    assert notes(source, "markdown", is_part=True) == []
+    assert notes(f"<p>{remark}</p><h1>Rye</h1>", "html") == ["text_before_title"]
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "![Rye](https://example.org/a.png)\n\n<!-- draft -->\n\n# Bread\n\nText",
+        "---\ntitle: Rye\n---\n\n# Bread\n\nText",
+        "Text\n\n# One\n\n# Two",
+        "# Rye\n\nText\n\n# Two",
+        "Text\n\n## One\n\n```sh\n# comment\n```",
+    ],
+)
+def test_an_ordinary_beginning_gets_no_note(source):
+    assert notes(source, "markdown", title="Rye") == []

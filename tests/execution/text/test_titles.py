@@ -34,7 +34,7 @@ def test_links_to_the_omitted_heading_go_to_the_top():
     ("source", "content_format", "codes"),
     [
         ("# Rye bread\n\nText", "markdown", []),
-        ("Text\n\n# Rye\n\nMore", "markdown", []),
+        ("Text\n\n# Rye\n\nMore", "markdown", ["text_before_title"]),
         ("# Rye", "markdown", ["title_repeated"]),
         ("# [Rye](https://example.org/)\n\nText", "markdown", ["title_repeated"]),
         ("<h1>Rye</h1><p>Text</p>", "html", ["title_repeated"]),

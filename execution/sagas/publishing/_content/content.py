@@ -30,9 +30,10 @@ from execution.text._articles.sanitizer import (
     REFERENCES_MAX,
     inert_preview_html,
     removed_by_clean,
+    removed_layout,
     sanitize_html,
 )
-from execution.text._articles.titles import title_warnings, without_title_heading
+from execution.text._articles.titles import TEXT_BEFORE_TITLE, preamble_notes, title_warnings, without_title_heading
 
 __all__ = [
     "COST_MAX",
@@ -63,21 +64,44 @@ _JSON_STRING: Final = re.compile(r'"(?:[^"\\]|\\.)*"')
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RenderedContent:
-    """The markup to store. `removed` names what the allow-list took out of raw HTML: `script`, `a[onclick]`."""
+    """The markup to store. `removed` names what the allow-list took out of raw HTML: `script`, `a[onclick]`.
+
+    `removed_layout` has those of the names that changed only the layout, and get no warning.
+    """
 
     html: str
     removed: tuple[str, ...] = ()
     warnings: tuple[ContentNotice, ...] = ()
+    removed_layout: tuple[str, ...] = ()
+
+    @property
+    def removed_content(self) -> tuple[str, ...]:
+        """The removals that may change what readers learn."""
+        return tuple(name for name in self.removed if name not in self.removed_layout)
+
+    def followed_by(self, other: RenderedContent, html: str) -> RenderedContent:
+        """Return the reports on both parts, for the `html` that was made of them."""
+        doubtful = {*self.removed_content, *other.removed_content}
+        layout = dict.fromkeys((*self.removed_layout, *other.removed_layout))
+        return RenderedContent(
+            html=html,
+            removed=(*self.removed, *other.removed),
+            warnings=(*self.warnings, *other.warnings),
+            removed_layout=tuple(name for name in layout if name not in doubtful),
+        )
 
     def messages(self, *, notes: bool) -> tuple[str, ...]:
         """Return the messages of either the notes or the other warnings."""
         return tuple(each.message for each in self.warnings if each.is_note == notes)
 
 
-def render(content: bytes, content_format: str, *, title: str = "", is_part: bool = False) -> RenderedContent:
+def render(
+    content: bytes, content_format: str, *, title: str = "", is_part: bool = False, assume_wrapped: bool = False
+) -> RenderedContent:
     """Return the article as HTML or block markup. Blocking warnings come first, notes last. Raises ContentRefused.
 
-    `is_part` means that the content is added to an article.
+    `is_part` means that the content is added to an article. `assume_wrapped` joins the lines of Markdown as releases
+    up to 0.12.0 did.
     """
     assert content_format in FORMATS, content_format
     try:
@@ -88,28 +112,41 @@ def render(content: bytes, content_format: str, *, title: str = "", is_part: boo
     if content_format == "text":
         html = curl_blocks(text_to_blocks(source))
         return RenderedContent(html=html, warnings=(*lint(html, content_format), *title_warnings("", title)))
-    rendered = _render_markdown(source, title) if content_format == "markdown" else RenderedContent(html=text)
+    if content_format == "markdown":
+        rendered = _render_markdown(source, title, assume_wrapped=assume_wrapped)
+    else:
+        rendered = RenderedContent(html=text, warnings=tuple(preamble_notes(text)))
     warnings = (*rendered.warnings, *lint(rendered.html, content_format), *title_warnings(rendered.html, title))
     if content_format != "markdown":
         warnings += tuple(stray_markup_notes(text))
     elif not is_part and not any(each.code == "code_fence" for each in warnings):
         warnings += tuple(fenced_article_notes(split_front_matter(source)[1]))
+    if is_part:
+        warnings = tuple(each for each in warnings if each.code != TEXT_BEFORE_TITLE)
     return replace(rendered, warnings=tuple(sorted(warnings, key=lambda notice: (not notice.blocking, notice.is_note))))
 
 
-def _render_markdown(text: str, title: str) -> RenderedContent:
+def _render_markdown(text: str, title: str, *, assume_wrapped: bool) -> RenderedContent:
     from execution.text._articles import markdown
 
     keys, body = split_front_matter(text)
     body, hidden = hide_data_urls(body)
-    converted = markdown.to_html(body)
+    converted = markdown.to_html(body, assume_wrapped=assume_wrapped)
     before, end, after = sanitize_html(converted.html + _END).rpartition(_END)
     if not end:
         raise ContentRefused("unclosed_html")
     removed = removed_by_clean(converted.html)
-    warnings = (*_omission_notices(keys, removed, converted.html), *converted.warnings)
+    layout = removed_layout(converted.html) if removed else ()
+    doubtful = tuple(name for name in removed if name not in layout)
+    warnings = (
+        *_omission_notices(keys, doubtful, converted.html),
+        *converted.warnings,
+        *preamble_notes(before + after),
+    )
     html = curl_blocks(to_blocks(without_title_heading(before + after, title)))
-    return RenderedContent(html=restore_data_urls(html, hidden), removed=removed, warnings=warnings)
+    return RenderedContent(
+        html=restore_data_urls(html, hidden), removed=removed, warnings=warnings, removed_layout=layout
+    )
 
 
 def _omission_notices(keys: tuple[str, ...], removed: tuple[str, ...], html: str) -> Iterator[ContentNotice]:

@@ -258,6 +258,6 @@ EDITS_IN_GROUPS: Final = GroupSupport(
     compare=_compare,
     # These follow from the content, which is compared. A plan that was signed with fewer still covers its calls.
     # The hash includes them, and everything else that it includes is compared too.
-    settled_at_turn=("text_notes", "warnings", "hidden", "site_links", "proposal_hash"),
+    settled_at_turn=("text_notes", "warnings", "hidden", "removed", "removed_layout", "site_links", "proposal_hash"),
     is_reproducible=lambda proposal, frozen: _frozen_text(proposal, frozen) is not None,
 )

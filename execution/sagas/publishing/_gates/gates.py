@@ -469,6 +469,7 @@ def _proposed_fields(params: PublishParams) -> dict[str, Any]:
         "hidden": list(params.hidden),
         "policy_version": params.policy_version,
         **({"warnings": list(params.warnings)} if params.warnings else {}),
+        **({"removed_layout": list(params.removed_layout)} if params.removed_layout else {}),
         **({"text_notes": list(params.text_notes)} if params.text_notes else {}),
         **({"fields": dict(params.fields)} if params.fields else {}),
         **({"edits": [*params.named, *(params.fields or ()), *params.edit.get("shown", ())]} if params.edit else {}),

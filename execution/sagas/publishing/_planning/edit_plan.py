@@ -25,6 +25,7 @@ from execution.sagas.publishing._content.content import render
 from execution.sagas.publishing._planning.edit_text import CHANGES as CHANGES
 from execution.sagas.publishing._planning.edit_text import EditedText, edited_text, with_kept_markup
 from execution.sagas.publishing.params import PublishParams, artifact_ref
+from execution.text._articles.advice import layout_notes
 from execution.text.invisible_chars import suspicious_characters
 
 PlanWhole = Callable[[Proposal, str, PreviousVersion], Plan]
@@ -65,7 +66,8 @@ def plan_edit(plan_whole: PlanWhole, proposal: Proposal, previous: PreviousVersi
         params,
         named=named,
         edit=_changes_besides_content(base, params, named, text) | limits,
-        removed=text.content.removed,
+        removed=text.content.removed_content,
+        removed_layout=text.content.removed_layout,
         text_notes=tuple(dict.fromkeys(each for each in notes if each not in known)),
     )
     # What a post has already is not reported again, unless readers get it now. A rule may have approved its draft.
@@ -117,7 +119,9 @@ def frozen_edit(plan: Plan, params: PublishParams, proposal: Proposal, html: str
             **plan.artifacts,
             **{artifact_ref(_sha256(one)): one.encode() for one in (base.content, html, read)},
         },
-        notes=tuple(dict.fromkeys((*params.warnings, *plan.notes, *params.text_notes))),
+        notes=tuple(
+            dict.fromkeys((*params.warnings, *plan.notes, *params.text_notes, *layout_notes(params.removed_layout)))
+        ),
     )
 
 

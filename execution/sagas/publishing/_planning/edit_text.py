@@ -9,6 +9,7 @@ from dataclasses import asdict, dataclass, replace
 from html import unescape
 from typing import Any, Final
 
+from execution.catalog import NOTHING_DERIVED
 from execution.core._calls.refusals import CUT_TEXT
 from execution.core.events import canonical
 from execution.ports._live_post import LivePost
@@ -68,7 +69,12 @@ class EditedText:
         content = text["content"]
         notices = tuple(ContentNotice(**each) for each in content["warnings"])
         return EditedText(
-            content=RenderedContent(html=content["html"], removed=tuple(content["removed"]), warnings=notices),
+            content=RenderedContent(
+                html=content["html"],
+                removed=tuple(content["removed"]),
+                warnings=notices,
+                removed_layout=tuple(content.get("removed_layout", ())),
+            ),
             kept=tuple((start, end) for start, end in text["kept"]),
             footnotes=text["footnotes"],
             shown=tuple((name, note) for name, note in text["shown"]),
@@ -95,7 +101,7 @@ def _edited_body(base: LivePost, proposal: Proposal) -> EditedText:
     try:
         if not arguments.get(CHANGES):
             _refuse_cut_text("content", content.decode(errors="replace"), base.content)
-            whole = _render(content, base, arguments, title=arguments.get("title") or unescape(base.title))
+            whole = _render(content, base, proposal, title=arguments.get("title") or unescape(base.title))
             whole = replace(whole, html=with_appendices_of(base.content, whole.html))
             return _with_footnotes(EditedText(content=whole), base, texts)
         changes = json.loads(content)
@@ -110,7 +116,7 @@ def _edited_body(base: LivePost, proposal: Proposal) -> EditedText:
             for place in _other_places(each.old, base, arguments, patterns)
         ]
         text = EditedText(
-            content=_with_additions(edited, changes, base, arguments),
+            content=_with_additions(edited, changes, base, proposal),
             kept=edited.kept,
             warnings=(*edited.warnings, *elsewhere),
         )
@@ -157,29 +163,27 @@ def with_kept_markup(proposed: str, stored: str, field: str) -> str:
 
 
 def _render(
-    source: bytes, base: LivePost, arguments: Mapping[str, Any], title: str = "", *, is_part: bool = False
+    source: bytes, base: LivePost, proposal: Proposal, title: str = "", *, is_part: bool = False
 ) -> RenderedContent:
     """An agent that has read block markup often answers in it and leaves `content_format` at its default."""
-    chosen = str(arguments.get("content_format") or "markdown")
+    chosen = str(proposal.arguments.get("content_format") or "markdown")
     if base.post_type in PLAIN_KINDS:
         chosen = "html"
     elif chosen == "markdown" and source.lstrip().startswith(b"<!-- wp:") and source.rstrip().endswith(b"-->"):
         chosen = "blocks"
-    return render(source, chosen, title=title, is_part=is_part)
+    # A plan of 0.11.0 or earlier kept only the hash of its text, so its lines must be joined as they were then.
+    is_old_plan = proposal.derived == NOTHING_DERIVED
+    return render(source, chosen, title=title, is_part=is_part, assume_wrapped=is_old_plan)
 
 
 def _with_additions(
-    edited: EditedHtml, changes: Mapping[str, Any], base: LivePost, arguments: Mapping[str, Any]
+    edited: EditedHtml, changes: Mapping[str, Any], base: LivePost, proposal: Proposal
 ) -> RenderedContent:
     result = RenderedContent(html=edited.html)
     for name, add in (("prepend", prepend_html), ("append", append_to_body)):
         if name in changes:
-            addition = _render(changes[name].encode(), base, arguments, is_part=True)
-            result = RenderedContent(
-                html=add(result.html, addition.html),
-                removed=(*result.removed, *addition.removed),
-                warnings=(*result.warnings, *addition.warnings),
-            )
+            addition = _render(changes[name].encode(), base, proposal, is_part=True)
+            result = result.followed_by(addition, add(result.html, addition.html))
     return result
 
 

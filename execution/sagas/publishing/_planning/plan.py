@@ -44,9 +44,10 @@ from execution.sagas.publishing._planning.field_plan import proposed_fields
 from execution.sagas.publishing._planning.proposal_notes import proposal_notes
 from execution.sagas.publishing._site.links import site_links
 from execution.sagas.publishing.params import PublishMode, PublishParams, artifact_ref
-from execution.text._articles.advice import NOT_A_DRAFT
+from execution.text._articles.advice import NOT_A_DRAFT, layout_notes
 from execution.text._articles.as_written.quotes import curl_plain_text
 from execution.text._articles.json_ld.claims import claim_warnings
+from execution.text._articles.titles import TEXT_BEFORE_TITLE
 from execution.text._images import image_type
 from execution.text._slugs import explain_refused_slug, is_slug, slugify
 from execution.text.invisible_chars import suspicious_characters
@@ -149,7 +150,8 @@ def _plan_whole_article(
         source_sha256=content_sha256,
         content_sha256=hashlib.sha256(content).hexdigest(),
         content_bytes=len(content),
-        removed=rendered.removed,
+        removed=rendered.removed_content,
+        removed_layout=rendered.removed_layout,
         warnings=(*rendered.messages(notes=False), *_claim_warnings(proposal, rendered.html, title)),
         text_notes=rendered.messages(notes=True),
         hidden=_invisible_chars(
@@ -223,7 +225,7 @@ def _build_publish_plan(
         base_version=frozen.base_version,
         artifacts={artifact_ref(frozen.content_sha256): content, **files},
         media_types={ref: image_type(file) or "" for ref, file in files.items()},
-        notes=(*frozen.warnings, *lost, *frozen.text_notes),
+        notes=(*frozen.warnings, *lost, *frozen.text_notes, *layout_notes(frozen.removed_layout)),
     )
 
 
@@ -278,6 +280,8 @@ def _render_content(proposal: Proposal, content_sha256: str) -> tuple[bytes, Ren
     rendered = replace(rendered, html=html)
     if proposal.base is None:  # the text of an edit already has them
         rendered = with_appendices(rendered, proposal.arguments, chosen)
+    else:  # what the agent has sent of it was judged by itself
+        rendered = replace(rendered, warnings=tuple(one for one in rendered.warnings if one.code != TEXT_BEFORE_TITLE))
     stored = rendered.html.encode()
     _check_limit("content", len(stored), STORED_BYTES_MAX)
     return stored, rendered, {**proposal.files, **files}

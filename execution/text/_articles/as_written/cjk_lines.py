@@ -43,17 +43,22 @@ _LINK_END: Final = re.compile(r"(?:\]\([^()]++\)|https?://[!-~]++)\Z")
 def cjk_breaks_to_keep(source_lines: Sequence[str]) -> list[bool]:
     """Return, for each line of a paragraph except the last, whether CJK text gives a reason to keep its end."""
     lines = [line.strip(" \t") for line in source_lines]
-    prose = _NOT_PROSE.sub("", "".join(lines))
-    is_cjk_paragraph = len(CJK_LETTER.findall(prose)) > CJK_SHARE_MIN * len(prose)
-    if not is_cjk_paragraph and prose.isascii():
+    is_mostly_cjk = is_cjk_paragraph(lines)
+    if not is_mostly_cjk and _NOT_PROSE.sub("", "".join(lines)).isascii():
         return [False] * (len(lines) - 1)
     wrapped = _wrapped_ends(lines)
     return [
-        (is_cjk_paragraph or is_cjk(line[-1:]) or is_cjk(following[:1]))
+        (is_mostly_cjk or is_cjk(line[-1:]) or is_cjk(following[:1]))
         and not is_wrapped
         and not any(map(_MARKUP_ONLY.fullmatch, (line, following)))
         for (line, following), is_wrapped in zip(pairwise(lines), wrapped, strict=True)
     ]
+
+
+def is_cjk_paragraph(lines: Sequence[str]) -> bool:
+    """Whether enough of the paragraph's prose is in Chinese, Japanese or Korean."""
+    prose = _NOT_PROSE.sub("", "".join(lines))
+    return len(CJK_LETTER.findall(prose)) > CJK_SHARE_MIN * len(prose)
 
 
 def _wrapped_ends(lines: list[str]) -> list[bool]:

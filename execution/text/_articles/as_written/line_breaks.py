@@ -1,7 +1,9 @@
-"""Decide which line ends in a Markdown paragraph are meant as line breaks.
+"""Decide which line ends in a paragraph of a wrapped Markdown document are meant as line breaks.
 
 CommonMark joins all lines, which suits wrapped prose and ruins addresses, sign-offs, verse and lists of facts. A line
 end is kept only if wrapping, at a column or after each sentence, does not explain it.
+
+Do not change the results: plans of 0.11.0 and earlier are rendered again with this rule, and must get the same text.
 """
 
 from __future__ import annotations
@@ -45,7 +47,7 @@ def _breaks_in_any_language(source_lines: Sequence[str]) -> list[bool]:
     explicit = any(line.endswith(("  ", "\\")) for line in source_lines[:-1])
     if not explicit and _are_short_lines(lines):
         return [True] * (len(lines) - 1)
-    items = [_starts_item(line) for line in lines]
+    items = [starts_item(line) for line in lines]
     listed = sum(items) > 1 and (items[0] or any(map(all, pairwise(items))))
     return [(listed and items[at]) or _is_standalone_line(lines, at) for at in range(1, len(lines))]
 
@@ -55,15 +57,22 @@ def _display_width(line: str) -> int:
     return display_width(line[: SHORT_COLUMNS_MAX + 1])
 
 
-def _first_character(line: str) -> str:
+def first_character(line: str) -> str:
+    """Return the first character after any opening marks."""
     return line.lstrip("*_[(\"'\u201c")[:1]
 
 
-def _ends_sentence(line: str) -> bool:
+def ends_in_open_phrase(line: str) -> bool:
+    """Whether the last word is one that cannot end a phrase."""
+    return _OPEN_PHRASE.search(line[-8:]) is not None
+
+
+def ends_sentence(line: str) -> bool:
+    """Whether the line ends with a full stop, a question mark or an exclamation mark."""
     return _SENTENCE_END.search(line[-12:]) is not None
 
 
-def _starts_item(line: str) -> bool:
+def starts_item(line: str) -> bool:
     """Whether the line starts with a label, a time, a bullet character or an emoji."""
     labelled = _BOLD_LABEL.match(line) or (_LABEL.match(line) and not line[0].islower())
     return bool(labelled or _MARKER.match(line) or (line and unicodedata.category(line[0]) == "So"))
@@ -75,19 +84,19 @@ def _are_short_lines(lines: list[str]) -> bool:
     widest = max(map(_display_width, texts), default=0)
     if widest > SHORT_COLUMNS_MAX or any(line.startswith(("<", "![", "[![")) for line in texts):
         return False
-    if len(lines) > 2 and widest <= PHRASE_COLUMNS_MAX and not any(map(_ends_sentence, lines)):
+    if len(lines) > 2 and widest <= PHRASE_COLUMNS_MAX and not any(map(ends_sentence, lines)):
         return not lines[-1].endswith(":")
-    if not all(_starts_new_sentence(line) for line in lines[1:]) or _is_one_wrapped_sentence(lines):
+    if not all(_starts_new_sentence(line) for line in lines[1:]) or is_one_wrapped_sentence(lines):
         return False
-    if not _ends_sentence(lines[-1]):
+    if not ends_sentence(lines[-1]):
         return not lines[-1].endswith(":")
-    unfinished = [line for line in texts if not _ends_sentence(line)]
+    unfinished = [line for line in texts if not ends_sentence(line)]
     return len(texts) == len(lines) and (len(unfinished) > 1 or any(line.endswith(",") for line in unfinished))
 
 
-def _is_one_wrapped_sentence(lines: list[str]) -> bool:
+def is_one_wrapped_sentence(lines: list[str]) -> bool:
     """Whether the second of two lines starts with a number or a name only because the sentence goes on with one."""
-    if len(lines) != 2 or _starts_item(lines[1]):
+    if len(lines) != 2 or starts_item(lines[1]):
         return False
     *words, last_word = lines[0].split() or [""]
     is_unfinished = len(words) > 2 and last_word.isalpha() and last_word.islower() and not words[0][0].isdigit()
@@ -95,10 +104,8 @@ def _is_one_wrapped_sentence(lines: list[str]) -> bool:
 
 
 def _starts_new_sentence(line: str) -> bool:
-    first = _first_character(line)
-    return (
-        first.isupper() or first.isnumeric() or first == "+" or _starts_item(line) or bool(_LINK_LINE.fullmatch(line))
-    )
+    first = first_character(line)
+    return first.isupper() or first.isnumeric() or first == "+" or starts_item(line) or bool(_LINK_LINE.fullmatch(line))
 
 
 def _is_standalone_line(lines: list[str], at: int) -> bool:
@@ -106,17 +113,17 @@ def _is_standalone_line(lines: list[str], at: int) -> bool:
     before, line = lines[at - 1], lines[at]
     if _BOLD_LINE.fullmatch(before) and _BOLD_LINE.fullmatch(line):
         return True
-    if _first_character(line).islower():
+    if first_character(line).islower():
         return False
-    if _ends_sentence(before) and (
+    if ends_sentence(before) and (
         _BOLD_LABEL.match(line) or _BOLD_LINE.fullmatch(line) or _is_sign_off_or_attribution(lines, at)
     ):
         return True
-    if at > 1 and not _ends_sentence(lines[at - 2]):
+    if at > 1 and not ends_sentence(lines[at - 2]):
         return False
     if _IMAGE_LINE.fullmatch(before):
         return line.startswith(("*", "_"))
-    greeting = at == 1 and _is_salutation(before) and _first_character(line).isupper()
+    greeting = at == 1 and _is_salutation(before) and first_character(line).isupper()
     return greeting or _is_sign_off_or_attribution(lines, at - 1) or _BOLD_LINE.fullmatch(before) is not None
 
 
@@ -128,6 +135,6 @@ def _is_sign_off_or_attribution(lines: list[str], at: int) -> bool:
     """Whether the paragraph ends, from this line on, with an attribution or with a sign-off and a name."""
     if at == len(lines) - 1:
         return lines[at].startswith(("\u2014", "\u2013", "-- "))
-    if at != len(lines) - 2 or _ends_sentence(lines[-1]) or not _starts_new_sentence(lines[-1]):
+    if at != len(lines) - 2 or ends_sentence(lines[-1]) or not _starts_new_sentence(lines[-1]):
         return False
     return lines[at].endswith(",") and max(map(_display_width, lines[at:])) <= PHRASE_COLUMNS_MAX
