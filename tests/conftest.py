@@ -12,7 +12,7 @@ from hypothesis import HealthCheck, settings
 from server.cli.main import GC_THRESHOLDS
 from tests.execution.store.postgres import drop_database, fresh_database, missing_programs, postgres_server
 from tests.stage import caches, starter
-from tests.support import availability, loop_clock, ports, result_schemas, sampling
+from tests.support import availability, empty_account, loop_clock, ports, result_schemas, sampling
 from tests.support.availability import require_service, require_services
 from tests.support.case_sample import current_turn, omitted_tests, turn_of_date
 from tests.support.early_failures import EarlyFailures
@@ -93,6 +93,7 @@ def pytest_addoption(parser):
 
 
 def pytest_configure(config):
+    config.add_cleanup(empty_account.enter())
     if files_max := config.getoption("--file-times"):
         config.pluginmanager.register(FileTimes(files_max))
     if os.environ.get("CI") and "PYTEST_XDIST_WORKER" not in os.environ:
