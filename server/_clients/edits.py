@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-import re
+from collections.abc import Iterable
 from copy import deepcopy
 from pathlib import Path
 from typing import Any, Literal
@@ -12,10 +12,10 @@ import tomlkit
 from pydantic import BaseModel
 
 from _remit.error_codes import ErrorCode
+from server._clients import setting_text
 from server._clients.config import McpHost
 from server._clients.documents import Table, list_at, table_at
-from server._clients.files import _member_spans, _to_strict_json
-from server._clients.servers import ClientFile, _comma_after, _members
+from server._clients.servers import ClientFile
 from server.exits import CommandFailed
 
 
@@ -23,18 +23,30 @@ class AddedSetting(BaseModel, frozen=True):
     """A value that Remit put into a client's file.
 
     purpose: `connect` lets the client start Remit, `allow` ends its prompts, and `placeholder` stands in for `server`.
+        `deny` and `sandbox` keep the agent from the home.
     is_item: whether the value is an item of the list at `keys`.
     existing: how many of the keys were there before, or -1 if the file was not.
+    was_blank: whether the JSON file had no object before.
     """
 
     client: McpHost
     file: Path
     keys: Table
     value: Any
-    purpose: Literal["connect", "allow", "placeholder"]
+    purpose: Literal["connect", "allow", "placeholder", "deny", "sandbox"]
     is_item: bool = False
     server: str | None = None
     existing: int = 0
+    was_blank: bool = False
+
+    @property
+    def confines(self) -> bool:
+        return self.purpose in ("deny", "sandbox")
+
+    @property
+    def place(self) -> tuple[Path, Table, Any]:
+        """What tells this setting from the others. One list can hold several."""
+        return self.file, self.keys, self.value if self.is_item else None
 
 
 def is_present(file: ClientFile, setting: AddedSetting) -> bool:
@@ -48,19 +60,36 @@ def add_setting(file: ClientFile, setting: AddedSetting) -> AddedSetting:
     keys = setting.keys
     existing = next((n for n, key in enumerate(keys) if key not in table_at(file.document, keys[:n])), len(keys))
     current = table_at(file.document, keys[: existing - 1]).get(keys[existing - 1]) if existing else {}
+    was_blank = not file.is_toml and not setting_text.has_json_object(file.text)
+    expected = deepcopy(file.document)
     if existing == len(keys) and setting.is_item and isinstance(current, list):
-        _edit_list(file, keys, setting.value, is_added=True)
+        list_at(expected, keys).insert(0, setting.value)
+        file._accept([setting_text.with_item(file.text, keys, setting.value)], expected, keys)
     elif existing == len(keys) or not isinstance(current, dict):
         problem = f"{file.path} already sets {'.'.join(keys[:existing])} to another value."
         raise CommandFailed(
             ErrorCode.CONFLICT, problem, f"Set {'.'.join(keys)} to {json.dumps(setting.value)} by hand."
         )
+    elif file.is_toml:
+        _put_toml(file, keys, setting.value, existing)
     else:
-        value = [setting.value] if setting.is_item else setting.value
-        for key in reversed(keys[existing + 1 :]):
-            value = {key: value}
-        _put(file, keys[:existing], keys[existing], value)
-    return setting.model_copy(update={"existing": existing if file.path.exists() else -1})
+        value = setting_text.nested(keys[existing + 1 :], [setting.value] if setting.is_item else setting.value)
+        table_at(expected, keys[:existing])[keys[existing]] = value
+        text = setting_text.with_empty_object(file.text) if was_blank else file.text
+        file._accept([setting_text.with_member(text, keys[:existing], keys[existing], value)], expected, keys)
+    return setting.model_copy(update={"existing": existing if file.path.exists() else -1, "was_blank": was_blank})
+
+
+def with_shared_containers(setting: AddedSetting, earlier: Iterable[AddedSetting]) -> AddedSetting:
+    """Note what earlier settings created to hold this one too. Whichever is removed last then removes that."""
+    for other in earlier:
+        depth = other.existing + 1
+        is_shared = other.was_blank or other.keys[:depth] == setting.keys[:depth]
+        if other.file == setting.file and is_shared:
+            existing = min(setting.existing, other.existing)
+            was_blank = setting.was_blank or other.was_blank
+            setting = setting.model_copy(update={"existing": existing, "was_blank": was_blank})
+    return setting
 
 
 def remove_setting(file: ClientFile, setting: AddedSetting) -> None:
@@ -69,67 +98,47 @@ def remove_setting(file: ClientFile, setting: AddedSetting) -> None:
         return
     keys = setting.keys
     if setting.is_item:
-        _edit_list(file, keys, setting.value, is_added=False)
+        expected = deepcopy(file.document)
+        list_at(expected, keys).remove(setting.value)
+        file._accept([setting_text.without_item(file.text, keys, setting.value)], expected, keys)
     else:
-        _take_out(file, keys[:-1], keys[-1])
+        _take_out(file, keys)
     for depth in reversed(range(max(setting.existing, 0), len(keys))):
         if table_at(file.document, keys[:depth]).get(keys[depth]) in ([], {}):
-            _take_out(file, keys[:depth], keys[depth])
+            _take_out(file, keys[: depth + 1])
+    if setting.was_blank and not file.document:
+        file._accept([setting_text.without_empty_object(file.text), file.text], {}, ())
     file.is_disposable |= setting.existing < 0
 
 
-def _put(file: ClientFile, table: Table, name: str, value: Any) -> None:
-    if file.is_toml and len(table) > 1:
-        _edit_toml_key(file, table, name, value)
-    else:
+def _put_toml(file: ClientFile, keys: Table, value: Any, existing: int) -> None:
+    table, name = keys[:-1], keys[-1]
+    if isinstance(value, dict):  # a server's entry
         file.put(table, name, file.written(table, name, value))
-
-
-def _take_out(file: ClientFile, table: Table, name: str) -> None:
-    if file.is_toml and len(table) > 1:
-        _edit_toml_key(file, table, name, None)
-    else:
-        file.take_out(table, name)
-        if not file.is_toml:  # an object that was `{}` before is written that way again
-            brace = _members(file.text, table)[0]
-            text = file.text[:brace] + re.sub(r"\A\{\s+\}", "{}", file.text[brace:])
-            file._accept([text], file.document, table)
-
-
-def _edit_toml_key(file: ClientFile, table: Table, name: str, value: Any) -> None:
-    expected = deepcopy(file.document)
-    document = tomlkit.parse(file.text)
-    for edited in (table_at(expected, table), table_at(document, table)):
-        if value is None:
-            del edited[name]
-        else:
-            edited[name] = value
-    file._accept([tomlkit.dumps(document)], expected, table)
-
-
-def _edit_list(file: ClientFile, keys: Table, item: str, *, is_added: bool) -> None:
-    """The item goes first, where no neighbor needs a comma."""
-    expected = deepcopy(file.document)
-    items = list_at(expected, keys)
-    text = file.text
-    strict = _to_strict_json(text)
-    start, end = _member_spans(strict, _members(text, keys[:-1])[0])[keys[-1]]
-    written = json.dumps(item)
-    if is_added:
-        space = found[0] if (found := re.match(r"\n[ \t]*", text[start + 1 : end])) else ""
-        addition = f"{space}{written},{'' if space else ' '}" if items else written
-        items.insert(0, item)
-        file._accept([text[: start + 1] + addition + text[start + 1 :]], expected, keys)
         return
-    items.remove(item)
-    position = strict.index(written, start, end)
-    head = re.sub(r"\n[ \t]*\Z", "", text[:position])
-    after = position + len(written)
-    if (comma := _comma_after(text, after)) is not None:
-        tail = text[after:comma] + text[comma + 1 :].removeprefix(" ")
+    expected = deepcopy(file.document)
+    table_at(expected, keys[:existing]).update(setting_text.nested(keys[existing:], value))
+    if not table:
+        text = setting_text.with_top_level_key(file.text, name, value)
+    elif existing < len(table):
+        text = setting_text.with_table(file.text, keys, value)
     else:
-        tail = text[after:]
-        if items:
-            earlier = strict.rindex(",", start, position)
-            head = head[:earlier] + head[earlier + 1 :].rstrip(" ")
-    file._accept([head + tail], expected, keys)
+        document = tomlkit.parse(file.text)
+        table_at(document, table)[name] = value
+        text = tomlkit.dumps(document)
+    file._accept([text], expected, keys)
+
+
+def _take_out(file: ClientFile, keys: Table) -> None:
+    table, name = keys[:-1], keys[-1]
+    expected = deepcopy(file.document)
+    value = table_at(expected, table).pop(name)
+    if not file.is_toml:
+        file._accept([setting_text.without_member(file.text, table, name)], expected, table)
+    elif isinstance(value, dict) and value:  # a server's entry
+        file.take_out(table, name)
+    else:
+        document = tomlkit.parse(file.text)
+        del table_at(document, table)[name]
+        texts = [setting_text.without_header(file.text, keys), tomlkit.dumps(document)]
+        file._accept(texts, expected, table)

@@ -21,7 +21,8 @@ from adapters.upstream.calls import with_query
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from server._clients.config import McpHost
 from server._clients.documents import Table
-from server._clients.edits import AddedSetting
+from server._clients.edits import AddedSetting, add_setting, with_shared_containers
+from server._clients.servers import ClientFile
 from server.configuration.loader import Config, ConfigError
 from server.exits import CommandFailed
 from server.intents.loading import server_text
@@ -49,11 +50,15 @@ class MovedEntry(BaseModel, frozen=True):
 
 
 class MovedEntries(BaseModel):
-    """`remit_added` lists the tables in which Remit's entry was not there before, and `settings` its other edits."""
+    """`remit_added` lists the tables in which Remit's entry was not there before, and `settings` its other edits.
+
+    `unconfined` lists the clients for which the user has chosen --no-confine.
+    """
 
     entries: list[MovedEntry] = Field(default_factory=list)
     remit_added: list[ClientTable] = Field(default_factory=list)
     settings: list[AddedSetting] = Field(default_factory=list)
+    unconfined: list[McpHost] = Field(default_factory=list)
 
     @classmethod
     def of(cls, home: Path) -> MovedEntries:
@@ -64,8 +69,13 @@ class MovedEntries(BaseModel):
             fix = "It holds your clients' original entries. Restore it from a backup, or move it away."
             raise CommandFailed("damaged", f"{home / RECORD} is damaged.", fix) from None
 
+    def add_setting(self, file: ClientFile, setting: AddedSetting) -> None:
+        """Add a setting to the file, and remember it. Neither is saved. Raises CommandFailed."""
+        others = [each for each in self.settings if each.place != setting.place]
+        self.settings = [*others, with_shared_containers(add_setting(file, setting), others)]
+
     def save(self, home: Path) -> None:
-        if self.entries or self.remit_added or self.settings:
+        if self.entries or self.remit_added or self.settings or self.unconfined:
             (home / RECORD).parent.mkdir(mode=0o700, exist_ok=True)
             replace_file(home / RECORD, self.model_dump_json(indent=2).encode(), mode=PRIVATE_MODE)
         else:

@@ -18,7 +18,7 @@ from _remit.files import FileError
 from capabilities.keyfile import PRIVATE_MODE
 from server._backup.backup import _unused_path
 from server._clients.config import SERVER, McpHost
-from server._clients.edits import AddedSetting, add_setting, is_present, remove_setting
+from server._clients.edits import AddedSetting, is_present, remove_setting
 from server._clients.files import config_file_of
 from server._clients.moved_entries import ClientTable, MovedEntries, MovedEntry, wrap_lock
 from server._clients.profiles import CLIENTS
@@ -95,8 +95,7 @@ def _add_and_save(home: Path, record: MovedEntries, files: OpenFiles, settings: 
     for setting in settings:
         file = files.of(setting.file, setting.client)
         if not is_present(file, setting):
-            others = [each for each in record.settings if (each.file, each.keys) != (setting.file, setting.keys)]
-            record.settings = [*others, add_setting(file, setting)]
+            record.add_setting(file, setting)
     record.save(home)
     for file in reversed(files.all()):  # the entries go last, so that a second run still finds them
         file.save()
@@ -106,9 +105,10 @@ def ending_settings(record: MovedEntries, servers: Collection[str], *, without_r
     """Return the settings that go with those servers. A client asks again once it has all of its servers back."""
     staying = {each.place.client for each in record.entries if each.server not in servers}
     leaving = {each.place.client for each in record.entries} - staying
+    settings = [each for each in record.settings if not each.confines]  # those go with Remit's entry
     return [
         each
-        for each in record.settings
+        for each in settings
         if without_remit or each.server in servers or (each.purpose == "allow" and each.client in leaving)
     ]
 
