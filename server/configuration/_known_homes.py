@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import hashlib
 import os
 from contextlib import suppress
@@ -28,3 +29,23 @@ def existing_homes(state_folder: Path, config_name: str) -> list[Path]:
                 if (link / config_name).stat().st_uid == link.lstat().st_uid:
                     homes.add(link.resolve())
     return sorted(homes)
+
+
+def hidden_homes(state_folder: Path, config_name: str) -> list[Path]:
+    """Return the remembered homes that a sandbox hides from this process."""
+    homes = []
+    with suppress(OSError):
+        for link in (state_folder / "remit/homes").iterdir():
+            with suppress(OSError):
+                if _is_hidden(link, config_name):
+                    homes.append(link.readlink())
+    return sorted(homes)
+
+
+def _is_hidden(link: Path, config_name: str) -> bool:
+    """On Linux, a sandbox mounts an empty or closed folder over the home. On macOS, it refuses with EPERM."""
+    try:
+        (link / config_name).stat()
+    except OSError as error:
+        return error.errno == errno.EPERM or os.path.ismount(link.readlink())
+    return False

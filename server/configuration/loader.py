@@ -42,6 +42,10 @@ from server.configuration.settings import (
 )
 from server.configuration.validation import find_problems
 
+_CLOSED_HOME_FIX: Final = (
+    "An agent is kept from the home on purpose, and should use Remit's tools or ask the user. "
+    "The home's owner can run this command in their own terminal."
+)
 CONFIG_NAME: Final = "remit.toml"
 DATABASE_NAME: Final = "remit.db"
 POSTGRESQL_MARKER: Final = "journal-in-postgresql"
@@ -305,7 +309,7 @@ def existing_home(option: Path | None) -> Path:
     if len(known) > 1:
         fix = f"Choose one with --home DIR or {HOME_VARIABLE}: {', '.join(map(str, known))}."
         raise ConfigError(str(home.parent), "this folder has no home, and you have several elsewhere", fix)
-    return known[0] if known else home
+    return next(iter(known or _known_homes.hidden_homes(state_folder(), CONFIG_NAME)), home)
 
 
 def _refuse_if_joined() -> None:
@@ -521,7 +525,11 @@ def _locate_key(file: Path, where: str, text: str) -> str:
 def _read_config_file(file: Path) -> str:
     try:
         return files.read_text(file, bytes_max=CONFIG_BYTES_MAX)
+    except PermissionError as error:
+        raise ConfigError(str(file), error.strerror or "unreadable", _CLOSED_HOME_FIX) from None
     except FileNotFoundError:
+        if file.parent.resolve() in _known_homes.hidden_homes(state_folder(), CONFIG_NAME):
+            raise ConfigError(str(file), "the home is hidden from this process", _CLOSED_HOME_FIX) from None
         fix = (
             f"If you already have a home, pass --home DIR or set {HOME_VARIABLE}. To create one, run "
             f"`remit init --home {shlex.quote(str(file.parent))}`, adding --wordpress URL for your own site."
@@ -530,7 +538,7 @@ def _read_config_file(file: Path) -> str:
     except files.FileError as error:
         raise ConfigError(str(file), f"the file {error.problem}", error.fix) from None
     except OSError as error:
-        raise ConfigError(str(file), error.strerror or "unreadable", "Make the file readable for this user.") from None
+        raise ConfigError(str(file), error.strerror or "unreadable", "Check the path and its disk.") from None
 
 
 def _log_level(settings: Settings) -> LogLevel:
