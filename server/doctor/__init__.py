@@ -111,6 +111,7 @@ def _check_shared_folder(config: Config) -> Iterator[Symptom]:
 
 def _checks_without_journal(home: Path) -> tuple[tuple[CheckResult, ...], Config | None]:
     """Run the checks that need no open journal. The configuration is omitted if the journal cannot be opened."""
+    from server.doctor._confinement import check_confinement
     from server.doctor._launchers import check_client_entries, check_service  # `startup_checks` does not need them
 
     ours = SystemClock()
@@ -133,6 +134,7 @@ def _checks_without_journal(home: Path) -> tuple[tuple[CheckResult, ...], Config
     checked += label_symptoms("intents", intents.check_intents(config))
     checked += label_symptoms("agent", _bypasses.check_bypasses(config))
     checked += label_symptoms("clients", check_client_entries(config))
+    checked += label_symptoms("clients", check_confinement(config))
     checked += label_symptoms("service", check_service(config))
     try:
         database = config.journal

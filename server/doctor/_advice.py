@@ -19,6 +19,7 @@ _HARDENING: Final = frozenset(
 _STANDING_NOTES: Final = _HARDENING | {
     UNTESTED,
     "audit_off",
+    "client_unconfined",
     "key_can_loosen",
     "modes_writable",
     "not_probed",

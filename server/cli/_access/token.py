@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import shlex
+import sys
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final
@@ -13,6 +14,7 @@ import typer
 
 from _remit.error_codes import ErrorCode
 from capabilities.token import LIFETIME_S_MAX
+from execution.text.invisible_chars import escape_invisible
 from execution.text.timestamps import format_timestamp
 from server._access.limit_options import LimitOptions
 from server._clients.config import (
@@ -42,6 +44,7 @@ from server.cli._access.decisions import (
 )
 from server.cli._access.limits import ReadOnlyOption, TableOption, UntilOption, check_table_option
 from server.cli._access.revoke import REVOKED, revoke_any
+from server.cli._confine import ConfineOption, check_confine_option, update_confinement
 from server.cli.help_text import new_command_group, with_sections
 from server.cli.options import (
     HomeOption,
@@ -130,7 +133,7 @@ _ISSUE_SECTIONS: Final = {
     "What it may read": "--read-only --no-reads --read-drafts --query-only --any",
     "Approval": "--approvals --allow-rules",
     "Limits": "--uses --open --bytes --ttl --effects --until",
-    "Where the token goes": "--out --watch --for --install --install-in --transport --url --brief",
+    "Where the token goes": "--out --watch --for --install --install-in --confine --transport --url --brief",
 }
 
 
@@ -172,6 +175,7 @@ def issue(
     read_only: ReadOnlyOption = False,
     table: TableOption = None,
     until: UntilOption = None,
+    confine: ConfineOption = None,
 ) -> None:
     """Issue a token for an agent. Gives it new access unless you pass --access."""
     from server._access.read_grants import read_scopes
@@ -198,8 +202,17 @@ def issue(
     }
     effects_s = None if effects is None else _parse_effects_duration_s(effects)
     target = install_target(host, install, install_in)
+    check_confine_option(host, confine)
     shown = TokenOutput(
-        out=out, host=host, way=way, url=url, as_json=as_json, target=target, brief=brief, is_watched=watch
+        out=out,
+        host=host,
+        way=way,
+        url=url,
+        as_json=as_json,
+        target=target,
+        brief=brief,
+        is_watched=watch,
+        confine=confine,
     )
 
     async def run_issue(at: Installation) -> None:
@@ -263,6 +276,7 @@ class TokenOutput:
     target: Path | None = None
     brief: bool | None = None
     is_watched: bool = False
+    confine: bool | None = None
 
     @property
     def _expiry_warning(self) -> str:
@@ -332,11 +346,14 @@ class TokenOutput:
         entry = client_configuration(host, self.way, reach, brief=brief)
         done = None if self.target is None else install(host, entry, self.target)
         data = data | ({"installed": done.file, "backup": done.backup} if done else {})
+        fields, lines = update_confinement(at.config, host, self.confine, is_installed=done is not None)
         output = Output(self.as_json)
         if self.as_json:
-            output.show(data | {"host": host.value, "configuration": entry})
+            output.show(data | fields | {"host": host.value, "configuration": entry})
             return
         print(done.summary() if done else format_configuration(host, entry))
+        if lines:  # on stderr, because stdout may be the entry to copy
+            print(escape_invisible("\n".join(lines), keep="\n"), file=sys.stderr)
         add = "" if done else f"Add this to {FILES[host]}. "
         renew = "; this command keeps renewing it." if self.is_watched else "; use --watch to keep renewing it."
         if self._expiry_warning:

@@ -40,6 +40,7 @@ from server.cli._access.token import (
     parse_lifetime_s,
     warn_about_operators,
 )
+from server.cli._confine import ConfineOption, check_confine_option, update_confinement
 from server.cli._run import up_options, up_protection, up_service
 from server.cli._run.processes import bind_listener
 from server.cli._run.rule_options import AllowRulesOption, NoRulesOption, ShortRulesOption, save_team_rules
@@ -73,7 +74,7 @@ _NewAccessOption = Annotated[
 
 log = logging.getLogger("remit.up")
 _SECTIONS: Final = {
-    "Connect an MCP client": "--for --install --install-in",
+    "Connect an MCP client": "--for --install --install-in --confine",
     "The agent's access": "--agent --new-access --days --access --read-drafts --no-reads --reads --ttl",
     "Approval rules": "--allow-rules --no-rules --short-rules",
     "A server for a team": "--url --listen --slack",
@@ -106,6 +107,7 @@ def up(
     slack: SlackOption = None,
     reads: ReadsOption = False,
     short_rules: ShortRulesOption = False,
+    confine: ConfineOption = None,
 ) -> None:
     """Start Remit and connect your agent to it.
 
@@ -123,6 +125,7 @@ def up(
     from server.configuration.loader import load_config
 
     _check_decision_options(decision, new=new_decision)
+    check_confine_option(host, confine)
     scopes = read_scopes(no_reads=no_reads, drafts=read_drafts)
     options = TokenOptions(
         allow_rules=allow_rules,
@@ -137,6 +140,7 @@ def up(
             agent=parse_agent_name(agent),
             host=host,
             target=install_target(host, install, install_in),
+            confine=confine,
             read_scopes=scopes,
             decision=decision,
             new_decision=new_decision,
@@ -170,6 +174,7 @@ class _UpCommand:
     agent: str
     host: McpHost | None
     target: Path | None
+    confine: bool | None
     read_scopes: tuple[str, ...]
     decision: str | None
     new_decision: bool
@@ -181,6 +186,7 @@ class _UpCommand:
     output: Output
     saves_settings: bool
     was_running: bool
+    is_restart: bool = False
 
     @property
     def asks_for_agent(self) -> bool:
@@ -210,7 +216,7 @@ class _UpCommand:
         """Drop the options that act once. The limits are saved, and another command may have changed them since."""
         allow_rules = self.options.allow_rules and not self.saved_limits().no_rules
         options = TokenOptions(allow_rules=allow_rules, ttl_s=self.options.ttl_s)
-        return replace(self, decision=None, new_decision=False, options=options)
+        return replace(self, decision=None, new_decision=False, options=options, is_restart=True)
 
     def apply_team_rules(self) -> None:
         """A service or container repeats its options at each start, which must not undo `remit people rules`."""
@@ -303,7 +309,9 @@ class _UpCommand:
             read_scopes=() if limits.no_reads else self.read_scopes,
             home=self.home,
         )
-        return UpSession(at, renewal, self.output, self.host, self.target, RestartRequests(at))
+        if self.is_restart:  # since the first start, another command may have taken Remit out of the client's files
+            return UpSession(at, renewal, self.output, None, None, RestartRequests(at))
+        return UpSession(at, renewal, self.output, self.host, self.target, RestartRequests(at), self.confine)
 
 
 def _check_decision_options(decision: str | None, *, new: bool) -> None:
@@ -381,6 +389,7 @@ class UpSession:
     host: McpHost | None
     target: Path | None
     restarts: RestartRequests | None = None
+    confine: bool | None = None
 
     @property
     def url(self) -> str:
@@ -586,12 +595,15 @@ class UpSession:
         reach = GatewayConnection(remit=own_command(), url=self.url, home=self.at.config.home, token_file=token_file)
         entry = client_configuration(self.host, ConnectionMode.CONNECT, reach)
         data: dict[str, Any] = {"host": self.host.value, "configuration": entry}
-        if self.target is None:
-            return data, [f"Add this to {FILES[self.host]}, or use --install:", format_configuration(self.host, entry)]
-        done = install(self.host, entry, self.target)
+        done = install(self.host, entry, self.target) if self.target else None
+        fields, lines = update_confinement(self.at.config, self.host, self.confine, is_installed=done is not None)
+        data |= fields
+        if done is None:
+            printed = [f"Add this to {FILES[self.host]}, or use --install:", format_configuration(self.host, entry)]
+            return data, [*printed, *lines]
         record_installation(self.at.config.home, self.host, done.file)
         ask = "Publish a short article that says hello." if self.at.config.settings.site else "What can Remit do?"
-        return data | {"installed": done.file, "backup": done.backup}, [done.summary(), f'Then ask it: "{ask}"']
+        return data | {"installed": done.file, "backup": done.backup}, [*lines, done.summary(), f'Then ask it: "{ask}"']
 
     def show(self, data: dict[str, Any], lines: list[str]) -> None:
         """Print without wrapping, so that links and commands can be copied."""

@@ -20,6 +20,7 @@ from server._clients.moved_entries import Connection, wrapped_connections, wrapp
 from server._clients.profiles import CLIENTS
 from server._clients.servers import ClientEntry, ClientFile, files_with_secrets, project_files
 from server.authoring.workspace import usage_error
+from server.cli._confine import check_confine_option, update_confinement
 from server.cli._run.up import AGENT_DEFAULT
 from server.cli._wrap.allow import offer_allowance
 from server.cli._wrap.draft import ServerDraft, existing_config
@@ -118,10 +119,14 @@ def wrap_from(
     trust_folder: bool,
     yes: bool,
     allow: bool | None,
+    confine: bool | None,
 ) -> ExitCode:
     """Move all servers of a client or file, or those that are named. Exits with 1 if one failed."""
     file, folder = _open_client_file(origin), existing_home(home)
-    is_moved = allow and not names and all(entry.is_remit for entry in file.entries()) and _remit_entry(file, folder)
+    check_confine_option(file.client, confine)
+    changes_settings = allow or confine is not None
+    has_only_remit = all(entry.is_remit for entry in file.entries())
+    is_moved = changes_settings and not names and has_only_remit and _remit_entry(file, folder)
     entries = [] if is_moved else _chosen_entries(file, names)
     _check_client(file, folder)
     mover = _Mover(file, draft, folder, output, are_named=bool(names), trust_folder=trust_folder, yes=yes)
@@ -130,6 +135,11 @@ def wrap_from(
     notes: list[str] = []
     if moved:
         notes += _replace_entries(file, folder, moved)
+    confinement: dict[str, Any] = {}
+    about_confinement: list[str] = []
+    if moved or (confine is not None and _remit_entry(file, folder)):
+        config = load_config(folder)
+        confinement, about_confinement = update_confinement(config, file.client, confine, is_installed=bool(moved))
     is_allowed = False
     if (moved or allow) and (remit := _remit_entry(file, folder)):
         is_allowed, about_prompts = offer_allowance(*remit, folder, wanted=allow, yes=yes)
@@ -144,10 +154,12 @@ def wrap_from(
         lines.append(with_home("`remit wrap NAME` lists a server's tools. `remit unwrap NAME` gives it back.", home))
     data = {"home": folder, "client": file.client, "file": file.path, "notes": notes, "allowed_in_client": is_allowed}
     output.show(
-        data | {"servers": [each.document() for each in results]},
+        data | confinement | {"servers": [each.document() for each in results]},
         *([render_table(("entry", "result", "tools"), (each.row() for each in unseen))] if unseen else []),
         *map(text_line, lines),
     )
+    if about_confinement and not output.as_json:  # not wrapped, so that settings can be copied
+        print(escape_invisible("\n".join(about_confinement), keep="\n"))
     if moved and not output.as_json:
         _finish(file.client, home, output, yes=yes)
     has_failed = any(each.status == "failed" for each in results) or (allow and not is_allowed)

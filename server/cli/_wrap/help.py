@@ -32,7 +32,7 @@ def _connector_flags(connector: str) -> str:
 
 SECTIONS: Final = {
     "A database": _connector_flags("database"),
-    "The servers of an MCP client": "--from --allow-in-client",
+    "The servers of an MCP client": "--from --allow-in-client --confine",
     "An MCP server that Remit starts (-- COMMAND)": "--env --trust-folder",
     "A hosted MCP server or an HTTP API": "--url --bearer-env --header-env --query-env",
     "Only a hosted MCP server": "--sign-in --client-id --client-secret-env --scope --issuer --redirect-url",

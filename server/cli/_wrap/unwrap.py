@@ -18,6 +18,7 @@ from server.cli.output import Output, pluralize, text_line
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
+    from server._clients.config import McpHost
     from server._clients.moved_entries import MovedEntries, MovedEntry
     from server._setup.unwrap import Removal
     from server.configuration.loader import Config
@@ -46,6 +47,7 @@ def unwrap(
     from server._clients.moved_entries import MovedEntries
     from server.configuration._isolation import isolated_home
     from server.configuration.loader import load_config
+    from server.wrapping._confinement.changes import release
 
     if everything == bool(name):
         raise CommandFailed(ErrorCode.USAGE, "Name the servers, or use --all.", "Use one of the two.", ExitCode.USAGE)
@@ -59,9 +61,12 @@ def unwrap(
     departure = _Departure(config, chosen, everything=everything)
     folders = _server_folders(config, chosen)
     cleanup = list(_database_cleanup(config, chosen))
+    leaving = departure.confined_clients()
     removals, edits = with_installation(home, lambda at: departure.run(at, operator, yes=yes), urgent=True)
+    released = [line for client in leaving for line in release(config.home, client, is_lasting=False).lines]
     lines = [
         *_describe_all(removals, entries, edits, config.home, done=True),
+        *released,
         *_describe_remains(config, folders, is_last=departure.is_last, everything=everything),
         *_reload(home, is_last=departure.is_last),
     ]
@@ -104,7 +109,8 @@ class _Departure:
         files_with_entries_back(record, self.servers, without_remit=self.is_last)
         edits = self._edits(record)
         if not yes:
-            _confirm(self.servers, _describe_all(removals, record.entries, edits, home, done=False))
+            rules = [f"the settings that keep {client} from the home" for client in self.confined_clients()]
+            _confirm(self.servers, _describe_all(removals, record.entries, [*edits, *rules], home, done=False))
         for removal in removals:
             await _unwrap.end_commands_and_rules(at, removal, operator)
         with wrap_lock(home):
@@ -119,6 +125,12 @@ class _Departure:
             record.remit_added = [] if self.is_last else record.remit_added
             record.save(home)
         return removals, edits
+
+    def confined_clients(self) -> list[McpHost]:
+        """Return the clients that lose Remit's entry, and with it the settings that keep them from the home."""
+        record = self._record()
+        leaving = {each.client for each in record.remit_added if self.is_last}
+        return sorted({each.client for each in record.settings if each.confines and each.client in leaving})
 
     def _record(self) -> MovedEntries:
         from server._clients.moved_entries import MovedEntries

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from _remit.error_codes import ErrorCode
+from server.cli._confine import ConfineOption
 from server.cli._setup.first_operator import FirstOperatorOption, choose_first_operator
 from server.cli._setup.new_home import home_for_wrap
 from server.cli._wrap.help import CONNECTOR_OPTIONS, SECTIONS
@@ -290,6 +291,7 @@ def wrap(
     follow_migrations: _FollowMigrationsOption = None,
     pair: _PairOption = None,
     answers: _SetOption = None,
+    confine: ConfineOption = None,
 ) -> None:
     """Put an MCP server, API, database or cluster behind Remit.
 
@@ -314,6 +316,11 @@ def wrap(
 
 def _wrap_system(given: SimpleNamespace) -> None:
     """`given` has the parameters of `wrap`, here and below."""
+    from server.authoring.workspace import usage_error
+
+    if given.confine is not None and given.origin is None:
+        fix = "Add --from CLIENT, or use the option with `remit up --for CLIENT --install`."
+        raise usage_error("--confine and --no-confine apply only to a move.", fix)
     if setup := _shipped_setup(given):
         from server.cli._wrap.shipped import wrap_shipped
 
@@ -374,7 +381,7 @@ def _wrap_tools(given: SimpleNamespace) -> None:
     if given.origin is not None:
         names = [*filter(None, [given.name]), *server.command]
         has_modes = bool(given.read or given.ask or given.off or given.unchecked_body or given.undo or given.pair)
-        options = (given.yes, given.trust_folder, given.home, output, given.allow_in_client)
+        options = (given.yes, given.trust_folder, given.home, output, given.allow_in_client, given.confine)
         raise typer.Exit(_wrap_from(given.origin, names, server, has_modes, *options))
     name = _checked_name(given)
     folder = existing_home(given.home)
@@ -494,6 +501,7 @@ def _wrap_from(
     home: Path | None,
     output: Output,
     allow: bool | None,
+    confine: bool | None,
 ) -> int:
     from server.authoring.workspace import usage_error
     from server.cli._wrap.from_client import wrap_from
@@ -506,7 +514,9 @@ def _wrap_from(
         patterns: dict[str, list[str]] = {"read": [], "ask": [], "off": []}
         return _draft_server(name, replace(server, source=source, limits=limits), patterns, home)
 
-    return wrap_from(origin, names, draft, home, output, trust_folder=trust_folder, yes=yes, allow=allow)
+    return wrap_from(
+        origin, names, draft, home, output, trust_folder=trust_folder, yes=yes, allow=allow, confine=confine
+    )
 
 
 def _wrap_server(

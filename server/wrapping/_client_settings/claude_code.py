@@ -30,9 +30,18 @@ def allowance(file: ClientFile, remit: ClientEntry) -> AddedSetting:
     )
 
 
+def managed_folder() -> Path:
+    return model.SYSTEM_FOLDER / ("ClaudeCode" if sys.platform == "darwin" else "claude-code")
+
+
+def project_settings(project: Path) -> list[Path]:
+    names = ("settings.json", "settings.local.json")
+    return [folder / ".claude" / name for folder in folders_down_to(project) for name in names]
+
+
 def find_restrictions(search: Search) -> None:
     state = search.read(search.user_file)
-    managed = model.SYSTEM_FOLDER / ("ClaudeCode" if sys.platform == "darwin" else "claude-code")
+    managed = managed_folder()
     shared = [
         user_folder() / "settings.json",
         user_folder() / "remote-settings.json",
@@ -41,8 +50,7 @@ def find_restrictions(search: Search) -> None:
     ]
     for project in search.projects(state.table("projects")):
         folders = list(folders_down_to(project))
-        own = [folder / ".claude" / name for folder in folders for name in ("settings.json", "settings.local.json")]
-        layers = [search.read(path) for path in (*shared, *own)]
+        layers = [search.read(path) for path in (*shared, *project_settings(project))]
         _check_switches(search, project, [*layers, *(state.within("projects", str(each)) for each in folders)])
         _check_server_lists(search, project, layers)
         _add_permissions(search, layers)

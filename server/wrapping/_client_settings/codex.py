@@ -24,12 +24,15 @@ def allowance(file: ClientFile, remit: ClientEntry) -> AddedSetting:
     return AddedSetting(client=file.client, purpose="allow", file=file.path, keys=keys, value="approve")
 
 
+def project_settings(project: Path) -> list[Path]:
+    return [folder / ".codex/config.toml" for folder in folders_down_to(project)]
+
+
 def find_restrictions(search: Search) -> None:
     user = search.read(search.user_file)
     profiles = [path for path in search.files_in(search.user_file.parent, ".toml") if path.stem.endswith(".config")]
     for project in search.projects(user.table("projects")):
-        own = [folder / ".codex/config.toml" for folder in folders_down_to(project)]
-        paths = [SYSTEM_FOLDER / "config.toml", search.user_file, *own]
+        paths = [SYSTEM_FOLDER / "config.toml", search.user_file, *project_settings(project)]
         paths += [search.file.path, SYSTEM_FOLDER / "managed_config.toml"]
         layers = [search.read(path) for path in dict.fromkeys(paths)]
         search.check_uncovered(layers, "mcp_servers")

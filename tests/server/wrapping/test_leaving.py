@@ -43,7 +43,7 @@ def test_a_person_is_offered_the_allowance_and_later_settings_survive_unwrapping
     monkeypatch.setattr("sys.stdin", io.StringIO("rest\ny\n"))
     assert account.move("claude-code", "web")["status"] == "moved"
     settings = Path("~/.claude/settings.json").expanduser()
-    assert json.loads(settings.read_text()) == {"permissions": {"allow": ["mcp__remit"]}}
+    assert json.loads(settings.read_text())["permissions"]["allow"] == ["mcp__remit"]
     settings.write_text('{"permissions": {"allow": ["mcp__remit", "Read"]}}')
     assert account.desk.remit("unwrap", "web", "--yes").code == 0
     assert settings.read_text() == '{"permissions": {"allow": ["Read"]}}'

@@ -67,6 +67,8 @@ def test_four_servers_take_three_questions_and_no_warning_is_lost(account, answe
     keyboard = answer("", "y", "y")
     done = account.desk.remit("wrap", "--from", "claude-code", as_json=False)
     lines = (done.stderr + done.stdout).splitlines()
+    (announcement,) = [line for line in lines if "deny rules" in line]
+    lines.remove(announcement)
     assert (done.code, keyboard.questions, len(lines) <= 28) == (0, 3, True), "\n".join(lines)
     assert ["shop", "1", "1", "2"] in [line.split() for line in lines]
     assert any("credentials" in line and "get_wiki_token" in line for line in lines)
