@@ -26,9 +26,9 @@ def start_isolated(module: str, *arguments: object, log: Path) -> Child:
     return Child([*namespaces, sys.executable, "-m", module, *arguments], log, env=environment, cwd=ROOT)
 
 
-def missing_tools() -> list[str]:
-    """Return the system programs that the isolation needs and this machine lacks."""
-    return [name for name in ("unshare", "ip") if shutil.which(name, path=SYSTEM_PATH) is None]
+def missing_tools(*others: str) -> list[str]:
+    """Return the system programs that this machine lacks, of these and those that the isolation needs."""
+    return [name for name in ("unshare", "ip", *others) if shutil.which(name, path=SYSTEM_PATH) is None]
 
 
 def require_isolation() -> None:
@@ -42,3 +42,20 @@ def start_loopback() -> None:
     """A new network namespace has its loopback interface switched off."""
     require_isolation()
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+
+
+def use_private_tmp(folder: Path) -> None:
+    """Replace /tmp with an empty folder, apart from the test's own files.
+
+    Codex's sandbox puts placeholders such as `.git` into /tmp, which other tests would take for a checkout.
+    """
+    require_isolation()
+    kept = {
+        path: os.open(path, os.O_RDONLY) for path in (folder, ROOT, Path(sys.prefix)) if path.is_relative_to("/tmp")
+    }
+    subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/tmp"], check=True)
+    for path, descriptor in kept.items():
+        path.mkdir(parents=True, exist_ok=True)
+        bind = ["mount", "--no-canonicalize", "--bind", f"/proc/self/fd/{descriptor}", path]
+        subprocess.run(bind, pass_fds=[descriptor], check=True)
+        os.close(descriptor)

@@ -11,7 +11,7 @@ from typing import ClassVar, Final
 import tomlkit
 
 from tests.testbeds.agents.isolation import require_isolation
-from tests.testbeds.agents.model import Script, ScriptedModel
+from tests.testbeds.agents.model import Call, Script, ScriptedModel
 from tests.testbeds.agents.model_apis import AnthropicMessages, GeminiContent, ModelApi, OpenAiChat, OpenAiResponses
 
 RUN_MAX_S: Final = 900
@@ -33,6 +33,9 @@ class AgentProgram:
     config_name: ClassVar[str]
     turn_command: ClassVar[Sequence[str]]
     follows_tool_changes: ClassVar[bool] = True
+    has_file_tools: ClassVar[bool] = True
+    full_access: ClassVar[Sequence[str]] = ()
+    """The options that switch off a sandbox which is on by default."""
 
     def __init__(self, folder: Path, path: str) -> None:
         require_isolation()
@@ -78,10 +81,10 @@ class AgentProgram:
         assert done.code == 0, f"{words} exited with {done.code}:\n{done.output}"
         return done.output
 
-    def take_turn(self, script: Script) -> str:
+    def take_turn(self, script: Script, *options: str) -> str:
         """Run one turn without a terminal, and return its output. Fails unless the script ran to its end."""
         self.model.play(script)
-        output = self.check(*self.turn_command, PROMPT)
+        output = self.check(*self.turn_command, *options, PROMPT)
         assert self.model.script is None, f"{self.name} ended the turn early:\n{output}"
         return output
 
@@ -110,6 +113,21 @@ class ClaudeCode(AgentProgram):
     def tool_name(self, server, tool):
         return f"mcp__{server}__{tool}"
 
+    @property
+    def settings(self) -> Path:
+        return self.user / ".claude/settings.json"
+
+    def allow_everything(self) -> None:
+        """Stand in for a person who confirms every prompt."""
+        _update_json(self.settings, permissions={"allow": ["Bash", "Read", "Edit", "Write"]})
+
+    def allow_server(self, name: str) -> None:
+        allowed = json.loads(self.settings.read_text())["permissions"]["allow"]
+        _update_json(self.settings, permissions={"allow": [*allowed, f"mcp__{name}"]})
+
+    def shell(self, command: str) -> Call:
+        return Call("Bash", {"command": command})
+
 
 class Codex(AgentProgram):
     name = "codex"
@@ -117,6 +135,8 @@ class Codex(AgentProgram):
     config_name = ".codex/config.toml"
     turn_command = ("codex", "exec", "--skip-git-repo-check")
     follows_tool_changes = False  # it ignores notifications/tools/list_changed
+    has_file_tools = False
+    full_access = ("--sandbox", "danger-full-access")
 
     def use_scripted_model(self):
         self.environment["SCRIPTED_KEY"] = _NO_KEY
@@ -140,6 +160,22 @@ class Codex(AgentProgram):
 
     def tool_name(self, server, tool):
         return tool  # the server is the namespace
+
+    @property
+    def settings(self) -> Path:
+        return self.config
+
+    def allow_everything(self) -> None:
+        """`codex exec` never prompts. A login shell would reset PATH."""
+        self.config.write_text(f"# Mine\nallow_login_shell = false\n{self.config.read_text()}")
+
+    def allow_server(self, name: str) -> None:
+        settings = tomlkit.parse(self.config.read_text())
+        settings["mcp_servers"][name]["default_tools_approval_mode"] = "approve"
+        self.config.write_text(tomlkit.dumps(settings))
+
+    def shell(self, command: str) -> Call:
+        return Call("exec_command", {"cmd": command, "yield_time_ms": 30_000})
 
 
 class GeminiCli(AgentProgram):
