@@ -404,6 +404,8 @@ class ToolServer:
     """It is an MCP server, and may remember something between a worker's calls."""
     is_local: bool = False
     """Each worker starts a process of the server."""
+    hides_home: bool = False
+    """It runs so that it cannot read or change Remit's home."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

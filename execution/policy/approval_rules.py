@@ -26,6 +26,7 @@ from execution.policy._draft_rules import PUBLISH, draft_mismatch, draft_needs_p
 from execution.policy._permissions import SIGNED_ACCESS, approver_refusal
 from execution.policy._rule_facts import FactLimit, fact_mismatch, parse_limits
 from execution.policy._rule_folders import is_under
+from execution.policy._rule_sites import site_of
 from execution.policy._rule_sums import split_at_list, value_in_item
 from execution.policy.approvers import Approvers
 from execution.store._approvals import rule_totals, rule_usage
@@ -40,8 +41,19 @@ FACTS: Final = "facts."
 """`facts.CHECK.KEY` names a value in a check's result. Any other field is a dotted path into the arguments."""
 SHORT_RULE_S: Final = 3_600
 """The longest life of a rule that a token with `short_rule_or_human` accepts."""
-_OPTIONAL_TERMS: Final = ("sums", "repeats", "request_ids", "under", "same", "tools", "preview", "drafts", "plans")
-_TOOL_TERMS: Final = frozenset({"definition", "places", "under", "free"})
+_OPTIONAL_TERMS: Final = (
+    "sums",
+    "repeats",
+    "request_ids",
+    "under",
+    "same",
+    "tools",
+    "preview",
+    "drafts",
+    "plans",
+    "on_site",
+)
+_TOOL_TERMS: Final = frozenset({"definition", "places", "under", "free", "where", "on_site"})
 _BARRED: Final = {
     "proposer_cannot_approve": "their own proposal",
     "own_agent": "their own agent's changes",
@@ -89,6 +101,7 @@ class RuleTerms:
     preview: the signed `FactLimit`s on the facts of a connector's preview. Without any, the facts are not tested.
     drafts: it approves new drafts on a site. No other rule approves anything there.
     plans: whether it also approves the calls of a plan, each at its turn. Such a plan is never rolled back.
+    on_site: the site of the URL in each of these fields. A request needs at least one of them, and may lack the others.
     """
 
     name: str
@@ -115,6 +128,7 @@ class RuleTerms:
     preview: Sequence[Mapping[str, Any]] = ()
     drafts: bool = False
     plans: bool = False
+    on_site: Mapping[str, str] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         parse_limits(self.preview)
@@ -152,10 +166,17 @@ class RuleTerms:
         ]
         if differing:
             return f"it does not cover this value of {differing[0]}"
-        named = {*self.same, *(name.partition(".")[0] for name in (*self.where, *self.under))}
+        if self.on_site and not self._stays_on_site(subject):
+            return "it does not cover this site"
+        named = {*self.same, *(name.partition(".")[0] for name in (*self.where, *self.under, *self.on_site))}
         if self.free is not None and not named.union(self.free).issuperset(arguments):
             return "it does not cover all of these arguments"
         return fact_mismatch(self.fact_limits, subject) if self.preview else None
+
+    def _stays_on_site(self, subject: Mapping[str, Any]) -> bool:
+        urls = {name: _subject_field(subject, name) for name in self.on_site}
+        present = [name for name, url in urls.items() if url is not _MISSING]
+        return bool(present) and all(site_of(urls[name]) == self.on_site[name] for name in present)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

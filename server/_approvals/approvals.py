@@ -15,7 +15,7 @@ from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities.issuer import RiskClass
 from capabilities.keys import OperatorKey, sign_approval
-from execution.admin.operations import OperationRefused, _pending_approval
+from execution.admin.operations import Beside, OperationRefused, _pending_approval
 from execution.admission._undeclared import undeclared_arguments
 from execution.core._calls.attachments import full_subject
 from execution.core._calls.order import held_after
@@ -320,9 +320,19 @@ def sign_with_local_key(shown: RequestScreen, key: OperatorKey, *, run_at_ms: in
 
 
 async def approve(
-    at: Installation, shown: RequestScreen, content_hash: str, name: str, signature: str, *, after: str | None = None
+    at: Installation,
+    shown: RequestScreen,
+    content_hash: str,
+    name: str,
+    signature: str,
+    *,
+    after: str | None = None,
+    beside: Beside | None = None,
 ) -> ApprovalView:
-    """Verify and record the approval that the operator `name` has signed. Raises CommandFailed."""
+    """Verify and record the approval that the operator `name` has signed. Raises CommandFailed.
+
+    `beside` is committed with the approval, or not at all.
+    """
     # The configuration is read again, so that adding or removing an operator takes effect without a restart.
     settings = load_config(at.config.home).settings
     if name not in settings.operator:
@@ -337,10 +347,10 @@ async def approve(
     await _check_same_call_is_settled(at, shown.saga)
     if shown.draft and shown.draft.blocks_approval:
         await refuse_if_draft_blocks(at, shown.saga, PERSON + name)
-    record_emergency = None
+    writes = [beside] if beside else []
     if emergency_reason:
         # This commits with the approval, so a crash cannot leave an emergency approval without its review.
-        record_emergency = partial(_record_emergency, at, shown.approval.root_id, name, emergency_reason)
+        writes.append(partial(_record_emergency, at, shown.approval.root_id, name, emergency_reason))
     try:
         async with explain_refusals():
             approval = await at.operations().approve(
@@ -350,7 +360,7 @@ async def approve(
                 signature=signature,
                 approvers=approvers_of(settings),
                 after=after,
-                beside=record_emergency,
+                beside=partial(_write_each, writes) if writes else None,
             )
     except CommandFailed as error:
         if error.code in OWN_CHANGE:
@@ -359,6 +369,11 @@ async def approve(
             error.fix = whom_to_ask(settings, shown.saga)
         raise
     return approval_view(replace(shown.saga, approvals=(approval,)))
+
+
+def _write_each(writes: Sequence[Beside], conn: Connection) -> None:
+    for write in writes:
+        write(conn)
 
 
 async def _check_same_call_is_settled(at: Installation, saga: SagaState) -> None:

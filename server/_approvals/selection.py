@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from execution.admin.operations import Beside
 from execution.core._calls.order import WriteOrder
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core.command import Command
@@ -40,13 +41,20 @@ class Selection:
         return sequence_key(call) in self._interrupted
 
     async def approve(
-        self, shown: approvals.RequestScreen, content_hash: str, name: str, signature: str
+        self,
+        shown: approvals.RequestScreen,
+        content_hash: str,
+        name: str,
+        signature: str,
+        beside: Beside | None = None,
     ) -> ApprovalView:
         """Like `approvals.approve`. A wrapped call runs only once the one before it has succeeded."""
         root = shown.saga.root
         is_ordered = self._installation.catalog.write_order(root) is not WriteOrder.PARALLEL
         after = self._previous if is_ordered else None
-        decided = await approvals.approve(self._installation, shown, content_hash, name, signature, after=after)
+        decided = await approvals.approve(
+            self._installation, shown, content_hash, name, signature, after=after, beside=beside
+        )
         if decided.state == ApprovalState.APPROVED:
             self.continue_after(root)
         return decided

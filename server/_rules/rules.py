@@ -85,6 +85,8 @@ class RuleView:
             "facts": [asdict(limit) for limit in terms.fact_limits],
             "covers": {
                 name: {"under": own.under, "same": sorted(own.same), "free": own.free}
+                | ({"on_site": own.on_site} if own.on_site else {})
+                | ({"where": own.where} if own.where != terms.where else {})
                 for name, own in terms.by_intent(act.subject).items()
             },
             "warnings": list(self.warnings),
@@ -139,8 +141,10 @@ def describe_conditions(tools: Sequence[RuleTerms]) -> list[str]:
     if shared.drafts:
         return [DRAFTS_ONLY]
     folders = (each for own in tools for each in own.under.items())
+    values = (each for own in tools for each in own.where.items())
     return [
-        *(f"{name} is {' or '.join(values)}" for name, values in shared.where.items()),
+        *dict.fromkeys(f"{name} is {' or '.join(each)}" for name, each in values),
+        *dict.fromkeys(f"the call acts on the site {site}" for own in tools for site in own.on_site.values()),
         *dict.fromkeys(f"{name} is inside {' or '.join(each)}" for name, each in folders),
         *(f"{name} is the same as in the approved call" for name in shared.same),
         *filter(None, [describe_limits(shared.fact_limits)]),
@@ -200,7 +204,7 @@ def _rule_view(
         for warning in (
             *currency_warnings(intents[name], terms),
             *star_warnings(terms.where, terms.under),
-            *location_warnings(server_tool(at, name)),
+            *(() if terms.on_site else location_warnings(server_tool(at, name))),
             *fact_warnings(name, server_tool(at, name), terms.fact_limits),
         )
     ]
@@ -280,14 +284,25 @@ async def store_rule(at: Installation, act: acts.OperatorAct) -> RuleView:
     (rule,) = parse_rules(act)
 
     def store(conn: Connection) -> RuleView:
-        if any(each.terms.name == rule.terms.name for each in _load_rules(conn, at, ended=False)):
-            fix = f"To replace it, first run `remit rule revoke {rule.terms.name}`."
-            raise CommandFailed("rule_exists", f'Rule "{rule.terms.name}" already exists.', fix)
-        acts.record(conn, act)
-        record_rule(conn, rule)
+        record_rules(at, [act], conn)
         return _rule_view(conn, at, rule)
 
     return await at.store.transact(store)
+
+
+def record_rules(at: Installation, signed: Sequence[acts.OperatorAct], conn: Connection) -> None:
+    """Like `store_rule` in the caller's transaction, such as that of the approval with which the rules were signed."""
+    for rule in parse_rules(*signed):
+        if any(each.terms.name == rule.terms.name for each in _load_rules(conn, at, ended=False)):
+            fix = f"To replace it, first run `remit rule revoke {rule.terms.name}`."
+            raise CommandFailed("rule_exists", f'Rule "{rule.terms.name}" already exists.', fix)
+        acts.record(conn, rule.act)
+        record_rule(conn, rule)
+
+
+async def view_rules(at: Installation, stored: Sequence[acts.OperatorAct]) -> list[RuleView]:
+    """Return the present state of these rules."""
+    return await at.store.read(lambda conn: [_rule_view(conn, at, rule) for rule in parse_rules(*stored)])
 
 
 async def revoke_rule(who: ActingOperator, name: str, reason: str) -> RuleView:

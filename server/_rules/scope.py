@@ -18,10 +18,12 @@ from server.installation import Installation
 
 ALL_PATHS: Final = ""
 """In the folders that an operator gives, this stands for every argument that holds a path or URL."""
-_PATH_NAME: Final = re.compile(
+PATH_NAME: Final = re.compile(
     r"(.*_)?(path|file|filename|filepath|dir|directory|folder|source|src|destination|dest|dst|url|uri"
     r"|target|to|into|from|input|output|out|(in|out)(put)?(file|dir|path)|pathname|dirname|location|cwd|workdir|root)s?"
 )
+REPOSITORY_NAME: Final = re.compile(r"(.*_)?(repo|repository|project|workspace|cwd|workdir)(_(path|dir|root|ur[il]))?")
+"""The folder around such an argument holds unrelated work, so a rule keeps its value."""
 
 
 def intents_by_name(at: Installation) -> dict[str, CatalogEntry]:
@@ -114,7 +116,7 @@ def path_arguments(tool: ServerTool | None, schema: Mapping[str, Any]) -> list[s
     return [
         name
         for name, each in schema.get("properties", {}).items()
-        if _PATH_NAME.fullmatch(snake_case(name))
+        if PATH_NAME.fullmatch(snake_case(name))
         and not (tool and name in tool.free)
         and not (isinstance(each, Mapping) and each.get("type") in ("boolean", "integer", "number"))
     ]
@@ -145,10 +147,19 @@ def location_warnings(tool: ServerTool | None) -> list[str]:
 def combined_terms(terms: Mapping[str, RuleTerms]) -> RuleTerms:
     """Return one rule for several tools of a server. Each keeps its own version, settings and folders."""
     first = next(iter(terms.values()))
-    tools: dict[str, Any] = {
-        name.partition(".")[2]: {"definition": each.definition, "places": each.places}
-        | ({"under": each.under, "free": each.free} if each.under else {})
-        for name, each in terms.items()
-    }
+    shares_values = all(each.where == first.where for each in terms.values())
+    tools: dict[str, Any] = {}
+    for name, each in terms.items():
+        own: dict[str, Any] = {"definition": each.definition, "places": each.places}
+        if each.under:
+            own["under"] = each.under
+        if each.free is not None:
+            own["free"] = each.free
+        if each.on_site:
+            own["on_site"] = each.on_site
+        if each.where and not shares_values:
+            own["where"] = each.where
+        tools[name.partition(".")[2]] = own
     places = {place: "" for each in terms.values() for place in each.places}
-    return replace(first, definition=0, places=places, under={}, free=None, tools=tools)
+    where = first.where if shares_values else {}
+    return replace(first, definition=0, places=places, where=where, under={}, on_site={}, free=None, tools=tools)

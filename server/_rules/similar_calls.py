@@ -5,7 +5,6 @@ The rule keeps a wrapped tool's paths in folders. For a connector's write, it ke
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
@@ -25,15 +24,20 @@ from server._permissions.approving import possible_approvers
 from server._rules.facts import describe_limits, limits_from_example
 from server._rules.fields import _usage_error
 from server._rules.rules import SIMILAR_TO, build_terms
-from server._rules.scope import intents_by_name, location_warnings, path_arguments, server_tool, snake_case
+from server._rules.scope import (
+    REPOSITORY_NAME,
+    intents_by_name,
+    location_warnings,
+    path_arguments,
+    server_tool,
+    snake_case,
+)
 from server._rules.tool_risks import describe_tool_risks, tool_risks
 from server.installation import Installation
 
 COUNTS: Final = (20, 100)
 """The numbers of calls per hour that an operator can choose from."""
 _LIFETIMES: Final = {SHORT_RULE_S: "1 hour", 900: "15 minutes", 86_400: "1 day", 30 * 86_400: "30 days"}
-_REPOSITORY_NAME: Final = re.compile(r"(.*_)?(repo|repository|project|workspace|cwd|workdir)(_(path|dir|root|ur[il]))?")
-"""The folder around such an argument holds unrelated work, so it is not the default."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -47,7 +51,7 @@ class SimilarArgument:
 
     @property
     def is_same_by_default(self) -> bool:
-        return bool(_REPOSITORY_NAME.fullmatch(snake_case(self.name)))
+        return bool(REPOSITORY_NAME.fullmatch(snake_case(self.name)))
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -89,6 +89,7 @@ preview show COMMAND
 card SEO_ARTICLE_PUBLISH
 approve COMMAND
 approve COMMAND --show
+approve COMMAND --allow-hour --under /srv/app
 approve COMMAND --allow-similar
 approve COMMAND --hash HASH --operator-key anna.pem
 approve --many --access ACCESS

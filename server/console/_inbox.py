@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from functools import partial
 from itertools import compress
 from typing import Final
 
@@ -19,19 +18,17 @@ from execution.store._batches.lockstep import read_each
 from execution.store._commands import registry
 from execution.store.connection import Connection
 from server._approvals import approvals
-from server._approvals.call_summary import counts_if_deleting
 from server.console._approvals.article import replaced_picture_url
 from server.console._approvals.correcting import draft_editing
-from server.console._approvals.overlap import earlier_conflicts
 from server.console._approvals.pending import Attention, cleared_cookie_name, load_attention
 from server.console._approvals.queue import queue_items
+from server.console._approvals.rows import row_values
 from server.console._approvals.selected import load_stopped_selection
 from server.console._loosening import load_loosening
 from server.console._notices import load_notices
 from server.console._undo import read_undo_offer
 from server.console._visibility import visible_commands
 from server.console.rendering import OperatorRequest, render_page
-from server.jobs._reminder_times import expires_soon, home_zone
 
 _REDRAW_MS: Final = 60_000
 """How often the rows are loaded again although no command has changed, which updates their ages and notes."""
@@ -65,12 +62,10 @@ async def inbox_page(visit: OperatorRequest) -> Response:
         items=items,
         draft_editing=draft_editing,
         replaced_picture_url=replaced_picture_url,
-        counts_if_deleting=counts_if_deleting,
-        conflicts=earlier_conflicts([item.shown for item in items if item.change and not item.excluded]),
+        **row_values(visit, items),
         selection_results=_selection_results(visit.session.selection, views, needs),
         stopped=stopped,
         unlisted=unlisted,
-        expires_soon=partial(expires_soon, now_ms=visit.now_ms, zone=home_zone(at.config.settings)),
         views=views,
         undoable=await _undoable(visit, [view for view in views.values() if view.readiness == ReadinessState.STUCK]),
         decided=[each for each in decided if each not in elsewhere],

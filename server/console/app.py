@@ -242,6 +242,7 @@ def _rule_routes(door: SessionGuard) -> list[Route]:
     rules = RuleForms()
     return [
         door.form("/approvals/{command_id}/similar", rules.prepare_similar, Audience.APPROVERS),
+        door.form("/approvals/{command_id}/hour", rules.prepare_hour, Audience.APPROVERS),
         door.page("/approvals/{command_id}/similar/{act_id}", rules.confirm, Audience.APPROVERS),
         door.form("/approvals/{command_id}/similar/{act_id}", rules.sign, Audience.APPROVERS),
         door.form("/rules", rules.prepare_revocation, Audience.APPROVERS),

@@ -64,11 +64,13 @@ from server.console._approvals.correcting import CHECK_DRAFT, draft_editing
 from server.console._approvals.corrections import read_corrections
 from server.console._approvals.differences import diffs_against_live
 from server.console._approvals.emergency import list_emergencies
+from server.console._approvals.hour import hour_dialog
 from server.console._approvals.overlap import overtaken
 from server.console._approvals.own_proposals import is_own, obstacle_to_withdrawal
 from server.console._approvals.pending import Attention, load_attention
 from server.console._approvals.queue import calls_shown, change_shown, sequence_of
 from server.console._approvals.risks import notes_of, risks_of
+from server.console._approvals.rows import row_values
 from server.console._erasure import stored_values
 from server.console._history import history_page, parse_cursor
 from server.console._inbox import inbox_page, load_views
@@ -253,6 +255,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
         approvals.statement_to_sign(shown, visit.operator, run_at_ms=shown.kept_run_time_ms),
         await compare_with_rejected(visit.at, shown),
     )
+    hour = await hour_dialog(visit, shown, inbox)
     if work := await report.work_undo_of(visit, shown.saga):
         template = "agent_undo_approval.html"
         opening = await report.approval_values(work, shown)
@@ -274,6 +277,8 @@ async def approval_page(visit: OperatorRequest) -> Response:
         undone=await undone_call(visit, shown.saga.root),
         outlook=shown.undo_outlook or undo_outlook(visit, shown.saga),
         similar=await similar_calls(visit.at, shown, visit.operator),
+        hour=hour,
+        **row_values(visit, [call.item for call in hour.waiting] if hour else []),
         changes=changes,
         layout=await asyncio.to_thread(article_layout, visit, shown, changes),
         revision=revision,

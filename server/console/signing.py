@@ -18,7 +18,7 @@ from starlette.responses import Response
 from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN, APPROVAL_DOMAIN
-from execution.admin.operations import REASON_CHARS_MAX
+from execution.admin.operations import REASON_CHARS_MAX, Beside
 from execution.core._plans.selection import is_work_undo
 from execution.core._principals import PERSON
 from execution.core._run_time import timed_signature
@@ -35,6 +35,7 @@ from execution.views.review_case import load_review_case
 from server._access.freezes import describe_scope
 from server._access.signing import next_act_time_ms, unsigned_act
 from server._approvals import approvals
+from server._approvals.selection import Selection
 from server._history.lookup import find_review, find_status, saga_of
 from server._permissions.operators import named_operator
 from server._repair.apply_act import apply_signed_act, check_ruling, start_step_run, start_withdrawal
@@ -291,6 +292,13 @@ async def _submit_withdrawal(visit: OperatorRequest, act: OperatorAct) -> str:
 
 async def approve(visit: OperatorRequest, form: Mapping[str, str]) -> str:
     """Record a signed approval, if any required code was typed and the request is still current."""
+    return await page_after_approval(visit, await record_approval(visit, form, Selection(visit.at)))
+
+
+async def record_approval(
+    visit: OperatorRequest, form: Mapping[str, str], selection: Selection, beside: Beside | None = None
+) -> approvals.RequestScreen:
+    """Like `approve`, as the next proposal of a selection. `beside` is committed with the approval."""
     command_id = visit.request.path_params["command_id"]
     await _refuse_if_cancelled(visit, command_id)
     shown = await approvals.load_pending_approval(visit.at, command_id)
@@ -306,11 +314,16 @@ async def approve(visit: OperatorRequest, form: Mapping[str, str]) -> str:
         signature = emergency_signature(reason, signature)
     elif (run_at := form.get("run_at_ms", "")[:14]).isdecimal():
         signature = timed_signature(int(run_at), signature)
-    decided = await approvals.approve(visit.at, shown, form.get("hash", ""), visit.operator, signature)
+    decided = await selection.approve(shown, form.get("hash", ""), visit.operator, signature, beside)
     waiting = [] if decided.is_complete else [f"{decided.progress}: another person must also approve."]
     waiting += await approvals.remaining_blockers(visit.at, shown)
     visit.session.told = join_phrases([f"Approved {quoted_title(await find_status(visit.at, command_id))}.", *waiting])
     visit.session.remember_decision([shown.approval.root_id])
+    return shown
+
+
+async def page_after_approval(visit: OperatorRequest, shown: approvals.RequestScreen) -> str:
+    """Return the path of the page that follows an approval."""
     if is_work_undo(shown.saga.root):  # its report matters more than the next proposal
         return f"/commands/{shown.approval.root_id}"
     return await next_page(visit, shown.approval.root_id)

@@ -7,26 +7,17 @@ that need approval get `run_each_time`.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
 from execution.api._secrets.names import Naming, naming_of
 from execution.core.events import canonical
+from server.intents._tool_words import ADDRESS_WORDS, CODE_WORDS, are_browser_tools, input_words, named_inputs, word_set
+from server.intents._tool_words import split_words as split_words
 from server.wrapping._source import SourceTool
 from server.wrapping._switches import seems_to_switch
 
-
-def _word_set(text: str) -> frozenset[str]:
-    return frozenset(text.split())
-
-
-_ADDRESS: Final = _word_set("url urls uri uris iri href endpoint host hostname webhook")
-_CODE: Final = _word_set("sql statement script command cmd code cypher graphql pipeline")
-_IDS: Final = _word_set("count guid id ids iid number uid uuid")
-_LABELS: Final = _word_set("key name names slug status type")
-"""`pipeline_name` names a pipeline. `host_name` is still an address."""
-_OF_PLAIN_CODES: Final = _word_set("area country currency error exit iso lang language locale postal region status zip")
 _QUERY_LANGUAGE: Final = re.compile(r"SELECT|(?i:sql|cypher|graphql)")
 _REVEALS: Final = "may reveal credentials"
 _SENSITIVE: Final = (
@@ -43,26 +34,26 @@ _DESCRIBES_SENSITIVE: Final = re.compile(
     r"((?!(using|with|without|for|from|of|in|by|to|that|and|about) )\w+ ){0,4}?"
     r"(kubeconfig|secrets?|credentials?|passwords?|webhooks?|(api|private) keys?|environment variables|configuration)\b"
 )
-_KIND: Final = _word_set("kind resource resources resource_type resourcetype")
+_KIND: Final = word_set("kind resource resources resource_type resourcetype")
 _KUBERNETES: Final = re.compile(r"kubernetes|kubectl|k8s|openshift|api_?version|\bsecrets?\b", re.IGNORECASE)
-_READING: Final = _word_set("get list read search find fetch retrieve return show view describe lookup query")
-_CHANGING: Final = _word_set(
+_READING: Final = word_set("get list read search find fetch retrieve return show view describe lookup query")
+_CHANGING: Final = word_set(
     "activate add append approve archive assign cancel clear create deactivate delete destroy disable drop edit enable "
     "insert install invite kill logout merge migrate modify move publish purge push reboot reject remove rename "
     "replace reset restart restore revoke save send set share subscribe terminate trigger unarchive uninstall "
     "unpublish unsubscribe update upload upsert write"
 )
-_STARTING: Final = _word_set("close complete completed execute failed open run start stop")
+_STARTING: Final = word_set("close complete completed execute failed open run start stop")
 """These count as changes only in an API. An MCP server's read-only mark outweighs them, as for `run_report`."""
-_SEARCHING: Final = _word_set("search query find lookup")
-_LISTING: Final = _word_set("describe get list read show view")
-_DUMPING: Final = _word_set("dump export print reveal")
-_FETCHING: Final = _READING | _word_set("browse crawl extract scrape")
-_BROWSING: Final = _word_set(
+_SEARCHING: Final = word_set("search query find lookup")
+_LISTING: Final = word_set("describe get list read show view")
+_DUMPING: Final = word_set("dump export print reveal")
+_FETCHING: Final = _READING | word_set("browse crawl extract scrape")
+_BROWSING: Final = word_set(
     "back browser click dialog drag fill hover key navigate page playwright press puppeteer scroll select tab type"
 )
-_FILE: Final = _word_set("dest destination dir directory file filename filepath folder outfile output path")
-_OUTPUT: Final = _word_set("dest destination dump export out outfile output save")
+_FILE: Final = word_set("dest destination dir directory file filename filepath folder outfile output path")
+_OUTPUT: Final = word_set("dest destination dump export out outfile output save")
 _SAVES: Final = re.compile(
     r"\b(sav(e|es|ing)|writ(e|es|ing)|store|dump|be (saved|written|stored|exported|downloaded)"
     r"|output (file|path|dir|directory|folder)|(download|export)\b[^.]*\bto)\b",
@@ -87,7 +78,7 @@ def suggest(tool: SourceTool, *, in_browser: bool = False) -> Suggestion:
     """Return the suggestion for a tool. `in_browser` says that its server controls a browser."""
     if tool.unsupported:
         return Suggestion("off", tool.unsupported)
-    inputs = set(_input_words(tool.input_schema))
+    inputs = set(input_words(tool.input_schema))
     takes_query = "query" in inputs and _names_query_language(tool)
     if (tool.read_only or _is_named_like_read(tool)) and (
         why := credential_risk(tool.name, tool.description, tool.line)
@@ -101,9 +92,9 @@ def suggest(tool: SourceTool, *, in_browser: bool = False) -> Suggestion:
         return Suggestion("ask", "marked as read-only, but named like a change")
     if "tool" in tool.call and output_arguments(tool.name, without_output_files(tool.name, tool.input_schema)):
         return Suggestion("ask", "writes a file", each_time=True)
-    if inputs & _ADDRESS:
+    if inputs & ADDRESS_WORDS:
         return Suggestion("ask", "takes a URL, so it could send data out", each_time=True)
-    if inputs & _CODE or takes_query:
+    if inputs & CODE_WORDS or takes_query:
         return Suggestion("ask", "takes SQL or code, so it could write", each_time=True)
     return Suggestion("read")
 
@@ -116,8 +107,8 @@ def input_risk(name: str, description: str, schema: Mapping[str, Any]) -> str:
 def seems_only_to_read(name: str, description: str, schema: Mapping[str, Any], *, is_marked: bool) -> bool:
     """Whether a tool is marked or named as a read, and has no argument with which it could write or send data out."""
     tool = SourceTool(name=name, description=description, input_schema=schema, call={})
-    inputs = set(_input_words(schema))
-    if inputs & (_ADDRESS | _CODE) or ("query" in inputs and _names_query_language(tool)):
+    inputs = set(input_words(schema))
+    if inputs & (ADDRESS_WORDS | CODE_WORDS) or ("query" in inputs and _names_query_language(tool)):
         return False
     if output_arguments(name, schema) or suggests_change(name, description, in_api=False):
         return False
@@ -139,7 +130,7 @@ def _names_query_language(tool: SourceTool) -> bool:
     """What the other arguments of a search say, such as "a PostgreSQL-style range", is not about its query."""
     schema: object = tool.input_schema
     if "search" in split_words(tool.name):
-        schema = [member for name, member in _inputs(schema) if "query" in split_words(name)]
+        schema = [member for name, member in named_inputs(schema) if "query" in split_words(name)]
     return bool(_QUERY_LANGUAGE.search(f"{tool.name} {tool.description} {canonical(schema)}"))
 
 
@@ -188,25 +179,24 @@ def _for_unmarked_tool(tool: SourceTool, inputs: set[str], *, takes_query: bool,
     if _CHANGING.isdisjoint(words):
         if takes_query or "sql" in inputs:
             return Suggestion("ask", "takes SQL or code, so it could write", each_time=True)
-        if inputs & _ADDRESS and _FETCHING.intersection(words):
+        if inputs & ADDRESS_WORDS and _FETCHING.intersection(words):
             return Suggestion("ask", "takes a URL, so it could send data out", each_time=True)
         if looks_like_search(tool):
             return Suggestion("ask", "not marked as read-only, but named like a search", each_time=True, is_usual=True)
-        if _LISTING.intersection(words[:1]) and not inputs & _CODE:
+        if _LISTING.intersection(words[:1]) and not inputs & CODE_WORDS:
             return Suggestion("ask", "not marked as read-only, but named like a read", each_time=True, is_usual=True)
     return Suggestion("ask", "not marked as read-only", is_usual=True)
 
 
 def controls_browser(tools: Iterable[SourceTool]) -> bool:
     """Whether these are the tools of a browser."""
-    words = {word for tool in tools if "tool" in tool.call for word in split_words(tool.name)}
-    return "click" in words and not words.isdisjoint(("navigate", "goto"))
+    return are_browser_tools(tool.name for tool in tools if "tool" in tool.call)
 
 
 def looks_like_search(tool: SourceTool) -> bool:
     """Whether a tool is not marked as read-only although it seems only to search."""
-    words, inputs = split_words(tool.name), set(_input_words(tool.input_schema))
-    could_write = inputs & _CODE or re.search(r"(?i:sql|cypher|graphql)", f"{tool.name} {tool.description}")
+    words, inputs = split_words(tool.name), set(input_words(tool.input_schema))
+    could_write = inputs & CODE_WORDS or re.search(r"(?i:sql|cypher|graphql)", f"{tool.name} {tool.description}")
     return bool(
         not tool.read_only and _SEARCHING.intersection(words) and _CHANGING.isdisjoint(words) and not could_write
     )
@@ -258,39 +248,3 @@ def _is_output_argument(tool: str, name: str, schema: object) -> bool:
         return bool(re.search(r"(?i)\b(file|path|directory|folder)\b", described))
     captures = not {"download", "export", "screenshot"}.isdisjoint(split_words(tool))
     return bool(_OUTPUT.intersection(words) or _SAVES.search(described) or captures)
-
-
-def _inputs(schema: object) -> Iterator[tuple[str, object]]:
-    """Yield the names and formats of a schema's properties, at any depth, each with its schema."""
-    if isinstance(schema, dict) and isinstance(schema.get("properties"), dict):
-        yield from schema["properties"].items()
-    if isinstance(schema, dict) and isinstance(schema.get("format"), str):
-        yield schema["format"], schema
-    for member in schema.values() if isinstance(schema, dict) else schema if isinstance(schema, list) else ():
-        yield from _inputs(member)
-
-
-def _input_words(schema: object) -> Iterator[str]:
-    """Yield the words that say what the inputs hold. `pipeline_id` holds no pipeline, and `with_url` no URL."""
-    for name, member in _inputs(schema):
-        words = split_words(name)
-        if not words or words[-1] in _IDS or _holds_no_text(member):
-            continue
-        is_plain_code = words[-1] == "code" and not _OF_PLAIN_CODES.isdisjoint(words)
-        if is_plain_code or words[-1] in _LABELS:
-            words = [word for word in words if word not in _CODE]
-        yield from words
-
-
-def _holds_no_text(schema: object) -> bool:
-    if not isinstance(schema, dict):
-        return False
-    if isinstance(schema.get("anyOf"), list) and schema["anyOf"]:
-        return all(map(_holds_no_text, schema["anyOf"]))
-    kinds = schema["type"] if isinstance(schema.get("type"), list) else [schema.get("type")]
-    return all(kind in ("boolean", "integer", "null", "number") for kind in kinds)
-
-
-def split_words(name: str) -> list[str]:
-    """Return the words of a name in any style, in lower case."""
-    return re.findall(r"[a-z0-9]+", re.sub(r"(?<=[a-z0-9])(?=[A-Z])", " ", name).lower())

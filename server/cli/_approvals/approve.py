@@ -16,6 +16,7 @@ import typer
 from _remit.error_codes import ErrorCode
 from execution.core._principals import PERSON
 from execution.text._phrases import for_people
+from server.cli._approvals.allowing import Allowing
 from server.cli.help_text import with_sections
 from server.cli.options import (
     FullOption,
@@ -29,7 +30,7 @@ from server.cli.options import (
     with_home,
     with_installation,
 )
-from server.cli.output import Output, on_terminal, render_fields, text_line
+from server.cli.output import Output, on_terminal, text_line
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 
@@ -40,13 +41,26 @@ if TYPE_CHECKING:
     from execution.core.states import RejectionReason
     from execution.proposal import ApprovalView
     from server._approvals.request import RequestScreen
-    from server._rules.rules import RuleView
+    from server.cli._approvals.approve_hour import HourRules
+    from server.cli._approvals.approve_similar import SimilarRule
     from server.configuration.loader import Config
     from server.installation import Installation
 
 CommandArgument = Annotated[str, typer.Argument(help="Command ID, ID prefix or object name.")]
 _AllowSimilarOption = Annotated[
     bool, typer.Option("--allow-similar", help="Also sign a rule that approves similar calls for an hour.")
+]
+_AllowHourOption = Annotated[
+    bool,
+    typer.Option(
+        "--allow-hour",
+        help="Also let this agent work for an hour in the same folder, repository or site, with every tool that a "
+        "rule can keep there.",
+    ),
+]
+_UnderOption = Annotated[
+    str | None,
+    typer.Option("--under", metavar="FOLDER", help="With --allow-hour: an enclosing folder. Default: the innermost."),
 ]
 _RunAtOption = Annotated[
     str | None,
@@ -78,7 +92,7 @@ _HashesOption = Annotated[
 ]
 _APPROVE_SECTIONS: Final = {
     "Read the proposal": "--show --full --preview-again --unguard-changed",
-    "Approve it": "--hash --operator-key --at --allow-similar",
+    "Approve it": "--hash --operator-key --at --allow-similar --allow-hour --under",
     "Approve several proposals": "--many --access --agent --site --limit",
 }
 
@@ -119,6 +133,8 @@ def approve(
     run_at: _RunAtOption = None,
     preview_again: _PreviewAgainOption = False,
     unguard_changed: _UnguardOption = False,
+    allow_hour: _AllowHourOption = False,
+    under: _UnderOption = None,
 ) -> None:
     """Show a proposal and approve it.
 
@@ -136,9 +152,8 @@ def approve(
         raise CommandFailed(
             ErrorCode.USAGE, "--at needs one command ID.", "Approve each proposal by itself.", ExitCode.USAGE
         )
-    if allow_similar and command is None:
-        fix = "Run `remit approve COMMAND --allow-similar`."
-        raise CommandFailed(ErrorCode.USAGE, "--allow-similar needs one command ID.", fix, ExitCode.USAGE)
+    allowing = Allowing(similar=allow_similar, hour=allow_hour, under=under)
+    allowing.check(command)
     if command is None and not (many or decision or agent or site):
         raise CommandFailed(
             ErrorCode.USAGE, "Specify what to approve.", "Run `remit ls` to see what is waiting.", ExitCode.USAGE
@@ -159,7 +174,7 @@ def approve(
             show=show or (preview_again and (as_json or not on_terminal())),
             full=full,
             as_json=as_json,
-            allow_similar=allow_similar,
+            allowing=allowing,
             run_at=run_at,
         )
         return
@@ -215,14 +230,14 @@ def _approve_one(
     show: bool,
     full: bool,
     as_json: bool,
-    allow_similar: bool,
+    allowing: Allowing,
     run_at: str | None,
 ) -> None:
     from server._approvals import approvals
     from server._approvals.recheck import is_outdated
     from server._approvals.run_time import run_time_to_sign
-    from server._rules.rules import store_rule
-    from server.cli._approvals.approve_similar import render_offer, similar_rule
+    from server._rules.rules import record_rules, view_rules
+    from server.cli._approvals.approve_similar import render_offer
     from server.cli._approvals.outcome import show_outcomes
     from server.cli._approvals.view import approval_flags, render_decision_commands
 
@@ -231,7 +246,7 @@ def _approve_one(
     async def run_approve_one(at: Installation) -> None:
         shown = await _load_request(at, command, is_shown=is_shown)
         run_at_ms = run_time_to_sign(at, shown, run_at)
-        similar = await similar_rule(at, shown) if allow_similar else None
+        chosen = await _chosen_rules(at, shown, allowing)
         outdated = await is_outdated(at, shown)
         if is_shown:
             refusal = _refusal_to_approve(shown, command, is_outdated=outdated)
@@ -241,11 +256,11 @@ def _approve_one(
                 []
                 if asks
                 else render_decision_commands(
-                    shown, options, whole=full, allow_similar=allow_similar, run_at=run_at, is_outdated=outdated
+                    shown, options, whole=full, allowing=allowing, run_at=run_at, is_outdated=outdated
                 )
             )
             document, screen = await _render_proposal(at, shown, full=full, run_at_ms=run_at_ms)
-            screen += await render_offer(at, shown, similar)
+            screen += chosen.render(at) if chosen else await render_offer(at, shown)
             if show or not as_json:  # with --json, the error must be the only document
                 output.show(document, *screen, *follows)
             if show:
@@ -253,21 +268,33 @@ def _approve_one(
             if refusal:
                 raise refusal
             if not asks:
-                signed = " ".join([*options, *approval_flags(allow_similar=allow_similar, run_at=run_at)])
-                raise _hash_needed(command, shown.approval.content_hash, signed)
+                raise _hash_needed(command, shown, [*options, *approval_flags(allowing, run_at=run_at)])
             if not _prompt_confirmation(shown.confirmation, shown.slug):
                 raise _not_confirmed(command, shown.confirmation)
         key = _load_operator_key(at.config, operator_key)
-        act = await similar.signed(at, key) if similar else None
+        acts = await chosen.signed(at, key) if chosen else []
         signature = approvals.sign_with_local_key(shown, key, run_at_ms=run_at_ms)
-        decided = await approvals.approve(at, shown, content_hash or shown.approval.content_hash, key.name, signature)
-        rule = await store_rule(at, act) if act else None
+        store_rules = partial(record_rules, at, acts) if acts else None
+        decided = await approvals.approve(
+            at, shown, content_hash or shown.approval.content_hash, key.name, signature, beside=store_rules
+        )
+        of_rules = chosen.report(await view_rules(at, acts), home) if chosen else ({}, [])
         blocked = await approvals.remaining_blockers(at, shown)
-        _show_approved(output, command, PERSON + key.name, decided, blocked, home, rule, is_outdated=outdated)
+        _show_approved(output, command, PERSON + key.name, decided, blocked, home, of_rules, is_outdated=outdated)
         if decided.is_complete and not (blocked or run_at_ms or as_json) and on_terminal():
             await show_outcomes(at, [shown.approval.root_id], output, home)
 
     with_installation(home, run_approve_one)
+
+
+async def _chosen_rules(at: Installation, shown: RequestScreen, allowing: Allowing) -> HourRules | SimilarRule | None:
+    """Return the rules that the options ask for. Raises CommandFailed if they cannot be signed with this request."""
+    from server.cli._approvals.approve_hour import hour_rules
+    from server.cli._approvals.approve_similar import similar_rule
+
+    if allowing.hour:
+        return await hour_rules(at, shown, allowing.under)
+    return await similar_rule(at, shown) if allowing.similar else None
 
 
 def _not_confirmed(command: str, code: str) -> CommandFailed:
@@ -333,9 +360,11 @@ async def _render_proposal(
     return document, screen
 
 
-def _hash_needed(command: str, content_hash: str, options: str) -> CommandFailed:
+def _hash_needed(command: str, shown: RequestScreen, options: list[str]) -> CommandFailed:
     message = "Nothing was approved: --hash is required in non-interactive use."
-    fix = f"Read the proposal, then run: remit approve {command} --hash {content_hash} {options}"
+    fix = (
+        f"Read the proposal, then run: remit approve {command} --hash {shown.approval.content_hash} {' '.join(options)}"
+    )
     return CommandFailed("hash_needed", message, fix, ExitCode.USAGE)
 
 
@@ -346,7 +375,7 @@ def _show_approved(
     decided: ApprovalView,
     blocked: list[str],
     home: Path | None,
-    rule: RuleView | None,
+    of_rules: tuple[dict[str, Any], list[RenderableType]],
     *,
     is_outdated: bool,
 ) -> None:
@@ -363,9 +392,8 @@ def _show_approved(
     told += [text_line(with_home(reason, home), "yellow") for reason in blocked]
     if is_outdated:
         told.append(text_line("Its preview is out of date, so nothing will be written as it was shown.", "yellow"))
-    if rule is not None:
-        known["rule"] = rule.document()
-    signed: list[RenderableType] = [] if rule is None else [text_line(""), render_fields(rule.rows())]
+    rule_fields, signed = of_rules
+    known |= rule_fields
     output.show({"command_id": command, "content_hash": decided.content_hash, "by": by, **known}, *told, *signed)
 
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final
+from pathlib import Path
+from typing import Any, Final
 
 from rich.console import RenderableType
 
@@ -14,14 +16,16 @@ from execution.policy.approval_rules import RuleTerms
 from execution.store._commands.acts import OperatorAct
 from server._access.signing import ActingOperator
 from server._approvals.approvals import RequestScreen
-from server._rules.rules import check_may_sign, describe_conditions, free_values
+from server._rules.hour_rules import hour_offer
+from server._rules.rules import RuleView, check_may_sign, describe_conditions, free_values
 from server._rules.similar_calls import SimilarCalls, similar_calls
-from server.cli.output import text_line
+from server.cli.output import render_fields, text_line
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
 
 _WITHOUT_OPTION: Final = "Approve it without --allow-similar."
+_OFFER_OF_HOUR: Final = "To be asked once for the whole job, add --allow-hour.\n"
 
 
 @dataclass(frozen=True)
@@ -42,12 +46,21 @@ class SimilarRule:
         sentence = f"{allowed} without approval{limits}." + (f" Any {free} is allowed." if free else "")
         return " ".join((sentence, *self.calls.warnings))
 
-    async def signed(self, at: Installation, key: OperatorKey) -> OperatorAct:
+    def render(self, at: Installation) -> list[RenderableType]:
+        """Say what is signed along with the approval."""
+        return [text_line("You also sign this rule:", "bold"), text_line(f"{self.sentence()}\n")]
+
+    def report(self, stored: Sequence[RuleView], home: Path | None) -> tuple[dict[str, Any], list[RenderableType]]:
+        """Return the stored rule as fields for JSON, and for a terminal."""
+        (rule,) = stored
+        return {"rule": rule.document()}, [text_line(""), render_fields(rule.rows())]
+
+    async def signed(self, at: Installation, key: OperatorKey) -> list[OperatorAct]:
         """Sign the rule without storing it. Raises CommandFailed."""
         subject = intent_name(self.calls.shown.saga.root)
         check_may_sign(at, key.name, subject, self.terms)
         who = ActingOperator(at=at, verb=OperatorVerb.RULE_ADD, key=key)
-        return await who.signed(subject, act_id=self.rule_id, **self.terms.signed())
+        return [await who.signed(subject, act_id=self.rule_id, **self.terms.signed())]
 
 
 async def similar_rule(at: Installation, shown: RequestScreen) -> SimilarRule:
@@ -66,13 +79,11 @@ async def similar_rule(at: Installation, shown: RequestScreen) -> SimilarRule:
         raise
 
 
-async def render_offer(at: Installation, shown: RequestScreen, chosen: SimilarRule | None) -> list[RenderableType]:
-    """Say what is signed along with the approval. Without `chosen`, offer the rule on the facts of the preview."""
-    if chosen is not None:
-        return [text_line("You also sign this rule:", "bold"), text_line(f"{chosen.sentence()}\n")]
+async def render_offer(at: Installation, shown: RequestScreen) -> list[RenderableType]:
+    """Offer the rule on the facts of the preview, or else the rules for an hour."""
     calls = await similar_calls(at, shown, None)
     if calls is None or not calls.limits:
-        return []
+        return [text_line(_OFFER_OF_HOUR, "dim")] if await hour_offer(at, shown, None) else []
     offered = await similar_rule(at, shown)
     heading = "This approval covers one call. With --allow-similar, it would also sign this rule:"
     return [text_line(heading, "bold"), text_line(f"{offered.sentence()}\n")]

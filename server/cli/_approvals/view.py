@@ -37,6 +37,7 @@ from server._approvals.plan_summary import NAMED_MAX
 from server._approvals.request import by_heading
 from server._approvals.revisions import RevisionComparison
 from server.agent_api.results import format_time
+from server.cli._approvals.allowing import Allowing
 from server.cli._quoting import DIFF_STYLES
 from server.cli._quoting import quote_untrusted as quote_untrusted
 from server.cli._work_undo import describe_period, render_request
@@ -312,13 +313,14 @@ def render_decision_commands(
     *,
     whole: bool,
     allow_similar: bool = False,
+    allowing: Allowing | None = None,
     run_at: str | None = None,
     is_outdated: bool = False,
 ) -> list[RenderableType]:
     """Render the approve and reject commands. `options` are appended to both."""
     approval, source = shown.approval, "the HTML and " if shown.proposed else ""
     approve = [f"remit approve {approval.root_id}", f"--hash {approval.content_hash}", *options]
-    approve += approval_flags(allow_similar=allow_similar, run_at=run_at)
+    approve += approval_flags(allowing or Allowing(similar=allow_similar), run_at=run_at)
     heading = "To approve exactly this:"
     if is_outdated:
         heading, approve = "To preview it again:", [f"remit approve {approval.root_id} --preview-again", *options]
@@ -337,9 +339,9 @@ def render_decision_commands(
     ]
 
 
-def approval_flags(*, allow_similar: bool, run_at: str | None) -> list[str]:
+def approval_flags(allowing: Allowing, *, run_at: str | None) -> list[str]:
     """Return the shell-quoted flags that a suggested `remit approve` must repeat."""
-    flags = ["--allow-similar"] if allow_similar else []
+    flags = allowing.flags()
     if run_at is not None:
         flags.append(f"--at {shlex.quote(run_at)}")
     return flags

@@ -93,10 +93,15 @@ async def approve_selection(visit: OperatorRequest, form: Mapping[str, str]) -> 
     if _ONE_AT_A_TIME in form:
         visit.session.approving = progress
         return NEXT_PATH
+    await approve_each(visit, progress, proposals)
+    return _finish(visit, progress)
+
+
+async def approve_each(visit: OperatorRequest, progress: SelectionProgress, proposals: list[SignedProposal]) -> None:
+    """Give the next proposals of a selection their turns within this request."""
     for proposal in proposals:
         extend_time_limit(visit.request.scope, _EACH_MAX_S)
         await _take_turn(visit, progress, proposal)
-    return _finish(visit, progress)
 
 
 async def approve_next(visit: OperatorRequest, form: Mapping[str, str]) -> dict[str, Any]:

@@ -181,6 +181,7 @@ class WrappedServer:
             write_order=_write_order(file),
             has_session=any(tool.declaration.steps[0].tool for tool in current.values()),
             is_local=_is_local(file),
+            hides_home=all(system.hide_home for system in file.base.systems.values()),
             instructions=file.instructions,
             off=(*file.off, *(name for name, where in allowed.items() if not where)),
         )

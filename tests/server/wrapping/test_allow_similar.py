@@ -1,19 +1,25 @@
 """Approving a call and allowing similar ones in the console, and revoking that rule."""
 
-import asyncio
-import contextlib
 import re
 
 import pytest
 
-from server.app import open_installation
-from server.configuration.loader import load_config
-from server.console.app import console_app
-from server.transport.http_server import bind, serve
 from tests.server.console.visitor import text
 from tests.server.wrapping.profiled import FILES, write
 from tests.support.console.browsing import check_page
-from tests.support.wrapping.rules import DONE, TEXT, WAITS, add, choose, logged_in, rules, serving_like_up, sign, states
+from tests.support.wrapping.rules import (
+    DONE,
+    TEXT,
+    WAITS,
+    add,
+    choose,
+    console_with_passkey,
+    logged_in,
+    rules,
+    serving_like_up,
+    sign,
+    states,
+)
 from tests.support.wrapping.rules import upstream as upstream
 from tests.testbeds.tools_mcp import Upstream, tool
 
@@ -86,27 +92,6 @@ async def test_no_rule_approves_a_plan(desk, upstream, visitor):
         plan = await agent.settled(await agent.send("propose_plan", {"title": "Write twice", "calls": calls}))
         assert (plan["state"], upstream.received()) == (WAITS, [])
         assert "Allow similar" not in text(await visitor.get(f"/approvals/{plan['command_id']}"))
-
-
-@contextlib.asynccontextmanager
-async def console_with_passkey(desk, window):
-    with bind("127.0.0.1", 0) as listener:
-        port, stop = listener.getsockname()[1], asyncio.Event()
-        desk.rewrite(f"port = {load_config(desk.home).settings.console.port}\n", f"port = {port}\n")
-        async with open_installation(load_config(desk.home)) as at:
-            task = asyncio.create_task(serve(console_app(at), listener, stop))
-            try:
-                await window.open((await desk.asks("login")).document["url"])
-                await window.press("#enroll button")
-                await window.find(".told")
-                await window.press(".who button")  # a session from a login link signs with the key file
-                await window.press("#passkey-login button")
-                await window.find("[data-passkey]")
-                yield f"http://remit.localhost:{port}"
-            finally:
-                await window.open("about:blank")
-                stop.set()
-                await task
 
 
 @pytest.mark.services

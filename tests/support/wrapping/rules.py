@@ -1,5 +1,6 @@
 """Adds approval rules for wrapped tools, from the command line and from the console."""
 
+import asyncio
 import contextlib
 import re
 
@@ -12,6 +13,7 @@ from server.cli._run.renewal import TokenRenewal
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
 from server.console.app import console_app
+from server.transport.http_server import bind, serve
 from tests.server.console.visitor import Visitor
 from tests.support.overrides import last_values
 from tests.testbeds.tools_mcp import Upstream, tool
@@ -58,6 +60,27 @@ async def logged_in(desk):
         made = Visitor(console_app(at))
         await made.logs_in(key=operator_with_key(config, None))
         yield made
+
+
+@contextlib.asynccontextmanager
+async def console_with_passkey(desk, window):
+    with bind("127.0.0.1", 0) as listener:
+        port, stop = listener.getsockname()[1], asyncio.Event()
+        desk.rewrite(f"port = {load_config(desk.home).settings.console.port}\n", f"port = {port}\n")
+        async with open_installation(load_config(desk.home)) as at:
+            task = asyncio.create_task(serve(console_app(at), listener, stop))
+            try:
+                await window.open((await desk.asks("login")).document["url"])
+                await window.press("#enroll button")
+                await window.find(".told")
+                await window.press(".who button")  # a session from a login link signs with the key file
+                await window.press("#passkey-login button")
+                await window.find("[data-passkey]")
+                yield f"http://remit.localhost:{port}"
+            finally:
+                await window.open("about:blank")
+                stop.set()
+                await task
 
 
 async def choose(visitor, status, **fields):
