@@ -50,7 +50,7 @@ from server.agent_api._queries.read_arguments import normalize_read
 from server.agent_api._queries.reads import ReadService
 from server.agent_api._queries.site_queries import SiteQueries
 from server.agent_api._repeats.duplicates import as_duplicate
-from server.agent_api._repeats.recurring_calls import RecurringCalls
+from server.agent_api._repeats.recurring_calls import RecurringCalls, is_plan_that_runs_each_time
 from server.agent_api._repeats.repeated_calls import Duplicate, RepeatedCalls
 from server.agent_api._requests import PlanCall, ProposalCall, ToolRequest, UndoCall
 from server.agent_api._texts.server_instructions import instructions_left_out, joined_instructions
@@ -476,7 +476,10 @@ class GatewayTools:
         # Admission never returns another agent's command.
         status = await self._finalize_result(status, view, call, is_own=True)
         self._links.add(authorized.capability.claims.sub, status.console_url)
-        runs_each_time = self._recurring is not None and self._recurring.includes(view.intent)
+        runs_each_time = self._recurring is not None and (
+            self._recurring.includes(view.intent)
+            or is_plan_that_runs_each_time(self._recurring.catalog, authorized.proposal)
+        )
         if accepted.repeat_advice and runs_each_time and authorized.proposal.request is None:
             accepted = replace(accepted, repeat_advice="This result had not been delivered. Call again for a new one.")
         if not accepted.deduplicated:

@@ -24,6 +24,12 @@ from execution.store.connection import Connection
 from execution.store.writer import Store
 
 
+def is_plan_that_runs_each_time(catalog: Catalog, proposal: Proposal) -> bool:
+    """Whether each call of the plan would run again if it were sent again alone."""
+    intents = [catalog.intents[call.proposal.intent] for call in proposal.calls]
+    return bool(intents) and all(intent.runs_each_time for intent in intents)
+
+
 @dataclass(frozen=True, slots=True)
 class RecurringCalls:
     """Numbers the runs of such tools, and records which results were delivered."""

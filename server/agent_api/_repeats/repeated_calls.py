@@ -4,6 +4,8 @@ The call is a new proposal if the agent has had the first result and the object 
 first was withdrawn or has expired. It then becomes a repeat, as if it had named the earlier command in `repeat_of`. Its
 own retries find that repeat, which is unfinished or undelivered, and are duplicates. With a request ID, the object is
 never read: a request that has run stays done.
+
+A plan whose calls all run each time is a repeat too, once it has succeeded and the agent has had its result.
 """
 
 from __future__ import annotations
@@ -14,16 +16,19 @@ from functools import partial
 
 from execution.admission._expired import expired_to_repeat, is_unrunnable_plan
 from execution.admission._repeats import EarlierCommand, EarlierWrite, earlier_command, newest_with_key
+from execution.catalog import Catalog
 from execution.core._calls.objects import is_title_hash
 from execution.core._calls.refusals import needs_new_read
 from execution.core.command import Command
 from execution.core.identity import fingerprint
 from execution.proposal import GroupCall, Proposal, Proposer
 from execution.store._batches.jobs import PrefetchingWork
+from execution.store._commands import deliveries
 from execution.store._reads.new_reads import has_read_again
 from execution.store.connection import Connection
 from server.agent_api._queries.reads import ReadService
 from server.agent_api._queries.write_checks import read_writes
+from server.agent_api._repeats.recurring_calls import is_plan_that_runs_each_time
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -78,7 +83,9 @@ class RepeatedCalls:
             return proposal, newest, None
         if expired_id := expired_to_repeat(conn, newest, proposal.repeat_of, catalog.intents):
             proposal = replace(proposal, repeat_of=expired_id)
-        elif proposal.repeat_of is None and _follows_new_read(conn, newest, proposal):
+        elif proposal.repeat_of is None and (
+            _follows_new_read(conn, newest, proposal) or _is_next_run_of_plan(conn, catalog, newest, proposal)
+        ):
             proposal = replace(proposal, repeat_of=newest.command_id)
         is_built_in = not proposal.calls and catalog.intents[proposal.intent].tool is None
         if is_built_in or proposal.repeat_of is not None:
@@ -144,6 +151,12 @@ class RepeatedCalls:
             if shown[each.command_id] is None and (each.is_undone or each.is_overwritten):
                 shown[each.command_id] = False
         return shown
+
+
+def _is_next_run_of_plan(conn: Connection, catalog: Catalog, newest: Command, proposal: Proposal) -> bool:
+    if proposal.request is not None or newest.ending != "completed":
+        return False
+    return is_plan_that_runs_each_time(catalog, proposal) and deliveries.is_delivered(conn, newest.command_id)
 
 
 def _follows_new_read(conn: Connection, newest: Command, proposal: Proposal) -> bool:
