@@ -412,6 +412,7 @@ class GroupView:
 
     paused_at: in a status, the call or undo that it is waiting for.
     left: for an undo that has not started, the titles of the original plan's calls that stay as they are.
+    is_under_rules: no person has signed it. Rules approve its calls one by one, and none is rolled back.
     """
 
     title: str
@@ -420,6 +421,7 @@ class GroupView:
     complete: bool
     paused_at: str | None = None
     left: tuple[str, ...] = ()
+    is_under_rules: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -317,8 +317,13 @@ def _lapse_reason(conn: Connection, evidence: _Evidence, now_ms: int) -> str | N
     group = evidence.group
     if group.root.ending is not None or group.root.is_terminal:
         return _STOPPED
+    return _start_lapse_reason(conn, group, evidence.approval.approval_id, now_ms)
+
+
+def _start_lapse_reason(conn: Connection, group: SagaState, approval_id: str, now_ms: int) -> str | None:
+    """Return why the approval that started the group is no longer in force."""
     approval = group.approval_pending_or_given()
-    if approval is None or approval.approval_id != evidence.approval.approval_id or is_withdrawn(conn, approval):
+    if approval is None or approval.approval_id != approval_id or is_withdrawn(conn, approval):
         return "the plan's approval was withdrawn"
     return "the plan's approval has expired" if approval.expires_at_ms <= expiry_clock_ms(conn, now_ms) else None
 

@@ -21,6 +21,7 @@ from execution.admission._groups import StoredCall, argument_pointer, as_own_run
 from execution.admission._insertion import locks_to_admit
 from execution.admission._undo import undo_proposer
 from execution.catalog import Catalog
+from execution.core._agent_withdrawal import outlives_withdrawal
 from execution.core._calls.attachments import SALT, AttachmentKind, document_digest
 from execution.core._calls.order import CHANGED_BY
 from execution.core._calls.preview_limit import TOO_LARGE
@@ -205,6 +206,9 @@ async def _start(drive: LeasedSaga, gate_id: str) -> Next:
     """Verify the approval and compare the previews with the present, before the first call."""
     approval, env = drive.saga.approval_pending_or_given(), drive.env
     assert approval is not None, "the gate runs only with an approval"
+    progress = Progress(approval_id=approval.approval_id, signatures=approval.given)
+    if progress.is_under_rules:  # this start grants nothing, so there is nothing to verify
+        return await _make_move(drive, progress)
     why = approval_problem(approval, drive.saga, env.approvers)
     if why is None and await lacks_second_approver(drive, approval):
         why = "too_few"
@@ -223,7 +227,7 @@ async def _start(drive: LeasedSaga, gate_id: str) -> Next:
             return await drive.commit(lambda draft: void_approvals(draft, CHANGED_BY + own.command_id))
     if change is not None:
         return await _record_failed_preview(drive, gate_id, change)
-    return await _make_move(drive, Progress(approval_id=approval.approval_id, signatures=approval.given))
+    return await _make_move(drive, progress)
 
 
 async def _make_move(drive: LeasedSaga, progress: Progress) -> Next:
@@ -241,10 +245,16 @@ async def _make_move(drive: LeasedSaga, progress: Progress) -> Next:
             return await drive.commit(partial(_wait_or_give_up, progress, holdup))
     match move:
         case AdmitCall(position=position) | AdmitUndo(position=position):
-            link = GroupLink(group_id=saga.root.command_id, position=position, rollback=isinstance(move, AdmitUndo))
+            link = GroupLink(
+                group_id=saga.root.command_id,
+                position=position,
+                rollback=isinstance(move, AdmitUndo),
+                is_under_rules=progress.is_under_rules,
+            )
             return await _admit(drive, now, link)
         case StopCall():
-            await _cancel_call(drive, current)
+            if current is not None and not outlives_withdrawal(saga.root, current):
+                await _cancel_call(drive, current)
             return await drive.commit(partial(_pause, _poll_s(drive, current)))
         case Pause():
             if current is not None and Blocker.HELD in current.root.blocked_by:  # `remit resume` wakes only the group
@@ -310,6 +320,8 @@ def _state_of(saga: SagaState, now: _Situation) -> GroupState:
     reversibility = tuple(Reversibility(step["undo"]) for step in now.signed["steps"])
     if goes_past_refusals(now.signed["steps"]):  # what it has put back stays back
         reversibility = (Reversibility.FINAL,) * len(reversibility)
+    if progress.is_under_rules:  # otherwise an agent could get an undo without a person, by making its plan fail
+        reversibility = (Reversibility.FINAL,) * len(reversibility)
     is_plan_split = any(each is Outcome.DONE for position, each in enumerate(calls, start=1) if position in staying)
     is_stopped = saga.root.ending is not None or is_plan_split
     return GroupState(
@@ -362,9 +374,9 @@ def _poll_s(drive: LeasedSaga, current: SagaState | None) -> float:
     return min(max(settings.lock_poll_s, age_s / 2), settings.held_poll_s)
 
 
-async def _cancel_call(drive: LeasedSaga, call: SagaState | None) -> None:
+async def _cancel_call(drive: LeasedSaga, call: SagaState) -> None:
     """If this fails, the call's fence still refuses it, and the next poll tries again."""
-    if call is None or call.root.phase is not Phase.PRE_PIVOT or call.root.ending is not None or call.root.is_terminal:
+    if call.root.phase is not Phase.PRE_PIVOT or call.root.ending is not None or call.root.is_terminal:
         return
     root, draft = call.root, UnitOfWork(call, actor=drive.env.owner, now_ms=drive.env.clock.now_ms())
     draft.note(root.command_id, FactType.CANCEL_REQUESTED, {"code": "cancelled", "by": "plan"})

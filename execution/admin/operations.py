@@ -20,7 +20,7 @@ from execution.core._calls.batches import is_amid_batches, runs_in_batches
 from execution.core._decisions.apply import is_aborting, void_approvals, withdraw_approval
 from execution.core._decisions.schedules import request_deadline_ms
 from execution.core._decisions.stale_approvals import OUTDATED, WAIVED, is_untouched
-from execution.core._plans.groups import link_of
+from execution.core._plans.groups import is_group, is_under_rules, link_of
 from execution.core._reviews.verdicts import assignment_refusal, ruling_refusal
 from execution.core._stop_here import HOLDS_STEPS, KEEP_DONE, STOPPING, can_stop_here, has_steps_to_stop, is_stopping
 from execution.core.command import Approval, DueSaga, Review, SagaState
@@ -88,7 +88,8 @@ class RevocationResult:
 
     `fresh`: it was not already in force. `stopped`: sagas that roll back. `past_pivot`: sagas that finish only the
     steps that need no new authorization. `held`: sagas paused until the revocation is lifted. `halfway`: those of
-    `stopped` that run in batches, and keep the batches that they have made.
+    `stopped` that run in batches, and keep the batches that they have made. `under_rules`: those of `stopped`
+    that are plans without a signature, and keep their finished calls.
     """
 
     fresh: bool
@@ -96,6 +97,7 @@ class RevocationResult:
     past_pivot: tuple[str, ...] = ()
     held: tuple[str, ...] = ()
     halfway: tuple[str, ...] = ()
+    under_rules: tuple[str, ...] = ()
 
 
 Change = Callable[[SagaState, UnitOfWork], None]
@@ -417,7 +419,14 @@ class Operations:
         other_roots = [saga.root for saga in sagas if saga.root.command_id not in halfway]
         rolling_back = tuple(root.command_id for root in other_roots if root.ending is not None)
         past_pivot = tuple(root.command_id for root in other_roots if root.phase is Phase.POST_PIVOT)
-        return RevocationResult(fresh=is_new, stopped=rolling_back + halfway, halfway=halfway, past_pivot=past_pivot)
+        under_rules = tuple(saga.root.command_id for saga in sagas if is_group(saga.root) and is_under_rules(saga))
+        return RevocationResult(
+            fresh=is_new,
+            stopped=rolling_back + halfway,
+            halfway=halfway,
+            past_pivot=past_pivot,
+            under_rules=tuple(root_id for root_id in under_rules if root_id in rolling_back),
+        )
 
     async def request_ruling(
         self, review_id: str, *, verdict: Verdict, operator: str, reason: str, at_ms: int, signature: str

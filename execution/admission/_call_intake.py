@@ -96,6 +96,8 @@ class CallIntake:
             intent.admit(conn, proposer.tenant, incoming.plan.params)
         superseded = superseded_commands(history, intent, proposal.version, self._catalog)
         check_approved_schedules(conn, incoming, superseded)
+        if incoming.link is not None and incoming.link.is_under_rules:
+            incoming = _requests.with_commands_outside_plan(conn, incoming, incoming.link.group_id)
         decision = authority.find_decision(conn, proposer.decision_id)
         insert_command(conn, replace(incoming, superseded=superseded, decision=decision), self._clock, self._ids)
 

@@ -135,13 +135,13 @@ def retried_command(conn: Connection, proposal: Proposal, proposer: Proposer) ->
 def with_related_commands(conn: Connection, incoming: PlannedProposal) -> PlannedProposal:
     """Add what the approver of a new command must be told about. Raises IntakeRefused."""
     proposal = incoming.proposal
+    other = _other_request(conn, incoming)
+    incoming = replace(incoming, same_values_as=other.command_id if other else None)
     if proposal.request is None:
-        return replace(incoming, same_values_as=_respelled_request(conn, incoming))
-    other = other_with_same_values(conn, proposal, incoming.proposer, incoming.plan.normal_key)
-    if other is not None and not incoming.intent.is_harmless:
+        return incoming
+    if other is not None:
         for each in incoming.calls or (incoming,):
             check_may_repeat(each.proposer, other)
-        incoming = replace(incoming, same_values_as=other.command_id)
     row = newest_of_request(conn, proposal, incoming.proposer)
     known = registry.find(conn, row.root_id) if row else None
     corrects = known.command_id if known is not None and _is_corrected_by(conn, known, proposal) else None
@@ -153,6 +153,26 @@ def with_related_commands(conn: Connection, incoming: PlannedProposal) -> Planne
         same_request=_commands_to_name(conn, [root for root in earlier if root.command_id != corrects]),
         follows=_followed_command(conn, earlier, incoming),
     )
+
+
+def with_commands_outside_plan(conn: Connection, call: PlannedProposal, plan_id: str) -> PlannedProposal:
+    """Relate a plan's call to other commands as if it were proposed alone, because rules depend on that."""
+    other = _other_request(conn, call)
+    outside = []
+    for root in _commands_of_request(conn, call.proposal, call.proposer):
+        link = link_of(root)
+        if plan_id != (link.group_id if link else root.command_id):
+            outside.append(root)
+    follows = _followed_command(conn, outside, call)
+    return replace(call, same_values_as=other.command_id if other else None, follows=follows)
+
+
+def _other_request(conn: Connection, incoming: PlannedProposal) -> Command | None:
+    """Return the command of another request whose values the proposal has."""
+    if incoming.proposal.request is None:
+        return _respelled_request(conn, incoming)
+    other = other_with_same_values(conn, incoming.proposal, incoming.proposer, incoming.plan.normal_key)
+    return None if incoming.intent.is_harmless else other
 
 
 def other_with_same_values(
@@ -173,13 +193,13 @@ def other_with_same_values(
     return _first_with_effect(conn, others) if others else None
 
 
-def _respelled_request(conn: Connection, incoming: PlannedProposal) -> str | None:
+def _respelled_request(conn: Connection, incoming: PlannedProposal) -> Command | None:
     """For a call without an ID, find a command with one that it would duplicate if it were spelled alike."""
     if not incoming.plan.normal_key or incoming.proposal.repeat_of is not None:
         return None
     for root in normal_forms.commands_with_key(conn, incoming.proposer.tenant, incoming.plan.normal_key):
         if requests.row_of_command(conn, root.command_id) is not None and may_have_effect(conn, root):
-            return root.command_id
+            return root
     return None
 
 

@@ -146,7 +146,7 @@ def _root_command(incoming: PlannedProposal, key: BusinessKey, policy: str, now:
     if plan.objects:
         params[OBJECTS] = list(plan.objects)
     if incoming.link is not None:
-        params[LINK] = asdict(incoming.link)
+        params[LINK] = incoming.link.stored()
     if incoming.step_link is not None:
         params[STEP_LINK] = asdict(incoming.step_link)
     return Command(

@@ -7,7 +7,7 @@ from typing import Final
 
 from _remit.error_codes import ErrorCode
 from execution.core._calls.batches import runs_in_batches
-from execution.core._plans.groups import is_group, link_of, may_have_lost_calls, progress_of
+from execution.core._plans.groups import is_call_under_rules, is_group, link_of, may_have_lost_calls, progress_of
 from execution.core._principals import PERSON
 from execution.core.command import Command, SagaState
 from execution.core.states import ApprovalState, AttemptSettlement, Phase
@@ -44,6 +44,14 @@ def withdrawal_obstacle(saga: SagaState, agent: str) -> str | None:
     if has_begun(saga):
         return "It has been sent, so it is too late to withdraw it. Wait for its result."
     return None
+
+
+def outlives_withdrawal(plan: Command, call: SagaState) -> bool:
+    """Whether a call under rules goes on although the agent has stopped its plan.
+
+    Alone, it could not be withdrawn once it has begun, and stopping it would undo its steps without a person.
+    """
+    return is_withdrawn_by_agent(plan) and is_call_under_rules(call.root) and has_begun(call)
 
 
 def was_approved(saga: SagaState) -> bool:

@@ -4,6 +4,8 @@ from typing import Final
 
 PERSON: Final = "operator:"
 """Prefix of an operator's name, as in `operator:ann`."""
+RULE: Final = "rule:"
+"""Precedes the name of an approval rule where it stands in for a person."""
 
 
 def person_in_name(agent: str) -> str:

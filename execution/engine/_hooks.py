@@ -56,6 +56,9 @@ class Composite(Protocol):
     async def run_gate(self, leased: LeasedSaga, gate_id: str, /) -> Next:
         """Run one of its gates."""
 
+    async def request_approval(self, leased: LeasedSaga, request: Approval, record: RecordRequest, /) -> Next:
+        """Let it start if rules cover its commands. Otherwise ask a person."""
+
     async def preview_again(self, leased: LeasedSaga, step_id: str, /) -> Next | None:
         """Replace its outdated preview. Return None if the approval can be requested now."""
 

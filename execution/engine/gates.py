@@ -260,8 +260,10 @@ async def _create_approval_request(leased: LeasedSaga, command_id: str) -> Next:
     if source is not None:
         decided = await source.approve(leased, request, _record_request)
         return await retry_approval_request(leased, command_id, decided) if isinstance(decided, CannotTell) else decided
+    if is_group(leased.saga.root) and not two_approvers_reason:
+        return await leased.env.hooks.composite.request_approval(leased, request, _record_request)
     may_have_rule = (gate.covers and not is_step_run(leased.saga.root)) or saves_draft(leased.saga.root)
-    if may_have_rule and not is_group(leased.saga.root) and not two_approvers_reason:
+    if may_have_rule and not two_approvers_reason:
         return await request_approval(leased, request, _record_request)
     return await ask_person(leased, request, _record_request)
 

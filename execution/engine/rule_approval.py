@@ -12,15 +12,18 @@ written and rolls it back on failure. On PostgreSQL, where transactions overlap,
 
 A command's first approval is its reservation in the rule's budget. If other commands outdate its preview, the same rule
 may approve the recomputed one under that reservation (`_own_changes`).
+
+A call of a plan that no person has signed is approved and verified like a single call, by a rule that covers plans.
+`foresee_rule` asks the same questions about a call that is no command yet.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import cache, partial
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from capabilities.details import RULE_OR_HUMAN, SHORT_RULE_OR_HUMAN
 from capabilities.issuer import RiskClass
@@ -33,17 +36,28 @@ from execution.core._calls.requests import CORRECTS, FOLLOWS, NORMAL_KEYS, SAME_
 from execution.core._calls.tools import has_tool_error, required_token_action
 from execution.core._calls.undo import undoes
 from execution.core._person import person_of
-from execution.core._plans.groups import Outcome, is_group, link_of, outcome_of
+from execution.core._plans.groups import Outcome, is_call_under_rules, is_group, link_of, outcome_of
 from execution.core.command import Approval, Command, SagaState, parse_params
+from execution.core.definition import SagaDefinition
 from execution.core.events import FactType, canonical
 from execution.core.next_action import Next
 from execution.core.states import ApprovalState, Blocker, CommandKind, State
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine._proposed_state import ask_person
-from execution.engine.leased_saga import Guard, LeasedSaga
+from execution.engine.leased_saga import Guard, LeasedSaga, WorkerContext
 from execution.policy._draft_rules import rule_subject, saves_draft
 from execution.policy._resends import is_harmless_resend
-from execution.policy.approval_rules import ADD, REASONS, REVOKE, RULE_AMOUNT, ApprovalRule, RuleState, parse_rules
+from execution.policy.approval_rules import (
+    ADD,
+    NOT_FOR_PLANS,
+    REASONS,
+    REVOKE,
+    RULE_AMOUNT,
+    ApprovalRule,
+    RuleState,
+    RuleUsage,
+    parse_rules,
+)
 from execution.policy.approvers import (
     RULE_PREFIX,
     Approvers,
@@ -73,8 +87,70 @@ _NOT_RECOMPUTED: Final = (
     "Another command has changed the same values since the first preview. "
     "A rule approves again only its own updates that build on those values, such as `credit = credit + 5`."
 )
+_NO_BUDGET: Final = "too little of its budget is left"
 Record = Callable[[UnitOfWork, Approval], None]
 """Adds an approval request to a unit of work."""
+
+
+class _Call(Protocol):
+    """A command that a worker has leased, or one that is foreseen."""
+
+    @property
+    def env(self) -> WorkerContext: ...
+
+    @property
+    def saga(self) -> SagaState: ...
+
+    @property
+    def definition(self) -> SagaDefinition[Any]: ...
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ForeseenCall:
+    """The command that a plan's call would be now. It has no grant in the journal, so it carries the `details`."""
+
+    env: WorkerContext
+    saga: SagaState
+    definition: SagaDefinition[Any]
+    details: str
+
+
+def foresee_rule(
+    call: ForeseenCall, request: Approval, approvers: Approvers, usage: dict[str, RuleUsage], conn: Connection
+) -> ApprovalRule | list[str]:
+    """Return the rule that `request_approval` would choose, or why there is none. Nothing is reserved.
+
+    `usage` has each rule's usage with the calls foreseen so far, and this call is added to it.
+    """
+    now_ms = call.env.clock.now_ms()
+    rules, reasons = _matching_rules(call, request, approvers, lambda: now_ms, conn)
+    for rule in rules:
+        used = usage.get(rule.act.act_id) or rule._usage_from_totals(conn, now_ms)[0]
+        amount = rule.amount_of(full_subject(call.saga, request) or {})
+        used = replace(used, count=used.count + 1, amount=used.amount + amount)
+        if rule.allows(used):
+            usage[rule.act.act_id] = used
+            return rule
+        reasons = [_decline_message(rule, _NO_BUDGET), *reasons]
+    return reasons
+
+
+def why_plan_cannot_start(conn: Connection, plan: SagaState) -> str | None:
+    """Return a reason if the history of the plan itself rules out a start under rules, whatever its calls."""
+    return (
+        _history_needs_person(conn, plan)
+        or _continuation_needs_person(plan.root)
+        or _correction_needs_person(conn, plan.root)
+    )
+
+
+def is_next_run(call: _Call) -> bool:
+    """Whether it is a plan's call of a tool that runs each time. Alone it would have a new key, and be no repeat."""
+    return is_call_under_rules(call.saga.root) and call.env.catalog.intents[call.definition.intent].runs_each_time
+
+
+def _is_no_repeat(call: _Call, conn: Connection) -> bool:
+    return is_next_run(call) or is_harmless_resend(conn, call.saga)
 
 
 async def request_approval(drive: LeasedSaga, request: Approval, record: Record) -> Next:
@@ -126,7 +202,7 @@ def _request_with_rule_amount(leased: LeasedSaga, rule: ApprovalRule, request: A
 
 
 def _rule_mismatch(
-    rule: ApprovalRule, leased: LeasedSaga, request: Approval, approvers: Approvers, *, is_resend: bool = False
+    rule: ApprovalRule, leased: _Call, request: Approval, approvers: Approvers, *, is_resend: bool = False
 ) -> str | None:
     """Return why the rule's terms do not cover the request, or None if they do."""
     saga = leased.saga
@@ -185,7 +261,7 @@ def _expected_queries(leased: LeasedSaga, began_ms: Callable[[], int], conn: Con
 
 
 def _matching_rules(
-    leased: LeasedSaga, request: Approval, approvers: Approvers, began_ms: Callable[[], int], conn: Connection
+    leased: _Call, request: Approval, approvers: Approvers, began_ms: Callable[[], int], conn: Connection
 ) -> tuple[list[ApprovalRule], list[str]]:
     """Return the matching rules, oldest first, and why the others do not apply."""
     if is_beyond_rules(leased.saga.root):
@@ -206,7 +282,7 @@ def _matching_rules(
         or _risk_needs_person(leased, request)
         or _history_needs_person(conn, leased.saga)
         or _order_needs_person(conn, leased)
-        or _retry_needs_person(conn, leased.saga.root, began_ms())
+        or _retry_needs_person(conn, leased.saga.root, began_ms(), is_next_run(leased))
         or _other_object_needs_person(conn, leased.saga, request)
         or _continuation_needs_person(leased.saga.root)
         or _correction_needs_person(conn, leased.saga.root)
@@ -217,10 +293,11 @@ def _matching_rules(
 
     matching: list[ApprovalRule] = []
     reasons: list[str] = []
-    is_resend = is_harmless_resend(conn, leased.saga)
+    is_resend = _is_no_repeat(leased, conn)
     for rule in active:
         mismatch = _rule_mismatch(rule, leased, request, approvers, is_resend=is_resend)
-        mismatch = mismatch or _token_mismatch(leased, details, rule)
+        if mismatch in (None, NOT_FOR_PLANS):
+            mismatch = _token_mismatch(leased, details, rule) or mismatch
         if mismatch is None:
             matching.append(rule)
         else:
@@ -228,9 +305,7 @@ def _matching_rules(
     return matching, reasons
 
 
-def _explain_no_active_rule(
-    leased: LeasedSaga, details: str, states: list[tuple[ApprovalRule, RuleState]]
-) -> list[str]:
+def _explain_no_active_rule(leased: _Call, details: str, states: list[tuple[ApprovalRule, RuleState]]) -> list[str]:
     """Say why no rule is in force, but only if the token was issued for use with rules."""
     if rule_permission(details, leased.definition.intent) != RULE_OR_HUMAN:
         return []
@@ -241,8 +316,9 @@ def _explain_no_active_rule(
 
 
 def is_beyond_rules(root: Command) -> bool:
-    """Whether the command is of a kind that only a person approves: a plan, a call of a plan, or an undo."""
-    return is_group(root) or link_of(root) is not None or undoes(root) is not None
+    """Whether the command is of a kind that no rule approves: a plan itself, a call of a signed plan, or an undo."""
+    is_of_signed_plan = link_of(root) is not None and not is_call_under_rules(root)
+    return is_group(root) or is_of_signed_plan or undoes(root) is not None
 
 
 def _rules_covering(conn: Connection, intent: str) -> list[ApprovalRule]:
@@ -254,7 +330,7 @@ def _rules_covering(conn: Connection, intent: str) -> list[ApprovalRule]:
     return sorted(covering, key=lambda rule: -rule.act.at_ms)
 
 
-def _rule_state(conn: Connection, leased: LeasedSaga, rule: ApprovalRule, approvers: Approvers) -> RuleState:
+def _rule_state(conn: Connection, leased: _Call, rule: ApprovalRule, approvers: Approvers) -> RuleState:
     state = rule.state(conn, leased.env.clock.now_ms())
     # Anyone who can write to the database can insert a rule, so it counts only with a current approver's signature.
     if state is RuleState.ACTIVE and not rule.is_signed(approvers, leased.env.installation):
@@ -266,8 +342,12 @@ def _decline_message(rule: ApprovalRule, reason: str) -> str:
     return f'Rule "{rule.terms.name}" does not apply: {reason}.'
 
 
-def _granted_details_and_risk(conn: Connection, leased: LeasedSaga) -> tuple[str, str | None]:
-    return authority.details_and_risk(conn, leased.saga.root.command_id, leased.saga.root.decision_id)
+def _granted_details_and_risk(conn: Connection, leased: _Call) -> tuple[str, str | None]:
+    root = leased.saga.root
+    if isinstance(leased, ForeseenCall):
+        decision = authority.find_decision(conn, root.decision_id)
+        return leased.details, decision.risk_class if decision else None
+    return authority.details_and_risk(conn, root.command_id, root.decision_id)
 
 
 def rule_permission(details: str, intent: str) -> str | None:
@@ -282,13 +362,13 @@ def rule_permission(details: str, intent: str) -> str | None:
     return None
 
 
-def _how_to_allow_rules(leased: LeasedSaga) -> str:
+def _how_to_allow_rules(leased: _Call) -> str:
     if person_of(leased.saga.root):
         return "`remit people rules all`, or --allow-rules for a token that an administrator issues"
     return "--allow-rules"
 
 
-def _token_mismatch(leased: LeasedSaga, details: str, rule: ApprovalRule) -> str | None:
+def _token_mismatch(leased: _Call, details: str, rule: ApprovalRule) -> str | None:
     """Return why a token that allows some rules does not allow this one, or None."""
     if rule_permission(details, leased.definition.intent) == RULE_OR_HUMAN:
         return None
@@ -298,10 +378,10 @@ def _token_mismatch(leased: LeasedSaga, details: str, rule: ApprovalRule) -> str
     return f"the token allows only rules that name the agent and last at most an hour ({advice})"
 
 
-def _reason_to_need_person(leased: LeasedSaga, details: str, risk: str | None) -> str | None:
+def _reason_to_need_person(leased: _Call, details: str, risk: str | None) -> str | None:
     """Return why no rule may approve this command, whatever its terms."""
     if is_beyond_rules(leased.saga.root):
-        return "Approval rules do not apply to plans and undos."
+        return "Approval rules do not apply to signed plans and undos."
     configured_risk = leased.env.catalog.risk_minimum(leased.saga.root).risk
     if RiskClass.HIGH in (configured_risk, risk):
         return "Approval rules do not apply to high-risk commands."
@@ -312,7 +392,7 @@ def _reason_to_need_person(leased: LeasedSaga, details: str, risk: str | None) -
     return None
 
 
-def _risk_needs_person(leased: LeasedSaga, request: Approval) -> str | None:
+def _risk_needs_person(leased: _Call, request: Approval) -> str | None:
     """Return a reason if the call has a risk that the rule's signer cannot have seen."""
     saga = leased.saga
     undeclared = undeclared_arguments(saga, leased.env.catalog)
@@ -320,7 +400,7 @@ def _risk_needs_person(leased: LeasedSaga, request: Approval) -> str | None:
     return f"Approval rules do not apply, because {reason}." if reason else None
 
 
-def _order_needs_person(conn: Connection, leased: LeasedSaga) -> str | None:
+def _order_needs_person(conn: Connection, leased: _Call) -> str | None:
     """Return a reason if a later call ran while this one's check was failing, because this one could overwrite it."""
     saga = leased.saga
     had_failed_check = any(row.kind is CommandKind.GATE and row.last_attempt_at_ms for row in saga.members)
@@ -351,7 +431,7 @@ def _history_needs_person(conn: Connection, saga: SagaState) -> str | None:
     return None
 
 
-def _retry_needs_person(conn: Connection, root: Command, now_ms: int) -> str | None:
+def _retry_needs_person(conn: Connection, root: Command, now_ms: int, is_new_run: bool = False) -> str | None:
     """Return a reason if the call may repeat one that was rejected or may have taken effect.
 
     Without a business key, a reworded retry is a new command. Only a person can recognize it.
@@ -364,7 +444,7 @@ def _retry_needs_person(conn: Connection, root: Command, now_ms: int) -> str | N
         return "Approval rules do not apply while an earlier call of this tool has an unknown outcome."
     if tool_calls.was_last_rejected(conn, root, since_ms=now_ms - REJECTION_MS):
         return "Approval rules do not apply after a rejection, until a person approves a call of this tool."
-    if root.repeat_of is not None and has_tool_error(registry.load_saga(conn, root.repeat_of)):
+    if root.repeat_of is not None and not is_new_run and has_tool_error(registry.load_saga(conn, root.repeat_of)):
         return "Approval rules do not repeat a call that returned an error, because it may have had an effect."
     return None
 
@@ -493,7 +573,7 @@ def _lapse_reason(conn: Connection, rule: ApprovalRule, now_ms: int) -> str | No
     if inactive_reason:
         return inactive_reason
     if not rule.is_within_budget(conn, now_ms):
-        return "too little of its budget is left"
+        return _NO_BUDGET
     return None
 
 
@@ -520,7 +600,7 @@ async def verify_rule_approval(drive: LeasedSaga) -> tuple[str | None, Guard | N
             continue
         is_resend = False
         if drive.saga.root.repeat_of is not None and not rule.terms.repeats:
-            is_resend = await env.store.read_for_fence(partial(is_harmless_resend, saga=drive.saga))
+            is_resend = await env.store.read_for_fence(partial(_is_no_repeat, drive))
         if _rule_mismatch(rule, drive, approval, env.approvers, is_resend=is_resend) is None:
             return approval.approval_id, partial(_recheck_rule_before_sending, drive, rule, approval)
     return None, None

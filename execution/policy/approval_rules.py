@@ -18,6 +18,7 @@ from typing import Any, Final
 
 from execution.core._calls.call_risks import why_no_rule_approves
 from execution.core._calls.requests import SAME_VALUES_AS
+from execution.core._plans.groups import link_of
 from execution.core.command import SagaState
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE
@@ -41,6 +42,7 @@ FACTS: Final = "facts."
 """`facts.CHECK.KEY` names a value in a check's result. Any other field is a dotted path into the arguments."""
 SHORT_RULE_S: Final = 3_600
 """The longest life of a rule that a token with `short_rule_or_human` accepts."""
+NOT_FOR_PLANS: Final = "it does not cover plans (--plans)"
 _OPTIONAL_TERMS: Final = (
     "sums",
     "repeats",
@@ -254,6 +256,9 @@ class ApprovalRule:
             return f"{terms.amount} is not a positive decimal number"
         if terms.each is not None and amount > Decimal(terms.each):
             return f"{terms.amount} is above its limit per command"
+        # This comes last, so that it is the reason only where nothing else is missing.
+        if link_of(root) is not None and not terms.plans:
+            return NOT_FOR_PLANS
         return None
 
     def amount_of(self, subject: Mapping[str, Any]) -> Decimal:

@@ -24,6 +24,7 @@ from capabilities.issuer import RiskClass
 from capabilities.keys import APPROVAL_DOMAIN
 from execution.core._decisions.apply import gate_of, step_of
 from execution.core._decisions.run_later import run_time_problem
+from execution.core._principals import RULE
 from execution.core._run_time import split_run_time
 from execution.core.command import Approval, ApproverSignature, Command, SagaState, parse_params, plan_hash
 from execution.core.definition import ApprovalGate, SagaDefinition
@@ -74,7 +75,7 @@ _APPROVAL_EVENTS: Final = (
     FactType.APPROVAL_VOIDED,
     FactType.REJECTED,
 )
-RULE_PREFIX: Final = "rule:"
+RULE_PREFIX: Final = RULE
 TOO_FEW: Final = "too_few"
 """Reason code: more approvers are required."""
 
@@ -107,11 +108,11 @@ def approvers_so_far(approval: Approval) -> tuple[str, ...]:
 
 
 def rule_name(approval: Approval) -> str | None:
-    """Return the name of the rule that gave this approval, if one did."""
+    """Return the name of the rule that gave this approval, if one did. A plan can start under several."""
     decided_by = approval.decided_by or ""
     if not decided_by.startswith(RULE_PREFIX):
         return None
-    return decided_by.removeprefix(RULE_PREFIX)
+    return ", ".join(name.removeprefix(RULE_PREFIX) for name in decided_by.split())
 
 
 def describe_awaited_approvers(saga: SagaState) -> str:

@@ -33,6 +33,8 @@ def draft_terms(at: Installation, intent_name: str, places: Sequence[str], limit
     if any(limits.get(name) for name in ("where", "under", "preview", "amount")):
         fix = "Limit it with --count, --per, --for, --agent and --place."
         raise CommandFailed(ErrorCode.USAGE, "A rule for drafts cannot test arguments or facts.", fix, ExitCode.USAGE)
+    if limits.get("plans"):
+        raise CommandFailed(ErrorCode.USAGE, "A rule for drafts cannot cover plans.", "Remove --plans.", ExitCode.USAGE)
     if not at.config.settings.site:
         raise CommandFailed(
             ErrorCode.USAGE,

@@ -16,7 +16,7 @@ from server.agent_api._wrapped import PROPOSES, WrappedProposeTool, WrappedQuery
 from server.agent_api.offers import QUERY, ProposeTool, ToolText
 
 _PLAN: Final = (
-    "For 2+ writes: one approval, run in order, undone on failure if possible. A call has a "
+    "For 2+ writes: one approval, run in order, undone on failure unless rules approved. A call has a "
     "propose_* tool and its inner `arguments`. `use` copies from an earlier call's result (from 1) by JSON pointer."
 )
 _UNDO: Final = "Undo or withdraw a command or plan. Prefer this to writing old values back."

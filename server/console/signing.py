@@ -28,6 +28,7 @@ from execution.policy import signed_acts
 from execution.policy._emergency import emergency_signature
 from execution.store._commands.acts import OperatorAct
 from execution.text._phrases import OffPage, Quotation, join_phrases, parts_of
+from execution.views._plans.under_rules import KEEPS_FINISHED_CALLS, keeps_finished_calls
 from execution.views._stops.cancellation import describe_cancellation
 from execution.views._stops.change_requests import NO_REASON
 from execution.views._stops.stopped import describe_stop
@@ -217,10 +218,15 @@ def _is_stop(act: OperatorAct) -> bool:
 
 
 async def _stop_wording(visit: OperatorRequest, act: OperatorAct) -> ActionWording | None:
-    """Describe a cancellation that keeps what is done by the steps that it leaves."""
-    if not _is_stop(act):
+    """Describe a cancellation or rejection that keeps what is done."""
+    if act.verb not in (OperatorVerb.CANCEL, OperatorVerb.REJECT):
         return None
-    return ActionWording(does="Stop here", means=describe_stop(await saga_of(visit.at, act.subject)))
+    saga = await saga_of(visit.at, act.subject)
+    if _is_stop(act):
+        return ActionWording(does="Stop here", means=describe_stop(saga))
+    if keeps_finished_calls(saga):
+        return replace(_action_wording(act), means=KEEPS_FINISHED_CALLS)
+    return None
 
 
 async def _ruling_wording(visit: OperatorRequest, act: OperatorAct) -> ActionWording | None:

@@ -1,4 +1,4 @@
-"""Lists an agent's work in a period as jobs: a command by itself, or all calls of a plan."""
+"""Lists an agent's work in a period as jobs: a command by itself, or all calls of a signed plan."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def jobs_in(conn: Connection, tenant: str, selection: Selection) -> Iterator[Job
         link = link_of(saga.root)
         if (link and link.group_id in seen_plans) or not _stands(conn, saga):
             continue
-        if link is None:
+        if link is None or link.is_under_rules:
             write = AgentWrite(command_id=command_id, job_id=command_id, written_at_ms=written_at_ms)
             job = Job(saga.root, {write: saga}, written_at_ms)
         else:

@@ -3,6 +3,9 @@
 A group is a command with three gates and no steps, so it sends nothing. Its last gate admits one call at a time, and
 after a definite failure one undo at a time. `next_move` chooses what happens next from the outcomes alone.
 Positions start at 1.
+
+A group that starts under approval rules has no signature. Each of its calls needs an approval of its own, and none is
+undone.
 """
 
 from __future__ import annotations
@@ -16,7 +19,17 @@ from _remit.error_codes import ErrorCode
 from execution.core._calls.attachments import SEALED
 from execution.core._calls.tools import has_tool_error
 from execution.core._plans.selection import CANDIDATE, SELECTION, SORTING
-from execution.core.command import Approval, Command, SagaState, StepContext, parse_params, parse_receipt, receipt_json
+from execution.core._principals import RULE
+from execution.core.command import (
+    Approval,
+    ApproverSignature,
+    Command,
+    SagaState,
+    StepContext,
+    parse_params,
+    parse_receipt,
+    receipt_json,
+)
 from execution.core.definition import ApprovalGate, CheckFinding, CheckGate, SagaDefinition
 from execution.core.events import canonical
 from execution.core.follow_up import has_steps_to_run
@@ -65,11 +78,22 @@ class Outcome(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GroupLink:
-    """Ties a command to its group. With `rollback`, it undoes the call at that position."""
+    """Ties a command to its group. With `rollback`, it undoes the call at that position.
+
+    is_under_rules: no person has signed the group, so a rule may approve the call.
+    """
 
     group_id: str
     position: int
     rollback: bool = False
+    is_under_rules: bool = field(default=False, compare=False)
+
+    def stored(self) -> dict[str, Any]:
+        """Return it for a root's parameters. Those of a signed group's calls are as in earlier releases."""
+        data = asdict(self)
+        if not self.is_under_rules:
+            del data["is_under_rules"]
+        return data
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -132,6 +156,11 @@ class Progress:
         return replace(self, undos=undos, last_undo=0 if position == min(undos) else position)
 
     @property
+    def is_under_rules(self) -> bool:
+        """Whether the group started because rules covered its calls."""
+        return are_rules(self.signatures)
+
+    @property
     def newest_undo(self) -> int:
         """The position of the undo that was admitted last. There must be one."""
         return self.last_undo or min(self.undos)
@@ -140,6 +169,25 @@ class Progress:
     def current(self) -> str:
         """The command that was admitted last, or an empty string. All earlier ones have ended."""
         return self.undos[self.newest_undo] if self.undos else "".join(self.calls[-1:])
+
+
+def are_rules(signatures: Sequence[ApproverSignature]) -> bool:
+    """Whether an approval with these signatures came from rules, and from no person."""
+    return bool(signatures) and all(name.startswith(RULE) for name, _ in signatures)
+
+
+def is_under_rules(group: SagaState) -> bool:
+    """Whether the group runs, has run or is about to run without a person's signature."""
+    progress = progress_of(group)
+    if progress.approval_id:
+        return progress.is_under_rules
+    return bool(group.approvals) and are_rules(group.approvals[-1].given)
+
+
+def is_call_under_rules(root: Command) -> bool:
+    """Whether the command is a call of such a group."""
+    link = link_of(root)
+    return link is not None and link.is_under_rules and not link.rollback
 
 
 def is_group(root: Command) -> bool:

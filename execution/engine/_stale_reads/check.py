@@ -21,7 +21,7 @@ from execution.core._calls.attachments import opened_receipt, seal_receipt
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.refusals import BASED_ON_UNUSABLE, CHANGED_SINCE_READ, READ_AGAIN, based_on
 from execution.core._calls.undo import UNDOES
-from execution.core._plans.groups import link_of
+from execution.core._plans.groups import is_call_under_rules, link_of
 from execution.core._principals import PERSON
 from execution.core._stale_reads.own_writes import pack_changes
 from execution.core._stale_reads.planned_writes import PlannedWrites
@@ -166,7 +166,9 @@ class ReadCheck:
 
     @property
     def _is_proposed_by_agent(self) -> bool:
-        """A plan's calls were checked with the plan, and no agent proposes an added step."""
+        """A signed plan's calls were checked with the plan, and no agent proposes an added step."""
+        if is_call_under_rules(self._root):
+            return True
         return link_of(self._root) is None and step_link_of(self._root) is None
 
     async def _named_reads(self) -> Sequence[KeptRead] | None:

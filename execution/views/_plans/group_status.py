@@ -97,6 +97,8 @@ _CLAUSES: Final = {
 }
 _MAY_ASK_AGAIN: Final = ("may need another approval, depending on what the earlier calls do",) * 2
 _RESTORED: Final = "The journal was restored from a backup, so calls may have run that it does not show."
+_UNDER_RULES: Final = "Approval rules started it, so its finished calls stay if it stops."
+_NOT_ROLLED_BACK: Final = "Approval rules started it, so nothing was rolled back."
 _CORRECT: Final = (
     "Correct the call at fault and propose the whole plan again. To try exactly the same calls again, set the plan's "
     "`repeat_of` to this command_id."
@@ -145,7 +147,8 @@ def with_group_status(
     executed = "unknown" if states & {CallState.UNCERTAIN, CallState.OUTCOME_UNKNOWN} else executed
     view = replace(view, answers=replace(view.answers, executed=executed))
     if not saga.root.is_terminal:
-        return _while_running(view, group, status_of(progress.current) if progress.current else None)
+        view = _while_running(view, group, status_of(progress.current) if progress.current else None)
+        return view.with_notes(_UNDER_RULES) if group.is_under_rules else view
     standing = _standing_calls(conn, group) if contents or view.ending == "completed" else {}
     view = replace(view, results=_results(conn, standing)) if contents else view
     if view.ending == "completed":
@@ -247,10 +250,12 @@ def _approval_message(group: GroupView, awaited: str) -> StatusMessage:
 
 def _while_running(view: CommandView, group: GroupView, current: CommandView | None) -> CommandView:
     """The plan waits for whatever its newest command waits for."""
-    is_undoing = view.ending is not None
+    is_undoing = view.ending is not None and not group.is_under_rules
     done = sum(call.state in (CallState.DONE, CallState.UNDOING) for call in group.calls)
     if is_undoing:
         outcome = "has stopped, and Remit is undoing what it can"
+    elif view.ending is not None:
+        outcome = "has stopped, and starts no further call"
     else:
         outcome = f"is not finished: {done} of {len(group.calls)} calls have run"
     if Blocker.HELD in view.blockers:
@@ -321,6 +326,7 @@ def _after_stop(view: CommandView, saga: SagaState, group: GroupView, problems: 
         _clause(by_state[CallState.FAILED], ("failed and changed nothing",) * 2) if failed else "",
         OffPage(_CAUSES.get(failed.error_code or "", "")) if failed else "",  # a page has it among the problems
         *(_clause(by_state[state], wording) for state, wording in _CLAUSES.items() if state in by_state),
+        _NOT_ROLLED_BACK if group.is_under_rules and CallState.DONE in by_state else "",
         with_review_hint("An administrator must review it") if view.reviews else "",
     ]
     was_given_up = failed is not None and is_outage(failed.error_code)

@@ -25,6 +25,7 @@ from execution.core._plans.groups import (
     Reversibility,
     calls_of_steps,
     error_code_of,
+    is_under_rules,
     link_of,
     listed_calls,
     may_have_lost_calls,
@@ -68,6 +69,7 @@ def load_group(conn: Connection, saga: SagaState, *, contents: bool = True) -> G
     progress = progress_of(saga)
     listed, steps = _signed_lists(saga)
     pivot = next((n for n, step in enumerate(steps, start=1) if step["undo"] == Reversibility.FINAL), None)
+    has_no_rollback = is_under_rules(saga)
     calls, complete = [], len(steps) == len(listed)
     digests = [*(entry["sha256"] for entry in listed), *(step.get("preview", "") for step in steps)]
     documents = load_documents(conn, digests) if contents else {}
@@ -80,7 +82,7 @@ def load_group(conn: Connection, saga: SagaState, *, contents: bool = True) -> G
             site=entry["site"],
             title=entry["tool"].removeprefix("propose_"),
             undo=step.get("undo", ""),
-            is_pivot=position == pivot,
+            is_pivot=position == pivot and not has_no_rollback,
             **_standing(conn, saga, progress, position),
         )
         if contents:
@@ -94,7 +96,14 @@ def load_group(conn: Connection, saga: SagaState, *, contents: bool = True) -> G
     title = shorten_title(str(unsealed_plan(saga)["title"])) or f"Plan of {len(calls)} calls"
     undoes_plan = is_undo(calls) and not is_work_undo(saga.root)
     left = _calls_left(conn, calls) if undoes_plan and not progress.calls and not saga.root.is_terminal else ()
-    return GroupView(title=title, calls=tuple(calls), pivot=pivot, complete=complete, left=left)
+    return GroupView(
+        title=title,
+        calls=tuple(calls),
+        pivot=None if has_no_rollback else pivot,
+        complete=complete,
+        left=left,
+        is_under_rules=has_no_rollback,
+    )
 
 
 def _calls_left(conn: Connection, undos: Sequence[CallView]) -> tuple[str, ...]:

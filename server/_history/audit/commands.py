@@ -270,6 +270,8 @@ async def _decisions(at: Installation, saga: SagaState, proposed: Entry) -> list
         body = json.loads(event.body)
         if "by" not in body or "plan_content_hash" in body:  # nobody's decision, or a copy of the plan's
             continue
+        if "rule_ids" in body:  # a plan's start under rules decides nothing, and each call names its rule
+            continue
         decision = replace(proposed, at_ms=event.at_ms, event=_DECISION_EVENTS[event.type], person=body["by"], agent="")
         if "rule_id" in body:
             decision = replace(decision, person=body["signed_by"], approved_by=body["by"])

@@ -38,7 +38,8 @@ USES_MAX: Final = 10
 _BUILT_IN_NAMES: Final = frozenset({PROPOSE.name, PROVISION.name})
 _DESCRIPTION: Final = """\
 Use this for every job that needs two or more writes, instead of calling propose_* tools one by one. The user approves \
-once. The calls then run in order, once each, and if one fails, those before it are undone where possible.
+once. The calls then run in order, once each, and if one fails, those before it are undone where possible. \
+If approval rules cover every call, nobody is asked, and finished calls stay after a failure.
 Read what you need first, then list all the writes. Each call names another propose_* tool and gives that tool's own \
 arguments. A later call can work on what an earlier one creates or moves.
 Example: {"title": "Archive the March notes", "calls": [{"tool": "TOOL", "arguments": {...}}, {"tool": ...}]}"""

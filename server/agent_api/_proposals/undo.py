@@ -98,6 +98,8 @@ def withdrawal_preview(view: CommandView) -> Preview:
     outcome = "The proposal has not begun, so it would be withdrawn at once."
     if _has_started_calls(view):
         outcome = "The plan would start no further call, and the calls that ran would be undone where possible."
+        if view.group is not None and view.group.is_under_rules:
+            outcome = "The plan would start no further call. Approval rules started it, so the calls that ran stay."
     return Preview(
         accepted=False,
         say_to_user=f"This is only a preview. {outcome}",

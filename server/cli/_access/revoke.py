@@ -225,7 +225,8 @@ def reinstate(
 def _describe_revocation(met: RevocationResult, kind: RevocationKind, name: str) -> str:
     until = "" if kind is RevocationKind.KEY else f" until you run `remit reinstate {kind} {name}`"
     parts = [
-        (tuple(each for each in met.stopped if each not in met.halfway), "will be rolled back"),
+        (tuple(each for each in met.stopped if each not in (*met.halfway, *met.under_rules)), "will be rolled back"),
+        (met.under_rules, "will start no further call, and the calls that rules approved stay in effect"),
         (met.halfway, "will stop after the current batch, and the finished batches stay in effect"),
         (met.past_pivot, "already published and will finish the steps that need no new authorization"),
         (met.held, f"will stay on hold{until}"),

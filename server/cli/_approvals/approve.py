@@ -469,12 +469,18 @@ def reject(
 
     This also works after approval, until the approved change starts.
     """
+    from execution.views._plans.under_rules import KEEPS_FINISHED_CALLS, keeps_finished_calls
+    from server._history.lookup import saga_of
+
     code = _parse_rejection_reason(because)
 
     async def run_reject(at: Installation) -> None:
         await sign_and_apply(acting_operator(at, operator, OperatorVerb.REJECT), command, because=code, reason=reason)
         data = {"command_id": command, "rejected": True, "because": code.value}
-        Output(as_json).show(data, text_line(f"Rejected {command}. Its completed steps will be rolled back."))
+        effect = "Its completed steps will be rolled back."
+        if keeps_finished_calls(await saga_of(at, command)):
+            effect = KEEPS_FINISHED_CALLS
+        Output(as_json).show(data, text_line(f"Rejected {command}. {effect}"))
 
     with_installation(home, run_reject)
 
@@ -535,7 +541,8 @@ def cancel(
     """Cancel and undo a command before its point of no return.
 
     After that point, a command of your own intent can be stopped where it is, while it is paused or waits for a person.
-    A change in batches stops after its current batch, and keeps the finished ones until you undo it.
+    A change in batches stops after its current batch, and keeps the finished ones until you undo it. A plan that
+    approval rules started keeps its finished calls too.
     """
     from server.cli._approvals.cancel import cancel_command
 

@@ -9,6 +9,7 @@ import typer
 from execution.core._calls.batches import runs_in_batches
 from execution.core._stop_here import KEEP_DONE, can_stop_here
 from execution.text._phrases import for_people
+from execution.views._plans.under_rules import KEEPS_FINISHED_CALLS, keeps_finished_calls
 from execution.views._stops.stopped import describe_stop
 from server._access.stopping import check_may_stop
 from server._history.lookup import saga_of
@@ -57,6 +58,8 @@ def _confirm_stop(saga: SagaState, output: Output) -> None:
 
 
 def _describe_cancellation(saga: SagaState) -> str:
+    if keeps_finished_calls(saga):
+        return KEEPS_FINISHED_CALLS
     if runs_in_batches(saga) and saga.attempts:
         return f"It stops after its current batch. `remit status {saga.root.command_id}` then says how far it got."
     if any(row.is_pending for row in saga.members):

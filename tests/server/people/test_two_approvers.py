@@ -136,3 +136,15 @@ async def test_the_command_refuses_bad_input_and_reports_a_loosening(team):
     with editing(team.desk) as settings:
         del settings["operator"]["ann"], settings["operator"]["ben"]
     assert (await team.desk.asks("people", "two-approvers", "--rows", "5")).error == "too_few_approvers"
+
+
+async def test_no_rule_starts_a_plan_whose_calls_together_need_two_people(team):
+    agent = await team.agent("writer")
+    await team.run("people", "two-approvers", "shop", "--rows", "2")
+    await team.add_rule("ben", "routine", "--plans")
+
+    def renames(name, *ids):
+        return [call("shop_sql", **statement(f"UPDATE customer SET name = '{name}' WHERE id = {n}", 1)) for n in ids]
+
+    assert (await agent.plan(*renames("x", 1, 2)))["state"] == "SUCCESS"
+    await needs_two(team, agent, await agent.plan(*renames("y", 1, 2, 3)), "writes 3 rows")

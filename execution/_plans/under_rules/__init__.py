@@ -1,0 +1,1 @@
+"""Plans that start without a signature, because approval rules cover their calls."""
