@@ -57,6 +57,8 @@ INVARIANTS: Final = {
         "let calls that were rolled back run again."
     ),
     Invariant.PLAN_IS_TRUE: "A plan that succeeded made every call, and one that failed left nothing behind.",
+    Invariant.RULES_COVER_CALLS: "Each call of a plan that nobody signed has a valid rule or signature of its own.",
+    Invariant.RULES_UNDO_NOTHING: "No finished call of a plan that rules started is undone without a person.",
     Invariant.ONE_PER_REQUEST: "A request ID has at most one effect, and never gets the success of another request.",
     Invariant.UNDO_KEEPS_CHANGES: "An undo never overwrites a later change.",
     Invariant.OUTCOMES_HEARD: "An agent's webhook hears at least once how each of its commands ended.",

@@ -20,6 +20,7 @@ from server._simulation.databases.schedule import RestoreWorld, RetryWorld
 from server._simulation.databases.stale_reads import StaleReadWorld
 from server._simulation.databases.turns import TurnWorld
 from server._simulation.handover import HandoverWorld
+from server._simulation.plans_under_rules import PlanRuleWorld
 from server._simulation.provisioning import ProvisioningWorld
 
 WORLDS: Final[tuple[type[IntentWorld], ...]] = (
@@ -40,4 +41,5 @@ WORLDS: Final[tuple[type[IntentWorld], ...]] = (
     AgentUndoWorld,
     StaleReadWorld,
     DirectEditWorld,
+    PlanRuleWorld,
 )

@@ -42,9 +42,11 @@ from tests.support.engine.mutants import (
     undoes_over_a_later_change,
     undoes_over_an_edited_row,
 )
+from tests.support.engine.plan_rule_mutants import FIRST_PLAN_RULE_SEEDS
 from tests.support.sampling import sampled
 
 FIRST_SEEDS = {
+    **FIRST_PLAN_RULE_SEEDS,
     trusts_an_unsigned_request_for_an_undo: 10,
     lets_a_revoked_agent_undo: 10,
     undoes_over_an_edited_row: 3,
@@ -96,6 +98,14 @@ def test_simulated_plans_run_once_and_are_rolled_back_and_undone():
     assert report.failed == []
     assert min(report.kills, report.checked[Invariant.UNDO_KEEPS_CHANGES]) > 0
     assert {"SUCCESS", "FAILED"} <= {ending.split()[0] for ending in report.endings}
+
+
+def test_simulated_plans_under_rules_need_a_rule_for_each_call_and_undo_nothing():
+    report = run_all_schedules(sampled(8, full=300), world="plans-under-rules", intents=WORLDS)
+    assert report.failed == []
+    laws = (Invariant.RULES_COVER_CALLS, Invariant.RULES_UNDO_NOTHING)
+    assert min(report.kills, *(report.checked[law] for law in laws)) > 0
+    assert {"SUCCESS completed", "SUCCESS completed_with_gaps"} <= set(report.endings)
 
 
 def test_simulated_steps_after_an_article_send_only_what_was_signed():

@@ -50,7 +50,9 @@ from server._simulation.databases import connector_schedule
 from server._simulation.databases.agent_undo import AgentUndoWorld
 from server._simulation.databases.stale_reads import StaleReadWorld
 from server._simulation.databases.turns import TurnWorld
+from server._simulation.plans_under_rules import PlanRuleWorld
 from server.agent_api._repeats import repeated_calls
+from tests.support.engine.plan_rule_mutants import PLAN_RULE_MUTANTS
 
 NO_ROWS = ("SELECT 1 WHERE 0", ())
 
@@ -334,6 +336,7 @@ STALE_READ_MUTANTS = (
     ignores_based_on,
 )
 INTENT_MUTANTS = [
+    *((mutate, PlanRuleWorld, law) for mutate, law in PLAN_RULE_MUTANTS.items()),
     *((mutate, StaleReadWorld, Invariant.READS_HOLD) for mutate in STALE_READ_MUTANTS),
     (trusts_an_unsigned_request_for_an_undo, AgentUndoWorld, Invariant.STOPS_HOLD),
     (lets_a_revoked_agent_undo, AgentUndoWorld, Invariant.STOPS_HOLD),
