@@ -16,8 +16,8 @@ from server.agent_api._wrapped import PROPOSES, WrappedProposeTool, WrappedQuery
 from server.agent_api.offers import QUERY, ProposeTool, ToolText
 
 _PLAN: Final = (
-    "For 2+ writes: one approval, run in order, undone on failure unless rules approved. A call has a "
-    "propose_* tool and its inner `arguments`. `use` copies from an earlier call's result (from 1) by JSON pointer."
+    "For 2+ writes: one approval, in order. Failure may undo them, not under rules. A call has a "
+    "propose_* tool and its inner `arguments`. `use` copies from an earlier result (from 1) by JSON pointer."
 )
 _UNDO: Final = "Undo or withdraw a command or plan. Prefer this to writing old values back."
 _STATUS: Final = "Get a status, or find commands. until=done waits through approval; count up `attempt`."
