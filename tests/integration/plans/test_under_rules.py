@@ -1,5 +1,6 @@
 """Plans that start without a signature, because approval rules cover their calls."""
 
+import asyncio
 import contextlib
 import csv
 
@@ -294,6 +295,15 @@ async def test_the_same_values_under_a_new_request_id_need_their_term(desk, brow
     assert status["state"] == state
 
 
+async def test_a_call_waits_if_another_request_has_sent_its_values_since_the_start(desk, browser):
+    await add_rule(desk, "web", "--plans")
+    async with planning(desk, "--allow-rules") as agent:
+        with before_call(2, lambda: agent.propose("web_save", {"text": "b"}, request_id="ticket-1")):
+            status = await agent.plan(call("web_save", text="a"), call("web_save", text="b"), request_id="ticket-2")
+    assert status["calls"] == {"DONE": "1", "WAITING": "2"}
+    assert sent(browser) == ["save", "save"]
+
+
 @pytest.mark.services
 async def test_calls_on_real_files_build_on_each_other_inside_the_rules_folder(desk, notes):
     await desk.wrapped("files", "--profile", command=notes.server)
@@ -322,7 +332,7 @@ async def test_no_call_overwrites_an_edit_made_after_the_plans_preview(desk, not
         if is_read_by_agent:
             await agent.read("files_read_text_file", path=str(notes.folder / "b.md"))
         calls = [notes.write("a.md", "one\n"), notes.write("b.md", "two\n")]
-        with editing_before_call(2, notes.folder / "b.md"):
+        with before_call(2, lambda: asyncio.to_thread((notes.folder / "b.md").write_text, "edited\n")):
             status = await agent.plan(*calls)
     assert status["state"] == "PARTLY_DONE"
     assert status["error_code"] == ("changed_since_read" if is_read_by_agent else "changed_since_preview")
@@ -330,14 +340,15 @@ async def test_no_call_overwrites_an_edit_made_after_the_plans_preview(desk, not
 
 
 @contextlib.contextmanager
-def editing_before_call(position, file):
+def before_call(position, interfere):
+    """Await `interfere` when the plan is about to admit that call."""
     admit = gates._admit
 
-    async def edit_and_admit(drive, now, link):
+    async def interfere_and_admit(drive, now, link):
         if link.position == position:
-            file.write_text("edited\n")
+            await interfere()
         return await admit(drive, now, link)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(gates, "_admit", edit_and_admit)
+        patch.setattr(gates, "_admit", interfere_and_admit)
         yield
