@@ -111,6 +111,8 @@ class IntentTool:
     proposal: Callable[[str, Any], Proposal]
     input_schema: Mapping[str, Any] | None = None
     """For a wrapped tool, the schema of the server's own arguments."""
+    conditions: Mapping[str, str] = field(default_factory=dict)
+    """What decides at its turn whether a step runs, by the name of the step or its loop. It is only shown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -568,6 +570,13 @@ class Catalog:
         """Whether commands of this type have only harmless steps, as a purge does."""
         intent = self.intents.get(f"propose_{command_type.lower()}")
         return intent is not None and intent.is_harmless
+
+    def step_conditions(self, root: Command) -> Mapping[str, str]:
+        """Return the `conditions` of a command's tool, unless the command runs an earlier version."""
+        intent = self._intent_of_command(root)
+        if intent is None or intent.tool is None or intent.definition.version != root.definition_version:
+            return {}
+        return intent.tool.conditions
 
     def server_tool(self, intent: CatalogEntry) -> ServerTool | None:
         """Return the wrapped tool that the intent calls, if it is still offered."""

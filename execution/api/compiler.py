@@ -118,6 +118,7 @@ def compile_intent(
             description=intent.summary,
             arguments=planning.tool_arguments(intent),
             proposal=partial(planning.build_proposal, intent),
+            conditions=_conditions(intent),
         ),
         ports=Clients,
         wording=StatusWording(
@@ -126,6 +127,20 @@ def compile_intent(
             messages={**_MESSAGES, **intent.messages, **messages},
         ),
     )
+
+
+def _conditions(intent: Intent) -> dict[str, str]:
+    """Describe each `run_if` by the first line of its docstring, or else by its name."""
+    found = {}
+    for step in intent.all_steps:
+        if step.run_if is None:
+            continue
+        is_function = inspect.isroutine(step.run_if)
+        docstring = step.run_if.__doc__ if is_function else getattr(step.run_if, "__dict__", {}).get("__doc__")
+        name = getattr(step.run_if, "__name__", "")
+        if text := (docstring or "").strip().partition("\n")[0] or (name if name.isidentifier() else ""):
+            found[step.name.rpartition("_")[0] if step.for_each else step.name] = text
+    return found
 
 
 def _bind(intent: Intent, places: Mapping[str, Place], hooks: Hooks) -> BoundIntent:

@@ -316,7 +316,8 @@ class Step(Operation):
         when: Takes the arguments and returns whether the step runs.
         run_if: Takes a `Context` when the step's turn comes, and returns True to run it or False to skip it. Use it
             for a condition on `ctx.results`. The decision is journaled and never made again. If it raises, or reads a
-            result that is unknown, a review opens. The pivot cannot have one.
+            result that is unknown, a review opens. The pivot cannot have one. Approvers see the first line of its
+            docstring, or else its name.
         for_each: The name of a list argument. The step runs once for each item, in order, with the item as `ctx.item`.
             Each item is a step with its own key and compensation, named `NAME_1`, `NAME_2` and so on. If the loop is
             the pivot only because it comes last, its last item is the pivot and is named `NAME_last`. To run

@@ -191,6 +191,7 @@ def _with_advice(
         repeated_steps=repeated_steps(conn, saga),
         kept_run_time_ms=kept_run_time_ms(saga, at.clock.now_ms()),
         undeclared=undeclared_arguments(saga, at.catalog),
+        step_conditions=at.catalog.step_conditions(saga.root),
     )
     if SAME_VALUES_AS in screen.subject:
         screen = replace(screen, same_values=same_values_caution(conn, saga))

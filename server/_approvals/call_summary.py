@@ -10,6 +10,8 @@ from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.signed_changes import is_exception
 from execution.views._results.change_lists import UNKNOWN, count_changes, signed_changes
 from server._approvals.call_screen import CustomApprovalScreen
+from server._approvals.list_highlights import argument_highlights
+from server._approvals.step_text import condition_sentences
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -18,6 +20,8 @@ class CallSummary:
 
     patterns: the connector's own summary. has_unshown: the diff only counts some objects.
     all_count: how many objects are stored for searching.
+    highlights: how its objects or the items of its lists differ, and their duplicates, outliers and totals.
+        The conditions of its steps follow.
     """
 
     is_known: bool
@@ -29,6 +33,7 @@ class CallSummary:
     all_count: int = 0
     has_deleted_copy: bool = False
     diff: str = ""
+    highlights: Sequence[str] = ()
 
     @property
     def exceptions(self) -> list[str]:
@@ -55,11 +60,15 @@ def summarize_call(shown: CustomApprovalScreen) -> CallSummary:
         counts="" if is_plain else count_changes([listed]),
         lines=[row for change in changes if change.name for row in _rows(change)],
         target=listed.target,
-        patterns=listed.summary,
+        patterns=[text for text in listed.summary if not _is_about_bookkeeping(text, changes)],
         has_unshown=bool(listed.all_count) or any(change.count > 1 for change in changes),
         all_count=listed.all_count,
         diff="\n".join(shown.signed_diffs()),
         has_deleted_copy=any(PreviewData.of(data).packed_deleted_copy for data in results),
+        highlights=[
+            *(listed.highlights or argument_highlights(shown.arguments)),
+            *condition_sentences(shown.subject["steps"], shown.step_conditions),
+        ],
     )
 
 
@@ -68,6 +77,12 @@ def counts_if_deleting(shown: CustomApprovalScreen) -> str:
     listed = signed_changes([result["data"] for result in shown.subject.get("facts", {}).values()])
     is_deleting = any(change.action is ChangeAction.DELETE for change in listed.changes)
     return summarize_call(shown).counts if is_deleting else ""
+
+
+def _is_about_bookkeeping(sentence: str, changes: Sequence[Change]) -> bool:
+    """Whether a connector's sentence only says what a field such as `updated_at` becomes, which the page folds."""
+    field, found, _ = sentence.partition(" becomes ")
+    return bool(found) and any(field in each.minor_fields for each in changes if each.action is ChangeAction.CHANGE)
 
 
 def _rows(change: Change) -> Iterator[tuple[str, str]]:

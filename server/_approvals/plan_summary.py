@@ -9,23 +9,26 @@ import posixpath
 import re
 from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from capabilities.details import GrantAction
 from execution.core._calls.call_risks import counted
 from execution.core._calls.changes import Change, ChangeAction
+from execution.core._calls.list_summary import is_irregularity
 from execution.proposal import CallView
 from execution.views._results.change_lists import PAST, changes_of, count_changes, describe_reversibility, is_undo
 from execution.views.titles import shorten_title
 from server._approvals.html_text import readable_lines
+from server._approvals.list_highlights import compare_calls
 from server._approvals.plan_highlights import Highlight, plan_highlights
+from server._approvals.row_details import argument_detail, row_detail
 from server._approvals.unusual_calls import changed_lines, is_path
 
 NAMED_MAX: Final = 3
 """How many calls or objects one line names."""
 _EXCERPT_CHARS_MAX: Final = 70
-_QUOTED_EDITS_MAX: Final = 4
+_QUOTED_EDITS_MAX: Final = 8
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,6 +52,8 @@ class PlanSummary:
     lines: Sequence[SummaryLine]
     folder: str
     targets: Sequence[str]
+    comparisons: Sequence[str] = ()
+    """The duplicates, outliers and totals of its calls."""
 
     @property
     def sum(self) -> str:
@@ -66,6 +71,7 @@ def summarize_plan(calls: Sequence[CallView]) -> PlanSummary:
         lines=_summary_lines(calls, folder),
         folder=folder,
         targets=list(dict.fromkeys(filter(None, (changes_of(call).target for call in calls)))),
+        comparisons=compare_calls(calls),
     )
 
 
@@ -80,10 +86,19 @@ def _summary_lines(calls: Sequence[CallView], folder: str) -> list[SummaryLine]:
     order = [*PAST, ChangeAction.UNKNOWN]
     lines: list[SummaryLine] = []
     for members in grouped.values():
-        are_few_edits = members[0][1].action is ChangeAction.CHANGE and len(members) <= _QUOTED_EDITS_MAX
-        parts = [[each] for each in members] if are_few_edits else [members]
-        lines += [_summary_line(part, folder) for part in parts]
+        lines += [_summary_line(part, folder) for part in _parts(members)]
     return sorted(lines, key=lambda line: order.index(line.action))
+
+
+def _parts(members: list[tuple[CallView, Change]]) -> list[list[tuple[CallView, Change]]]:
+    """A few edits or calls of unknown effect get a line each. So do a few calls on rows, whose sum says little."""
+    first = members[0][1]
+    if first.action in (ChangeAction.CHANGE, ChangeAction.UNKNOWN) and len(members) <= _QUOTED_EDITS_MAX:
+        return [[each] for each in members]
+    by_call = defaultdict(list)
+    for call, change in members:
+        by_call[call.position].append((call, change))
+    return list(by_call.values()) if first.kind == "row" and len(by_call) <= _QUOTED_EDITS_MAX else [members]
 
 
 def _summary_line(members: Sequence[tuple[CallView, Change]], folder: str) -> SummaryLine:
@@ -93,23 +108,39 @@ def _summary_line(members: Sequence[tuple[CallView, Change]], folder: str) -> Su
         text = _single_change(call, first, folder)
         is_own_diff = first.action is ChangeAction.CHANGE and len(changes_of(call).changes) == 1
         detail = _excerpt(call, call.diff) if is_own_diff else ""
-        if first.action is ChangeAction.CREATE and first.kind == "row":
-            _, values = changed_lines(_own_diff(call, first))
-            detail = shorten_title(", ".join(values), 2 * _EXCERPT_CHARS_MAX)
+        if first.kind == "row":
+            detail = row_detail(first, _own_diff(call, first)) or detail
+        elif not (call.diff or call.undoes or first.name):  # only its arguments say what it does
+            detail = argument_detail(call.arguments)
     else:
         text = _several_changes(call, changes, folder)
         names = [_short_name(change) or each.title for each, change in members if change.count == 1]
         more = sum(change.count for change in changes) - len(names[:NAMED_MAX])
         detail = ", ".join(names[:NAMED_MAX]) + (f" and {more:,} more" if more and names else "")
-        if first.action is ChangeAction.CHANGE and (excerpt := _excerpt(call, _own_diff(call, first))):
+        if first.action is ChangeAction.CHANGE and (excerpt := _example(call, first)):
             detail = f"For example, {_short_name(first) if first.count == 1 and first.name else call.title}: {excerpt}"
+        if members[-1][0] is call and (highlights := _ordinary_highlights(call, first)):
+            detail = f"{detail}. {highlights}"
     return SummaryLine(action=first.action, text=text, detail=detail, position=call.position)
 
 
+def _example(call: CallView, change: Change) -> str:
+    diff = _own_diff(call, change)
+    return row_detail(replace(change, context={}), diff) if change.kind == "row" else _excerpt(call, diff)
+
+
+def _ordinary_highlights(call: CallView, first: Change) -> str:
+    """Return how a call's objects differ, for the first of its lines. Its outliers stand above all lines."""
+    listed = changes_of(call)
+    if first is not listed.changes[0]:
+        return ""
+    return " ".join([text for text in listed.highlights if not is_irregularity(text)][:NAMED_MAX])
+
+
 def _single_change(call: CallView, change: Change, folder: str) -> str:
-    if call.undoes or not change.name or change.action is ChangeAction.UNKNOWN:
+    if (call.undoes and not change.full_name) or not change.name or change.action is ChangeAction.UNKNOWN:
         return call.title
-    name = _relative(change.name, folder)
+    name = change.full_name or _relative(change.name, folder)
     name = name if change.kind in ("file", "object") else f"{change.kind} {name}"
     target = f" to {_relative(change.destination, folder)}" if change.destination else ""
     return f"{name} {PAST[change.action]}{target}"
@@ -130,7 +161,8 @@ def _several_changes(call: CallView, changes: Sequence[Change], folder: str) -> 
 
 
 def _short_name(change: Change) -> str:
-    old, new = (posixpath.basename(name) if is_path(name) else name for name in (change.name, change.destination))
+    names = (change.full_name or change.name, change.destination)
+    old, new = (posixpath.basename(name) if is_path(name) else name for name in names)
     return shorten_title(f"{old} → {new}" if new and new != old else old, _EXCERPT_CHARS_MAX)
 
 

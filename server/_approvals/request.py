@@ -76,6 +76,7 @@ class RequestScreen:
     held_after: str | None = None
     """The command whose failure withdrew this one's approval. The first note then says so."""
     undeclared: tuple[str, ...] = ()
+    step_conditions: Mapping[str, str] = field(default_factory=dict)
     """The arguments that the tool's schema does not declare."""
     same_values: str = ""
     """Names another request that has the same values."""

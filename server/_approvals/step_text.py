@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from server._approvals.diff import collapse_whitespace
@@ -40,6 +40,12 @@ def step_text(step: Mapping[str, Any], *, has_undo: bool) -> str:
     known = ("name", "summary", "system", "effect", "verified", "harmless", "item", "may_be_skipped")
     notes += [f"{name}: {text}" for name, text in fact_rows(dict(step), known)]
     return f"{step['summary']} ({'; '.join(notes)})"
+
+
+def condition_sentences(steps: Sequence[Mapping[str, Any]], conditions: Mapping[str, str]) -> list[str]:
+    """Say on what each step depends that may be skipped. A loop is named once."""
+    names = (step["name"].rpartition("_")[0] if "item" in step else step["name"] for step in steps)
+    return [f"The step {name} runs only if: {conditions[name]}" for name in dict.fromkeys(names) if name in conditions]
 
 
 def _filled_in(summary: str, arguments: Mapping[str, Any], item: object = None) -> str:

@@ -15,7 +15,7 @@ from typing import Any, Final
 from execution.catalog import ServerTool, ToolServer
 from execution.core._calls.check_fields import LOCATION_CHECK
 from execution.policy.approval_rules import FACTS
-from server._rules.fields import schema_alternatives
+from server._approvals.argument_schemas import schema_alternatives
 from server._rules.scope import PATH_NAME, REPOSITORY_NAME, path_arguments, snake_case
 from server.intents._tool_words import (
     ADDRESS_WORDS,

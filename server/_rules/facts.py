@@ -11,7 +11,8 @@ from typing import Any, Final
 from _remit.error_codes import ErrorCode
 from execution.catalog import ServerTool
 from execution.policy._rule_facts import FactLimit, is_empty
-from server._rules.fields import schema_accepts, schema_alternatives
+from server._approvals.argument_schemas import schema_alternatives
+from server._rules.fields import schema_accepts
 from server.exits import CommandFailed, ExitCode
 
 _Schema = Mapping[str, Any]

@@ -14,6 +14,7 @@ from execution.core.definition import CheckGate
 from execution.core.events import canonical
 from execution.policy._rule_sums import EACH_ITEM, split_at_list
 from execution.policy.approval_rules import FACTS, RuleTerms
+from server._approvals.argument_schemas import schema_alternatives
 from server.exits import CommandFailed, ExitCode
 
 _Schema = Mapping[str, Any]
@@ -155,22 +156,6 @@ def _follow_names(intent: CatalogEntry, field: str, options: list[_Schema], name
             raise _usage_error(f'{intent.grant} has no argument "{field}".', fix)
         options = schema_alternatives(known[name], schema)
     return options
-
-
-def schema_alternatives(node: _Schema, schema: _Schema) -> list[_Schema]:
-    """Return the schemas of which a value must match one."""
-    node = _resolve_reference(node, schema)
-    options = node.get("anyOf") or node.get("oneOf") or [{}]
-    return [{**node, **_resolve_reference(each, schema)} for each in options]
-
-
-def _resolve_reference(node: object, schema: _Schema) -> _Schema:
-    """Follow a local reference. A boolean schema, or any other kind of reference, counts as allowing everything."""
-    if isinstance(node, Mapping) and "$ref" in node:
-        names, node = node["$ref"].removeprefix("#/").split("/"), schema
-        for name in names:
-            node = node.get(name) if isinstance(node, Mapping) else None
-    return node if isinstance(node, Mapping) else {"additionalProperties": True}
 
 
 def _usage_error(problem: str, fix: str) -> CommandFailed:

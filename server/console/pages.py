@@ -249,7 +249,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
     }
     if not visit.active:
         return render_page("approval_news.html", visit, **news)
-    calls = await calls_shown(shown)
+    calls = await calls_shown(shown, visit.at.catalog)
     changes = await asyncio.to_thread(diffs_against_live, shown)
     statement, revision = (
         approvals.statement_to_sign(shown, visit.operator, run_at_ms=shown.kept_run_time_ms),
@@ -271,7 +271,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
         preview_hints=await asyncio.to_thread(preview_hints, visit.at.config, shown),
         suspension=await suspension_warning(visit.at, shown.saga.root),
         obstacle=obstacle,
-        change=await change_shown(shown),
+        change=await change_shown(shown, visit.at.catalog),
         calls=calls,
         undoes=undoes(shown.saga.root),
         undone=await undone_call(visit, shown.saga.root),

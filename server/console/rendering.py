@@ -15,6 +15,7 @@ from markupsafe import Markup
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response
 
+from execution.core._calls.list_summary import is_irregularity
 from execution.core._calls.signed_changes import is_exception
 from execution.core._person import agent_with_person, person_of, requester_of, undo_requester_of
 from execution.core._plans.step_runs import kind_label
@@ -162,6 +163,7 @@ _TEMPLATES.globals |= {
     "was_left_in_place": was_left_in_place,
     "ArticleState": ArticleState,
     "is_exception": is_exception,
+    "is_irregularity": is_irregularity,
     "says_no_rule_exists": says_no_rule_exists,
     "state": wording.state_badge,
     "result": wording.result_badge,

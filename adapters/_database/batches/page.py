@@ -23,6 +23,7 @@ from adapters._database.preview.time_limit import ATTEMPT_S, query_timeout_s
 from adapters._database.preview.trigger_guard import BATCHES_GUARD
 from adapters._database.review.labels import read_labels
 from adapters._database.review.listing import Part, counted_entry, list_changes
+from adapters._database.review.relatives import read_relatives
 from adapters._database.review.summary import rows
 from adapters._database.rows import display
 from adapters._database.rows.catalog import Table, Trigger
@@ -88,6 +89,7 @@ async def _describe(
         replace(
             lists[0],
             changes=tuple(change for each in lists for change in each.changes),
+            highlights=tuple(text for each in lists for text in each.highlights),
             summary=(*totals, _limits(found, terms), _statement(found)),
             notes=tuple(dict.fromkeys(notes)),
             is_complete=effect.has_exact_counts,
@@ -153,9 +155,10 @@ async def _list(database: Database, write: Counted, sample: Forecast, reason: st
     target = write.target
     (effect,) = sample.effects if is_for_agent else sample.unmasked.effects
     own = [change for change in effect.changes if not change.cause]
-    labels = await read_labels(database, sample.catalog, own)
+    read = read_labels if is_for_agent else read_relatives
+    labels = await read(database, sample.catalog, own)
     strings = {token.text for token in target.screened.statement.text.tokens if token.kind == "string"}
-    part = Part(own, {effect.table: reason}, cascades=write.effect.counts)
+    part = Part(own, {effect.table: reason}, cascades=write.effect.counts, is_sample=len(own) < write.effect.rows)
     listed = list_changes([part], labels, is_proposal=True, proposed=strings)
     rest = write.effect.rows - sum(entry.count for entry in listed.changes)
     counted = [counted_entry(target.table, target.action, rest, reason, is_rest=True)] if rest > 0 else []

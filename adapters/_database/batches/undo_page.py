@@ -29,7 +29,7 @@ from adapters._database.rows.masking import remember_secrets
 from adapters._database.rows.source import RowSource, open_catalog
 from adapters._database.statement.clauses import Action
 from adapters._database.undo.reversal import reversed_changes
-from adapters._database.undo.transaction import original_marker, page_labels, require_record
+from adapters._database.undo.transaction import original_marker, page_relatives, require_record
 from remit import Call, Change, ErrorCode, Preview, Rejected, RiskKind
 
 _LEFT: Final = (
@@ -71,8 +71,8 @@ async def preview(call: Call[Any, Database]) -> Preview:
     migration = replace(migrations[0], lost=lost, assumed=assumed)
     assert call.original is not None
     obstacles = await survey.warning(record.counts.get("began_at") or call.original.approved["moment"])
-    labels = await page_labels(call.client, catalog, sample)
-    listed = list_changes([Part(as_stored(source.dialect, sample))], labels, is_proposal=False)
+    relatives = await page_relatives(call.client, catalog, sample)
+    listed = list_changes([Part(as_stored(source.dialect, sample), is_sample=True)], relatives, is_proposal=False)
     counts = Counter({_reversed_event(event): count for event, count in position.saved.items()})
     rest = counts - Counter((change.table.label, change.action) for change in sample)
     notes = [_LEFT, *trigger_note(scope.others), *migration.renamed, *listed.notes]

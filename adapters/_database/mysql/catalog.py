@@ -30,6 +30,7 @@ from adapters._database.rows.catalog import (
     Catalog,
     Check,
     Column,
+    ColumnKey,
     ExpressionIndex,
     ForeignKey,
     Name,
@@ -96,6 +97,14 @@ class MysqlCatalog(Catalog):
                     raise Rejected("unsupported_table", f"The names {' and '.join(found)} differ only in case.")
                 resolved[schema, name] = (self._schema, found[0])
         return resolved
+
+    async def single_column_keys(self, session: Session, schema: str) -> list[ColumnKey]:
+        links = (await self.inventory(session)).links
+        return [
+            ColumnKey((link[0], link[1]), pairs[0][0], (link[3], link[4]), pairs[0][1])
+            for link, pairs in links.items()
+            if link[0] == schema and len(pairs) == 1
+        ]
 
     async def unsafe_functions(
         self, session: Session, calls: Collection[str], fields: Collection[Name], views: Collection[Table]

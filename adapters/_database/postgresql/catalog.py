@@ -18,6 +18,7 @@ from adapters._database.rows.catalog import (
     Catalog,
     Check,
     Column,
+    ColumnKey,
     ExpressionIndex,
     ForeignKey,
     Name,
@@ -184,6 +185,14 @@ JOIN pg_class c ON relname = (given ->> 1)::name JOIN pg_namespace n ON n.oid = 
 WHERE relkind IN ('r', 'p', 'v', 'm', 'f')
   AND CASE given ->> 0 WHEN '' THEN pg_table_is_visible(c.oid) ELSE nspname = (given ->> 0)::name END
 """
+_SINGLE_COLUMN_KEYS: Final = """
+SELECT DISTINCT ON (a.attname, confrelid, conrelid = confrelid) c.relname, a.attname, pn.nspname, p.relname, pa.attname
+FROM pg_constraint JOIN pg_class c ON c.oid = conrelid JOIN pg_namespace n ON n.oid = c.relnamespace
+JOIN pg_class p ON p.oid = confrelid JOIN pg_namespace pn ON pn.oid = p.relnamespace
+JOIN pg_attribute a ON a.attrelid = conrelid AND a.attnum = conkey[1]
+JOIN pg_attribute pa ON pa.attrelid = confrelid AND pa.attnum = confkey[1]
+WHERE contype = 'f' AND conparentid = 0 AND cardinality(conkey) = 1 AND n.nspname = $1
+"""
 _FUNCTIONS_OF_VIEWS: Final = """
 WITH RECURSIVE used(class, oid) AS (
   SELECT 'pg_class'::regclass::oid, c.oid
@@ -233,6 +242,10 @@ class PostgresqlCatalog(Catalog):
     async def resolve(self, session: Session, names: Collection[Name]) -> dict[Name, Name]:
         found = await self.queries.rows(session, _RESOLVE, json.dumps(sorted(names)))
         return {(row[0], row[1]): (row[2], row[3]) for row in found}
+
+    async def single_column_keys(self, session: Session, schema: str) -> list[ColumnKey]:
+        found = await self.queries.rows(session, _SINGLE_COLUMN_KEYS, schema)
+        return [ColumnKey((schema, row[0]), row[1], (row[2], row[3]), row[4]) for row in found]
 
     async def unsafe_functions(
         self, session: Session, calls: Collection[str], fields: Collection[Name], views: Collection[Table]

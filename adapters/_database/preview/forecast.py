@@ -15,6 +15,7 @@ from adapters._database.connection.rounds import both
 from adapters._database.preview.baseline import Baseline
 from adapters._database.preview.broken_values import BrokenValues
 from adapters._database.preview.deferred_keys import judge_deferred_keys
+from adapters._database.preview.estimates import estimate_values
 from adapters._database.preview.explicit_ids import ExplicitIds
 from adapters._database.preview.findings import Findings
 from adapters._database.preview.masked_values import Unmasked, unmask
@@ -31,6 +32,7 @@ from adapters._database.preview.undo_triggers import UndoTriggers, predicted_und
 from adapters._database.privacy.secret_sources import finder_of
 from adapters._database.review.labels import Labels, labels_in
 from adapters._database.review.listing import Part, list_changes
+from adapters._database.review.relatives import Relatives, relatives_in
 from adapters._database.rows import display
 from adapters._database.rows.catalog import Catalog, Name, Table, Trigger
 from adapters._database.rows.changes import Overlay, RowChange
@@ -52,6 +54,7 @@ class Forecast:
     """The effects of a call's statements, and why each cannot be undone, by table.
 
     `without_nullable_keys` is the forecast that releases up to 0.6.0 approved, if this one uses such keys.
+    `relatives` are read only for an approver.
     """
 
     catalog: Catalog
@@ -63,6 +66,7 @@ class Forecast:
     labels: Labels
     scope: TriggerScope
     without_nullable_keys: Forecast | None = None
+    relatives: Relatives | None = None
 
     def rewound(self, baseline: Baseline) -> Forecast:
         """Return it with the baseline's times in place of newer ones, to compare its state with an approval's."""
@@ -116,10 +120,12 @@ async def forecast(
     overlay: Overlay,
     *,
     for_page: bool = False,
+    for_approver: bool = False,
     pinning: Pinning | None = None,
 ) -> Forecast:
     """Predict the statements in turn, and add their effects to the overlay. Raises Rejected or Unavailable."""
-    predict = partial(_forecast, database, statements, for_page=for_page, pinning=pinning or Pinning({}, {}))
+    pinning = pinning or Pinning({}, {})
+    predict = partial(_forecast, database, statements, for_page=for_page, for_approver=for_approver, pinning=pinning)
     earlier = overlay.copy()
     plain = await predict(overlay, {})
     keyless = {(table.schema, table.name) for tables in plain.obstacles for table in tables if not table.key}
@@ -141,6 +147,7 @@ async def _forecast(
     keys: Mapping[Name, tuple[str, ...]],
     *,
     for_page: bool,
+    for_approver: bool,
     pinning: Pinning,
 ) -> Forecast:
     catalog = await open_catalog(database)
@@ -156,13 +163,13 @@ async def _forecast(
         await sequence.predict()
         effects = sequence.effects
         checks = both(session, sequence.validate(), _check_deferred_keys(source, effects))
-        labelling = labels_in(RowSource(session, catalog, earlier.copy()), _shown_rows(effects) if for_page else ())
-        _, labels = await both(session, checks, labelling)
+        naming = _names(RowSource(session, catalog, earlier.copy()), effects if for_page else (), for_approver)
+        _, (labels, relatives) = await both(session, checks, naming)
         undoable = () if any(sequence.obstacles) else effects
         undo, scope = await both(session, predicted_undo_triggers(source, undoable), scope_of(source, effects))
     found = [known or untestable(effect, undo) for effect, known in zip(effects, sequence.obstacles, strict=True)]
     unmasked = await unmask(database, catalog, effects, earlier)
-    predicted = Forecast(catalog, source.dialect, effects, found, unmasked, undo, labels, scope)
+    predicted = Forecast(catalog, source.dialect, effects, found, unmasked, undo, labels, scope, relatives=relatives)
     if predicted.triggers:
         guard = change_guard(predicted.triggers)
         guard.require_approved(scope, pinning.memo)
@@ -179,6 +186,14 @@ async def scope_of(source: RowSource, effects: Sequence[Effect]) -> TriggerScope
 async def _check_deferred_keys(source: RowSource, effects: Sequence[Effect]) -> None:
     listed = [change for effect in effects if effect.mode is Mode.LISTED for change in effect.changes]
     effects[-1].findings.add(RiskKind.MAY_FAIL, *await judge_deferred_keys(source, listed))
+
+
+async def _names(source: RowSource, effects: Sequence[Effect], for_approver: bool) -> tuple[Labels, Relatives | None]:
+    rows = _shown_rows(effects)
+    if not for_approver:
+        return await labels_in(source, rows), None
+    relatives, estimates = await both(source.session, relatives_in(source, rows), estimate_values(source, effects))
+    return relatives.labels, replace(relatives, estimates=estimates)
 
 
 def _shown_rows(effects: Sequence[Effect]) -> list[RowChange]:
@@ -230,7 +245,7 @@ def describe(
             replace(part, changes=list({(row.table, row.action): row for row in part.changes}.values()))
             for part in parts
         ]
-    listed = list_changes(parts, found.labels, is_proposal=True, proposed=_proposed_strings(found))
+    listed = list_changes(parts, found.relatives or found.labels, is_proposal=True, proposed=_proposed_strings(found))
     findings = Findings([*broken_values(found.dialect, found.unmasked.effects), *about_ids])
     notes = display.trigger_notes(found.scope.others)
     for index, effect in enumerate(found.effects):

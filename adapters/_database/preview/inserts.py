@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, ClassVar, Final
@@ -21,6 +22,7 @@ from adapters._database.statement.clauses import Malformed, OnConflict
 from adapters._database.statement.text import Fragment, tokenize
 
 _EXCLUDED: Final = "excluded."
+_RENAMED: Final = re.compile(r'excluded\."excluded\.((?:[^"]|"")+)"')
 _AFTER_SELECT_LIST: Final = ("from", "where", "group", "order", "limit")
 
 
@@ -290,7 +292,26 @@ class UpsertDerivation(InsertDerivation):
             for name, value in row.items()
             if isinstance(value, Unknown)
         }
-        await update.scan(collect, limit)
+        await update.scan(lambda change: collect(_with_proposed_values(change, conflicting)), limit)
+
+
+def _with_proposed_values(change: RowChange, proposed: Sequence[Row]) -> RowChange:
+    """Describe an unknown value as the statement has it, without the names that `update` gives to proposed columns."""
+
+    def original(found: re.Match[str]) -> str:
+        name = found[1].replace('""', '"')
+        values = {value.description if isinstance(value := row.get(name), Unknown) else None for row in proposed}
+        description = values.pop() if len(values) == 1 else None
+        if description is None:
+            return f"excluded.{name}"
+        return description if found[0] == found.string else f"({description})"
+
+    renamed = {
+        name: replace(value, expression=_RENAMED.sub(original, value.description))
+        for name in change.written
+        if isinstance(value := change.row[name], Unknown) and _RENAMED.search(value.description)
+    }
+    return change.with_rows(change.before, {**change.row, **renamed}) if renamed else change
 
 
 class Derivations(Part):

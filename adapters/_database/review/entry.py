@@ -10,6 +10,7 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Any, Final
 
+from adapters._database.review.context import Contexts
 from adapters._database.review.differences import (
     SHOWN_CHARS_MAX,
     Difference,
@@ -36,13 +37,15 @@ class Entries:
     alters_nothing: bool = False
     has_cut_value: bool = False
     omitted_columns: frozenset[str] = frozenset()
+    contexts: Contexts | None = None
 
     def of(self, change: RowChange, irreversible: str = "") -> Change:
         """Return a row's entry. An update shows what differs in its assigned columns, or all if the row has no key."""
         key = row_key(self.labels.dialect, change.table, change.before or change.row)
-        change = _for_approver(change)
-        name = self.labels.name(change.table, change.before or change.row)
-        return self._entry(change, name, key, irreversible)
+        revealed = _for_approver(change)
+        name = self.labels.name(revealed.table, revealed.before or revealed.row)
+        entry = self._entry(revealed, name, key, irreversible)
+        return self.contexts.added_to(entry, change) if self.contexts else entry
 
     def of_all(self, changes: Sequence[RowChange]) -> list[Change]:
         """Like `of` for each of a table's changes with one action. It works by column, which is much faster."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from typing import Final
 
@@ -42,6 +42,13 @@ def label_columns(table: Table) -> tuple[str, ...]:
     own = re.compile(rf"({re.escape(_plain(table.name).removesuffix('s'))}s?|company)(name|title)")
     names = names or [name for name in readable if own.fullmatch(_plain(name))]
     return tuple(names or [name for name in readable if _is_named_after_table(table, name)])
+
+
+@lru_cache(maxsize=256)
+def has_masked_label(table: Table) -> bool:
+    """Whether a row would have another label if its masked columns were shown."""
+    columns = {name: replace(each, is_hidden=False) for name, each in table.columns.items() if each.is_masked}
+    return bool(columns) and label_columns(replace(table, columns={**table.columns, **columns})) != label_columns(table)
 
 
 def _is_named_after_table(table: Table, name: str) -> bool:
@@ -108,19 +115,26 @@ class Labels:
         for key in table.references:
             if key.columns == (column,) and (parent := self._parent(key, row)):
                 owners = self._owners(*parent, _LEVELS - 1)
-                return self._label(*parent) or next((f"of {self._own_name(*each)}" for each in owners), "")
+                return self.own_label(*parent) or next((f"of {self._own_name(*each)}" for each in owners), "")
         return ""
 
     def _own_name(self, table: Table, row: Row) -> str:
-        label = self._label(table, row) if table.visible_key else ""
+        label = self.own_label(table, row) if table.visible_key else ""
         return _labelled(row_name(self.dialect, table, row), label)
 
-    def _label(self, table: Table, row: Row) -> str:
+    def own_label(self, table: Table, row: Row) -> str:
         """Return the label of a row to which many others may refer."""
         content = (table, tuple(map(row.get, label_columns(table))))
         if content not in self._owner_labels:
             self._owner_labels[content] = self._labels(table, [row])[0]
         return self._owner_labels[content]
+
+    def short_label(self, table: Table, row: Row) -> str:
+        """Like `own_label`, without a second part such as an email address. A first and a last name stay together."""
+        names = [name for name in label_columns(table) if isinstance(row.get(name), str)][:_PARTS_MAX]
+        if _separator(*names) != " ":
+            names = names[:1]
+        return self.own_label(table, {name: row[name] for name in names}) or self.own_label(table, row)
 
     def _labels(self, table: Table, rows: Sequence[Row]) -> list[str]:
         """Each label has the first of the row's label columns that have a value."""
@@ -144,9 +158,9 @@ class Labels:
     def _owners(self, table: Table, row: Row, levels: int) -> list[tuple[Table, Row]]:
         """Return the nearest rows that this one refers to and that have a label or stand for a person."""
         owners = []
-        for key in _usable_keys(table) if levels else ():
+        for key in usable_keys(table) if levels else ():
             if parent := self._parent(key, row):
-                is_named = self._label(*parent) or _is_person(parent[0])
+                is_named = self.own_label(*parent) or _is_person(parent[0])
                 if is_named:
                     owners.append(parent)
                 elif parent[0].label != table.label:  # another row of the same table can have another owner
@@ -155,7 +169,7 @@ class Labels:
 
 
 @lru_cache(maxsize=256)
-def _usable_keys(table: Table) -> list[ForeignKey]:
+def usable_keys(table: Table) -> list[ForeignKey]:
     """Return the foreign keys that the reader can follow, in the order of their columns."""
     keys = [key for key in table.references if set(key.columns) <= set(table.visible)]
     return sorted(keys, key=lambda key: table.visible.index(key.columns[0]))
@@ -170,7 +184,7 @@ async def read_labels(database: Database, catalog: Catalog, changes: Sequence[Ro
 async def labels_in(source: RowSource, changes: Sequence[RowChange]) -> Labels:
     """Read the rows that these changes refer to. The source must be the reader's, without these changes."""
     labels = Labels(source.dialect)
-    if not any(_usable_keys(table) for table in by_table(changes)):
+    if not any(usable_keys(table) for table in by_table(changes)):
         return labels
     level = {
         table: [row for each in group for row in (each.before, each.after) if row]
@@ -201,7 +215,7 @@ async def _read_parents(
             if not label_columns(parent):
                 unnamed.setdefault(parent, []).extend(found.values())
 
-    reads = [read(key, rows) for table, rows in children.items() for key in _usable_keys(table)]
+    reads = [read(key, rows) for table, rows in children.items() for key in usable_keys(table)]
     await together(source.session, reads, is_isolated=True)
     return unnamed
 

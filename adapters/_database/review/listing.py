@@ -8,9 +8,11 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from adapters._database.review import summary
+from adapters._database.review.context import Contexts
 from adapters._database.review.entry import Entries
 from adapters._database.review.labels import Labels
 from adapters._database.review.patterns import Patterns
+from adapters._database.review.relatives import Relatives
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.changes import RowChange, pick
 from adapters._database.rows.display import ACTIONS, joined
@@ -33,6 +35,7 @@ class Part:
         patterns: If `changes` is a sample, the patterns of all the statement's own rows.
         cascades: If `changes` is a sample, how many rows the cascades reach.
         unknown: The entry for a statement whose rows are not known.
+        is_sample: `changes` is a sample, although it has no `patterns`.
     """
 
     changes: Sequence[RowChange] = ()
@@ -40,18 +43,26 @@ class Part:
     patterns: Patterns | None = None
     cascades: Mapping[tuple[Table, Action], int] = field(default_factory=dict)
     unknown: Change | None = None
+    is_sample: bool = False
 
 
 def list_changes(
-    parts: Sequence[Part], labels: Labels, *, is_proposal: bool, proposed: Collection[str] = ()
+    parts: Sequence[Part], names: Labels | Relatives, *, is_proposal: bool, proposed: Collection[str] = ()
 ) -> ChangeList:
-    """Return the changes of these statements in their order, without the secrets that are not among `proposed`."""
+    """Return the changes of these statements in their order, without the secrets that are not among `proposed`.
+
+    With relatives, they have the context that only an approver gets.
+    """
+    labels = names.labels if isinstance(names, Relatives) else names
     patterns = _patterns(parts, labels)
     parts = _without_secrets(parts, patterns, labels, proposed)
     findings = [finding for each in patterns for finding in summary.findings(each, labels)]
     findings.sort(key=lambda finding: not finding.exceptions)
     exceptions = {id(change): change for finding in findings for change in finding.exceptions}
     entries = Entries(labels, is_proposal=is_proposal, alters_nothing=all(map(_alters_nothing, parts)))
+    if isinstance(names, Relatives):
+        is_sample = any(part.is_sample or part.patterns for part in parts)
+        entries.contexts = Contexts(names, [change for part in parts for change in part.changes], is_sample=is_sample)
     total = sum(len(part.changes) for part in parts)
     room = ENTRIES_MAX // len(parts) if total > ENTRIES_MAX else ENTRIES_MAX
     changes = [entry for part in parts for entry in _shown(part, entries, exceptions, room)]
@@ -63,6 +74,7 @@ def list_changes(
         notes=notes,
         summary=(*_sentences(findings), *_omissions(entries)),
         all_changes=tuple(entry for group in groups for entry in entries.of_all(group)) if is_listed else (),
+        highlights=entries.contexts.highlights() if entries.contexts else (),
     )
 
 

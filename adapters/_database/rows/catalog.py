@@ -7,7 +7,7 @@ from abc import abstractmethod
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Final, Literal, Self
+from typing import Final, Literal, NamedTuple, Self
 
 from adapters._database.connection.client import Database
 from adapters._database.connection.session import Session
@@ -109,6 +109,15 @@ class ForeignKey:
     on_update: Referential
     is_deferred: bool
     name: str = ""
+
+
+class ColumnKey(NamedTuple):
+    """A foreign key on one column."""
+
+    child: Name
+    column: str
+    parent: Name
+    parent_column: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -365,6 +374,10 @@ class Catalog(Part):
     @abstractmethod
     async def resolve(self, session: Session, names: Collection[Name]) -> dict[Name, Name]:
         """Return the exact names of those that are relations. A name without a schema has an empty one."""
+
+    @abstractmethod
+    async def single_column_keys(self, session: Session, schema: str) -> list[ColumnKey]:
+        """Return the foreign keys on one column in a schema. One may stand for others of its name and target."""
 
     @abstractmethod
     async def unsafe_functions(

@@ -21,9 +21,18 @@ LISTED_CHARS_MAX: Final = 64 * 2**20
 
 @dataclass(frozen=True, eq=False)
 class Unknown:
-    """A value that only the write will tell. It equals no other value."""
+    """A value that only the write will tell. It equals no other value.
+
+    A preview's state covers `description`. `expression` replaces it on a page, if it has names that only Remit uses.
+    """
 
     description: str
+    expression: str = field(default="", repr=False)
+
+    @property
+    def shown(self) -> str:
+        """What a page says about it."""
+        return self.expression or self.description
 
 
 class Masked(Unknown):

@@ -25,7 +25,7 @@ def shown(dialect: Dialect, table: Table, name: str, value: Value, chars_max: in
     if isinstance(value, Masked):
         text: object = value.description
     elif isinstance(value, Unknown):
-        text = f"<known only at the write: {value.description}>"
+        text = f"<known only at the write: {value.shown}>"
     elif table.columns[name].is_unreviewed:
         text = "<left out>"
     else:

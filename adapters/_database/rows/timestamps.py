@@ -34,30 +34,38 @@ _UTC_OFFSET_MAX: Final = timedelta(hours=14)
 
 
 @lru_cache(maxsize=1024)
-def _words(name: str) -> str:
+def words(name: str) -> str:
     """Return `last seen at` for `last_seen_at` and `lastSeenAt`."""
     return re.sub(r"(?<=[a-z])(?=[A-Z])|[\W_]+", " ", name).strip().lower()
 
 
 def holds_times(column: Column) -> bool:
     """Whether a column has a timestamp's type or name. SQLite has no such type, and many schemas use Unix times."""
-    return column.base.startswith(("timestamp", "datetime")) or bool(_TIME_NAME.search(_words(column.name)))
+    return column.base.startswith(("timestamp", "datetime")) or bool(_TIME_NAME.search(words(column.name)))
 
 
 def records_modification(column: Column) -> bool:
     """Whether a column says only when its row was last written. Even its first value then means nothing more."""
-    return bool(column.on_update or _MODIFICATION.fullmatch(_words(column.name)))
+    return bool(column.on_update or _MODIFICATION.fullmatch(words(column.name)))
 
 
 def records_activity(column: Column) -> bool:
     """Whether a column says when its row was last written or used."""
-    return bool(column.on_update or _ACTIVITY.search(_words(column.name)))
+    return bool(column.on_update or _ACTIVITY.search(words(column.name)))
 
 
 def carries_meaning(column: Column) -> bool:
     """Whether a column is named for a deadline, or for an event such as a deletion or a payment."""
-    words = _words(column.name)
-    return bool(_DEADLINE.search(words) or (_EVENT.search(words) and not records_activity(column)))
+    name = words(column.name)
+    return bool(_DEADLINE.search(name) or (_EVENT.search(name) and not records_activity(column)))
+
+
+def unix_time(dialect: Dialect, column: Column, value: Value) -> datetime | None:
+    """Return the time for which a number stands, in a column that is named for one."""
+    if not (isinstance(value, str) and _UNIX.fullmatch(str(dialect.show(value, column)))):
+        return None
+    is_named = holds_times(column) or carries_meaning(column) or records_activity(column)
+    return _instant(dialect, column, value) if is_named else None
 
 
 def can_advance(dialect: Dialect, column: Column, value: Value) -> bool:

@@ -10,7 +10,17 @@ from typing import Final, Self
 
 from adapters._database.connection.client import Database
 from adapters._database.connection.session import Row, Session
-from adapters._database.rows.catalog import Catalog, Check, Column, ExpressionIndex, ForeignKey, Name, Table, Trigger
+from adapters._database.rows.catalog import (
+    Catalog,
+    Check,
+    Column,
+    ColumnKey,
+    ExpressionIndex,
+    ForeignKey,
+    Name,
+    Table,
+    Trigger,
+)
 from adapters._database.settings import quoted
 from adapters._database.sqlite.location import SQLITE_SCHEMA
 from adapters._database.statement.clauses import ACTIONS
@@ -40,6 +50,12 @@ FROM sqlite_master m, pragma_foreign_key_list(m.name) f
 JOIN pragma_table_xinfo(f."table") p ON p.name = f."to" COLLATE NOCASE OR (f."to" IS NULL AND p.pk = f.seq + 1)
 WHERE m.type = 'table' AND ?1 COLLATE NOCASE IN (m.name, f."table") ORDER BY m.name, f.id, f.seq
 """
+_SINGLE_COLUMN_KEYS: Final = """
+SELECT m.name, f."from", f."table", p.name
+FROM sqlite_master m, pragma_foreign_key_list(m.name) f
+JOIN pragma_table_xinfo(f."table") p ON p.name = f."to" COLLATE NOCASE OR (f."to" IS NULL AND p.pk = f.seq + 1)
+WHERE m.type = 'table' GROUP BY m.name, f.id HAVING count(*) = 1
+"""
 _TRIGGERS: Final = (
     "SELECT name, sql FROM sqlite_master WHERE type = 'trigger' AND tbl_name = ?1 COLLATE NOCASE ORDER BY name"
 )
@@ -51,6 +67,7 @@ class SqliteCatalog(Catalog):
     def __init__(self) -> None:
         super().__init__()
         self._known: dict[str, Row] = {}
+        self._column_keys: list[ColumnKey] | None = None
 
     @classmethod
     async def open(cls, database: Database) -> Self:
@@ -63,6 +80,16 @@ class SqliteCatalog(Catalog):
             for schema, name in names
             if schema in ("", SQLITE_SCHEMA) and name in known
         }
+
+    async def single_column_keys(self, session: Session, schema: str) -> list[ColumnKey]:
+        if self._column_keys is None:
+            known = await self._relations(session)
+            self._column_keys = [
+                ColumnKey((schema, child), column, (schema, known[fold(parent)][0]), parent_column)
+                for child, column, parent, parent_column in (await session.run(_SINGLE_COLUMN_KEYS)).rows
+                if fold(parent) in known
+            ]
+        return self._column_keys
 
     async def unsafe_functions(
         self, session: Session, calls: Collection[str], fields: Collection[Name], views: Collection[Table]

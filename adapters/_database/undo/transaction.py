@@ -18,8 +18,8 @@ from adapters._database.preview.reversibility import REVERSE
 from adapters._database.preview.trigger_guard import UNDO_GUARD, undo_scope
 from adapters._database.preview.undo_triggers import events_of
 from adapters._database.privacy.secret_sources import finder_of
-from adapters._database.review.labels import Labels, labels_in
 from adapters._database.review.listing import Part, list_changes
+from adapters._database.review.relatives import Relatives, relatives_in
 from adapters._database.rows import display
 from adapters._database.rows.catalog import Catalog
 from adapters._database.rows.changes import CHANGED_SINCE, SCHEMA_CHANGED, Overlay, RowChange, by_table
@@ -57,7 +57,7 @@ async def preview(call: Call[Any, Database]) -> Preview:
 async def _report_edits(database: Database, catalog: Catalog, edits: Sequence[EditedRow]) -> None:
     changes = [change for each in edits for change in (each.write, each.edit)]
     # This also learns the secrets of other rows, which the masks need.
-    dialect = (await page_labels(database, catalog, changes)).dialect
+    dialect = (await page_relatives(database, catalog, changes)).labels.dialect
     _remember_secrets(dialect, changes)
     for each in edits:
         report_edited_row(dialect, each)
@@ -84,9 +84,9 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
     call.planned["side_effects"] = [*planned_effects, saved.side_effects]
     changes = reversal.changes
     _remember_secrets(source.dialect, changes)
-    labels = await page_labels(call.client, catalog, changes)
+    relatives = await page_relatives(call.client, catalog, changes)
     parts = [Part(as_stored(source.dialect, each.changes.values())) for each in reversal.cascades]
-    listed = list_changes(parts, labels, is_proposal=False)
+    listed = list_changes(parts, relatives, is_proposal=False)
     unrestored = scope.unrestored_note(source.dialect, ((each.table, REVERSE[each.action]) for each in changes))
     notes = tuple(display.trigger_notes(scope.others, is_undo=True))
     notes += tuple(report.undo_notes(source.dialect, report.in_other_rows(effects, changes)))
@@ -111,14 +111,14 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
     )
 
 
-async def page_labels(database: Database, catalog: Catalog, changes: Sequence[RowChange]) -> Labels:
-    """Read the labels for an undo's page, and the secrets in other rows of which a restored value may be a copy."""
+async def page_relatives(database: Database, catalog: Catalog, changes: Sequence[RowChange]) -> Relatives:
+    """Read what names an undo's rows, and the secrets in other rows of which a restored value may be a copy."""
     async with database.reading() as session:
         if database.settings.mask_credentials:
             reads = "\n".join(f"TABLE {table.sql}" for table in by_table(changes))
             await finder_of(database).learn(session, reads, catalog.secrets)
             catalog.secrets.origins.is_undo = True
-        return await labels_in(RowSource(session, catalog), changes)
+        return await relatives_in(RowSource(session, catalog), changes)
 
 
 def _remember_secrets(dialect: Dialect, changes: Sequence[RowChange]) -> None:

@@ -49,16 +49,20 @@ _OUTPUT_CHARS_MAX: Final = 200
 _IsDivisible = Callable[[Call[Any, Database]], Awaitable[bool]]
 
 
-async def _forecast_after_earlier_calls(call: Call[SqlWrite, Database], pinning: Pinning) -> tuple[Forecast, Overlay]:
+async def _forecast_after_earlier_calls(
+    call: Call[SqlWrite, Database], pinning: Pinning, *, for_approver: bool = False
+) -> tuple[Forecast, Overlay]:
     """Return a call's forecast and what a plan's earlier calls write. Record its own changes for the later ones."""
-    predict = partial(forecast, call.client, call.args.statements, for_page=True, pinning=pinning)
+    statements = call.args.statements
+    predict = partial(forecast, call.client, statements, for_page=True, for_approver=for_approver, pinning=pinning)
     with explaining_timeout():
-        return await after_earlier_calls(call.planned, call.args.statements, predict, compares_ranges=pinning.is_active)
+        return await after_earlier_calls(call.planned, statements, predict, compares_ranges=pinning.is_active)
 
 
 async def _preview(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | None = None) -> Preview:
     pinning = Pinning(call.memo, call.planned)
-    current, earlier = await _forecast_after_earlier_calls(call, pinning)
+    for_approver = call.stage in ("proposal", "turn")  # the other stages only compare
+    current, earlier = await _forecast_after_earlier_calls(call, pinning, for_approver=for_approver)
     found = current.rewound(_baseline(call, current))
     async with call.client.reading_markers() as session:
         marker = Marker(session, call.write_key, undo_key=call.undo_key)

@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.core._calls.changes import CONTEXT_ATTRIBUTES, Change, ChangeAction, ChangeList
-from execution.core._calls.list_summary import Item, is_irregularity, summarize_items
+from execution.core._calls.list_summary import Item, is_irregularity, recognizable, summarize_items
 
 _HIGHLIGHTS_MAX: Final = 10
 _VALUES_MAX: Final = 20
@@ -77,14 +77,16 @@ def _summaries(changes: ChangeList) -> Iterator[str]:
     skipped: dict[tuple[object, ...], set[str]] = defaultdict(set)
     for change in changes.changes:
         skipped[_shape(change)].update(change.opaque_fields)
+    full_names = {change.key: change.full_name for change in changes.changes if change.key}
     groups = defaultdict(list)
     for change in changes.all_changes or changes.changes:
         groups[_shape(change)].append(change)
     for shape, group in groups.items():
         # Only the changes that are shown say which fields may be quoted.
         if shape in skipped and not skipped[shape].issuperset(_fields(group[0])):
-            items = [_item(change, number) for number, change in enumerate(group, start=1)]
-            yield from summarize_items(items, f"{group[0].kind}s", skipped[shape])
+            items = recognizable([_item(change, _name(change, full_names)) for change in group], skipped[shape])
+            is_deletion = group[0].action is ChangeAction.DELETE
+            yield from summarize_items(items, f"{group[0].kind}s", skipped[shape], finds_duplicates=not is_deletion)
 
 
 def _fields(change: Change) -> Mapping[str, Any]:
@@ -96,10 +98,15 @@ def _shape(change: Change) -> tuple[object, ...]:
     return change.kind, change.action, frozenset(_fields(change))
 
 
-def _item(change: Change, number: int) -> Item:
-    """An item is not named by `Change.name`, which may quote an opaque field. A new object may have no key yet."""
+def _item(change: Change, name: str) -> Item:
+    if change.action is ChangeAction.CREATE and len(_fields(change)) > 2:  # copies differ in their new IDs
+        return Item(name, {field: value for field, value in _fields(change).items() if field != "id"})
+    earlier = change.before if change.action is ChangeAction.CHANGE and isinstance(change.before, Mapping) else None
+    return Item(name, _fields(change), earlier, key=change.key or change.name)
+
+
+def _name(change: Change, full_names: Mapping[str, str]) -> str:
+    """`Change.name` may quote an opaque field, so it is used only without a key. A new object may have none yet."""
     if change.action is ChangeAction.CREATE:
-        return Item(f"{change.kind} {number}", _fields(change))
-    is_edit = change.action is ChangeAction.CHANGE
-    earlier = change.before if is_edit and isinstance(change.before, Mapping) else None
-    return Item(change.key or change.name, _fields(change), earlier)
+        return f"one {change.kind}"
+    return full_names.get(change.key) or change.key or change.name

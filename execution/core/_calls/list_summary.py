@@ -6,7 +6,7 @@ The sentences help a person to read the list. They are no warnings, and neither 
 from __future__ import annotations
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Final, NamedTuple
@@ -35,20 +35,40 @@ _IDENTIFYING: Final = re.compile(
 
 
 class Item(NamedTuple):
-    """One member of a list. `earlier` has the values that an edit replaces."""
+    """One member of a list. An edit has the `earlier` values, and the `key` of its object if that is known."""
 
     name: str
     values: Mapping[str, Any]
     earlier: Mapping[str, Any] | None = None
+    key: str = ""
+    hint: str = ""
 
 
-def summarize_items(items: Sequence[Item], noun: str, skipped: Collection[str] = ()) -> list[str]:
+def recognizable(items: Sequence[Item], skipped: Collection[str] = ()) -> list[Item]:
+    """Give items that have only a position the text in which they differ most, such as a payee, as their `hint`."""
+    if len(items) < 2 or any(item.earlier is not None for item in items):
+        return list(items)
+    variety = {
+        name: len({each for item in items if isinstance(each := item.values.get(name), str)})
+        for name, value in items[0].values.items()
+        if name not in skipped and isinstance(value, str) and _number(value) is None
+    }
+    name = max(variety, key=variety.__getitem__, default="")
+    if variety.get(name, 0) < 2:
+        return list(items)
+    return [item._replace(hint=name) for item in items]
+
+
+def summarize_items(
+    items: Sequence[Item], noun: str, skipped: Collection[str] = (), *, finds_duplicates: bool = True
+) -> list[str]:
     """Return sentences on the outliers, the duplicates and the totals, in that order.
 
     Args:
         items: Members of one kind.
         noun: What they are, in the plural.
         skipped: Fields that are neither quoted nor treated as quantities.
+        finds_duplicates: False if equal items are to be expected.
     """
     if len(items) < 2:
         return []
@@ -56,10 +76,31 @@ def summarize_items(items: Sequence[Item], noun: str, skipped: Collection[str] =
     fields = [name for name in names if name not in skipped]
     quantities = [found for name in fields if (found := _Quantity.of(name, items))]
     outliers = [text for each in quantities for text in each.outliers()]
-    sentences = [*outliers[:_SENTENCES_MAX], *_duplicates(items, noun, fields)]
+    sentences = outliers[:_SENTENCES_MAX]
+    if finds_duplicates:
+        sentences += _duplicates(items, noun, fields)
     if totals := [each.total() for each in quantities[:_TOTALS_MAX]]:
         sentences.append(f"Total of {len(items):,} {noun}: {'; '.join(totals)}.")
     return sentences
+
+
+def odd_choices(items: Sequence[Item], skipped: Collection[str] = ()) -> list[str]:
+    """Return sentences on the few items with another text or flag than all the rest, such as another currency.
+
+    It is not part of `summarize_items`, because a connector's own summary has such exceptions.
+    """
+    sentences = []
+    for name in dict.fromkeys(name for item in items for name in item.values):
+        values = [item.values.get(name) for item in items]
+        if name in skipped or not all(isinstance(each, str | bool) and _number(each) is None for each in values):
+            continue
+        ((usual, count),) = Counter(values).most_common(1)
+        odd = [item for item in items if item.values[name] != usual]
+        is_rare = count >= _COMPARED_MIN and 0 < len(odd) <= max(len(items) * _RARE_SHARE, 1)
+        if is_rare and all(map(_is_quotable, {*values})):
+            named = list_first([f"{field_json(item.values[name])} in {_named(item)}" for item in odd], _NAMED_MAX)
+            sentences.append(f"Outlier: {name} is {named}. In the other {count:,} it is {field_json(usual)}.")
+    return sentences[:_SENTENCES_MAX]
 
 
 def is_identifying(name: str) -> bool:
@@ -107,7 +148,7 @@ class _Quantity(NamedTuple):
         else:
             sizes = [abs(new) for new in self.new]
         for positions in _far_from_median(sizes):
-            odd = [f"{self._value(index)} in {self.items[index].name}" for index in positions[:_NAMED_MAX]]
+            odd = [f"{self._value(index)} in {_named(self.items[index])}" for index in positions[:_NAMED_MAX]]
             more = f" and {len(positions) - _NAMED_MAX:,} more like it" if len(positions) > _NAMED_MAX else ""
             excluded = set(positions)
             usual = [value for index, value in enumerate(self.new) if index not in excluded]
@@ -154,12 +195,13 @@ def _factor(first: Decimal, second: Decimal) -> Decimal:
 def _duplicates(items: Sequence[Item], noun: str, fields: Sequence[str]) -> list[str]:
     """Edits often have the same values, so they are duplicates only if they have the same object."""
     if any(item.earlier is not None for item in items):
-        repeated = _repeated(items, [item.name for item in items])
+        repeated = _repeated(items, [item.key or index for index, item in enumerate(items)])
         return [f"Duplicate: {group[0].name} is changed {len(group):,} times." for group in repeated[:_SENTENCES_MAX]]
     sentences = []
     equal = _repeated(items, [repr(sorted(item.values.items())) for item in items])
     for group in equal[:_SENTENCES_MAX]:
-        values = [_quoted(name, group[0]) for name in fields if group[0].values.get(name) is not None]
+        given = [name for name in fields if group[0].values.get(name) is not None]
+        values = [_quoted(name, group[0]) for name in given if _is_quotable(group[0].values[name])]
         quoted = f" ({', '.join(values[:_NAMED_MAX])})" if values else ""
         sentences.append(f"Duplicate: {len(group):,} {noun} are equal{quoted}{_listed(group)}.")
     if len(equal) > _SENTENCES_MAX:
@@ -177,7 +219,7 @@ def _repeated_values(items: Sequence[Item], noun: str, fields: Sequence[str]) ->
         if _DISTINCT_SHARE * len(items) <= len(set(values)) < len(items):
             group, *others = _repeated(items, values)
             more = f" {len(others):,} more of its values repeat." if others else ""
-            yield f"Duplicate: {len(group):,} {noun} have {_quoted(name, group[0])}{_listed(group)}.{more}"
+            yield f"{len(group):,} {noun} have {_quoted(name, group[0])}{_listed(group)}.{more}"
 
 
 def _repeated(items: Sequence[Item], keys: Sequence[Hashable]) -> list[list[Item]]:
@@ -188,13 +230,23 @@ def _repeated(items: Sequence[Item], keys: Sequence[Hashable]) -> list[list[Item
 
 
 def _listed(group: Sequence[Item]) -> str:
-    return f": {list_first(list(dict.fromkeys(item.name for item in group)), _NAMED_MAX)}"
+    names = list(dict.fromkeys(item.name for item in group))
+    return f": {list_first(names, _NAMED_MAX)}" if len(names) > 1 else ""
+
+
+def _named(item: Item) -> str:
+    is_quotable = item.hint in item.values and _is_quotable(item.values[item.hint])
+    return f"{item.name} ({_quoted(item.hint, item)})" if is_quotable else item.name
+
+
+def _is_quotable(value: object) -> bool:
+    """A long value is left out and not cut, because a cut credential would not be recognized and masked."""
+    return len(field_json(value)) <= _QUOTED_CHARS_MAX
 
 
 def _quoted(name: str, item: Item) -> str:
-    """A long value is left out and not cut, because a cut credential would not be recognized and masked."""
-    text = field_json(item.values[name])
-    return f"{name} {text}" if len(text) <= _QUOTED_CHARS_MAX else f"the same {name}"
+    value = item.values[name]
+    return f"{name} {field_json(value)}" if _is_quotable(value) else f"the same {name}"
 
 
 def is_irregularity(sentence: str) -> bool:

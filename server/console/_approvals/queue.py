@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities._passkeys import BATCH_MAX
 from capabilities.keys import APPROVAL_DOMAIN
+from execution.catalog import Catalog
 from execution.core._calls.risk_kinds import Gravity, Lists, Risk, RiskKind
-from execution.core._calls.signed_changes import UNKNOWN
+from execution.core._calls.signed_changes import UNKNOWN, signed_changes
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import undoes
 from execution.core._editor_changes import corrected_fields, latest_revision
@@ -24,6 +25,8 @@ from execution.text._phrases import join_phrases
 from execution.views._results.change_lists import changes_of
 from execution.views.status import approval_view
 from server._approvals import approvals
+from server._approvals.all_changes import signed_results
+from server._approvals.argument_notes import number_descriptions
 from server._approvals.by_itself import Candidate, why_by_itself
 from server._approvals.call_screen import missing_diff_note
 from server._approvals.notes import is_too_outdated_to_run
@@ -120,22 +123,26 @@ async def next_page(visit: OperatorRequest, decided_id: str) -> str:
     return f"/approvals/{following[0]}"
 
 
-async def change_shown(shown: approvals.RequestScreen | None) -> Change | None:
+async def change_shown(shown: approvals.RequestScreen | None, catalog: Catalog | None = None) -> Change | None:
     """Lay out a request that has arguments. Articles and plans have their own layouts."""
-    return await asyncio.to_thread(_change_layout, shown)
+    return await asyncio.to_thread(_change_layout, shown, catalog)
 
 
-def _change_layout(shown: approvals.RequestScreen | None) -> Change | None:
+def _change_layout(shown: approvals.RequestScreen | None, catalog: Catalog | None = None) -> Change | None:
     if not isinstance(shown, approvals.CustomApprovalScreen) or isinstance(shown, PlanApprovalScreen):
         return None
     linked = ("command_id", undoes(shown.saga.root))  # the page links to the command that an undo reverses
     arguments = {name: value for name, value in shown.arguments.items() if not linked[1] or (name, value) != linked}
     if arguments.get("title") == shown.title and shown.signed_diffs():  # the heading shows it
         del arguments["title"]
-    return change_of(arguments, shown.signed_diffs())
+    change = change_of(arguments, shown.signed_diffs(), signed_changes(signed_results(shown)))
+    intent = catalog.intents.get(f"propose_{shown.saga.root.command_type.lower()}") if catalog else None
+    return replace(change, descriptions=number_descriptions(intent, arguments))
 
 
-async def calls_shown(shown: approvals.RequestScreen | None) -> list[tuple[CallView, Change, str]]:
+async def calls_shown(
+    shown: approvals.RequestScreen | None, catalog: Catalog | None = None
+) -> list[tuple[CallView, Change, str]]:
     """Lay out each call of a plan, with a note if its old value is unknown."""
 
     def lay_out(call: CallView) -> tuple[CallView, Change, str]:
@@ -144,7 +151,8 @@ async def calls_shown(shown: approvals.RequestScreen | None) -> list[tuple[CallV
         arguments = {} if call.position in edits else dict(call.arguments)  # an edit's values have their own layout
         if call.diff and arguments.get("title") == call.title:  # the heading shows it
             del arguments["title"]
-        return call, change_of(arguments, [call.diff]), note
+        descriptions = number_descriptions(catalog.intents.get(call.intent) if catalog else None, arguments)
+        return call, replace(change_of(arguments, [call.diff], call.changes), descriptions=descriptions), note
 
     if not isinstance(shown, PlanApprovalScreen):
         return []
@@ -184,7 +192,7 @@ def _read_listed(
 
 def _queue_item(visit: OperatorRequest, request: _ListedRequest) -> QueueItem:
     shown = request.shown
-    change = _change_layout(shown)
+    change = _change_layout(shown, visit.at.catalog)
     # A plan is always opened, so its many calls are not examined here.
     risks = [] if isinstance(shown, PlanApprovalScreen) else shown.risks()
     candidate = Candidate(

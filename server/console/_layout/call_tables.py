@@ -22,6 +22,7 @@ class CallTable:
 
     columns: Sequence[tuple[str, str]]
     rows: Sequence[tuple[CallView, Sequence[str]]]
+    first: Change
 
 
 def with_tables(calls: Sequence[ShownCall]) -> Iterator[ShownCall | CallTable]:
@@ -51,7 +52,8 @@ def _table(run: Sequence[ShownCall]) -> CallTable:
         (call, [cell[len(prefix) : -1] if prefix else cell for cell, prefix in zip(cells, prefixes, strict=True)])
         for (call, _, _), cells in zip(run, values, strict=True)
     ]
-    return CallTable(columns=[(name, prefix[1:]) for name, prefix in zip(names, prefixes, strict=True)], rows=rows)
+    columns = [(name, prefix[1:]) for name, prefix in zip(names, prefixes, strict=True)]
+    return CallTable(columns=columns, rows=rows, first=run[0][1])
 
 
 def _common_folder(values: Sequence[str]) -> str:

@@ -7,13 +7,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Any, Final, NamedTuple
 
 from execution.api._previews.compare import is_unpredicted as is_unpredicted
+from execution.core._calls.changes import ChangeList
 from execution.text.invisible_chars import escape_invisible
 from server._approvals.argument_layout import ArgumentBlock, argument_blocks
+from server._approvals.argument_notes import note_path
 from server._approvals.diff import CONTINUED
 from server._approvals.stored_wording import says_object_is_absent
 from server.console._layout.field_tables import FieldTable, ObjectDiff, field_tables, is_list_of_changes
@@ -22,7 +24,7 @@ from server.console._layout.word_diff import DiffSpan, diff_spans
 MARKED_CHARS_MAX: Final = 20_000
 """How much of one diff is compared word by word. Later lines are marked only as a whole."""
 SUMMARY_CHARS_MAX: Final = 160
-_FEW_OBJECTS: Final = 4
+_FEW_OBJECTS: Final = 12
 _SHORT_LINES: Final = 6
 _SHORT_CHARS: Final = 400
 _KINDS: Final = {"+": "add", "-": "del", " ": "same", "@": "gap"}
@@ -41,10 +43,11 @@ class DiffLine(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Diff:
-    """A titled diff."""
+    """A titled diff. `context` has unchanged values of its object."""
 
     heading: str
     lines: Sequence[DiffLine]
+    context: Mapping[str, str] = field(default_factory=dict)
 
     def count(self, kind: str) -> int:
         """Count the added or deleted lines. A long line may be wrapped into several."""
@@ -53,11 +56,19 @@ class Diff:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Change:
-    """One call. `fields` are its short arguments, and `folded` the values that its signed diffs already show."""
+    """One call. `fields` are its short arguments, and `folded` the values that its signed diffs already show.
+
+    `descriptions` has what the tool's schema says about its numbers.
+    """
 
     fields: Sequence[Sequence[str]]
     parts: Sequence[Diff | FieldTable | ArgumentBlock]
     folded: Sequence[Diff | ArgumentBlock]
+    descriptions: Mapping[str, str] = field(default_factory=dict)
+
+    def description(self, *path: str) -> str:
+        """Return the description of a number among the arguments, or an empty string."""
+        return self.descriptions.get(note_path(".".join(path)), "") if self.descriptions else ""
 
     @property
     def size(self) -> int:
@@ -74,10 +85,12 @@ class Change:
         return sum(part.count(kind) for part in self.parts if isinstance(part, Diff))
 
 
-def change_of(arguments: Mapping[str, Any], signed_diffs: Sequence[str] = ()) -> Change:
-    """Lay out a call. `signed_diffs` are unified diffs against the current values."""
+def change_of(
+    arguments: Mapping[str, Any], signed_diffs: Sequence[str] = (), listed: ChangeList | None = None
+) -> Change:
+    """Lay out a call. `signed_diffs` are unified diffs against the current values, and `listed` has their context."""
     blocks = argument_blocks(arguments)
-    shown = [part for text in signed_diffs if text for part in _signed_parts(text)]
+    shown = [part for text in signed_diffs if text for part in _signed_parts(text, listed or ChangeList())]
     diffs = [part for part in shown if isinstance(part, Diff)]
     fields = blocks.pop(0).rows if blocks and not blocks[0].path else ()
     others = [Diff(block.path, diff_lines(block.lines)) if block.is_diff else block for block in blocks]
@@ -111,15 +124,17 @@ def diff_lines(lines: Sequence[str]) -> list[DiffLine]:
     return found
 
 
-def _signed_parts(text: str) -> list[Diff | FieldTable]:
+def _signed_parts(text: str, listed: ChangeList) -> list[Diff | FieldTable]:
     body = text.split("\n")[2:]
     if not is_list_of_changes(body):
         return [_signed_diff(text)]
-    return [_object_diff(each) if isinstance(each, ObjectDiff) else each for each in field_tables(body)]
+    parts = field_tables(body, listed.changes)
+    return [_object_diff(each) if isinstance(each, ObjectDiff) else each for each in parts]
 
 
 def _object_diff(found: ObjectDiff) -> Diff:
-    return Diff(f"{found.action.capitalize()} {found.name}".strip() or "More", diff_lines(found.lines))
+    heading = f"{found.action.capitalize()} {found.shown_name}".strip() or "More"
+    return Diff(heading, diff_lines(found.lines), found.listed.context)
 
 
 def _signed_diff(text: str) -> Diff:

@@ -3,16 +3,22 @@
 from __future__ import annotations
 
 import re
+from collections import Counter, defaultdict, deque
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
+from functools import cached_property
 from itertools import groupby
 from typing import Final, NamedTuple
 
+from execution.core._calls.changes import Change, ChangeAction
+from execution.text.invisible_chars import escape_invisible
 from server._approvals.diff import CONTINUED
 from server._approvals.stored_wording import says_diff_is_cut
 from server.console._layout.word_diff import DiffSpan, diff_spans
 
 GRID_COLUMNS_MAX: Final = 6
+_SCROLLED_COLUMNS_MAX: Final = 12
+_UNLISTED: Final = Change(kind="", name="", action=ChangeAction.UNKNOWN)
 _OBJECTS_IN_VIEW: Final = 4
 _MARKED_CHARS_MIN: Final = 50
 _MARKED_CHARS_MAX: Final = 2_000
@@ -38,17 +44,26 @@ class Cell(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ObjectDiff:
-    """One object. `fields` is None if its lines are not whole fields."""
+    """One object. `fields` is None if its lines are not whole fields. `listed` is its entry in the signed list."""
 
     action: str
     name: str
     lines: Sequence[str]
     fields: dict[str, Cell] | None
+    listed: Change = field(default_factory=lambda: _UNLISTED)
+
+    @property
+    def shown_name(self) -> str:
+        """Its fuller name, if it has one."""
+        return f"{self.listed.kind} {self.listed.full_name}" if self.listed.full_name else self.name
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class FieldTable:
-    """Objects with the same action and fields. Several are shown as a grid with one row for each."""
+    """Objects with the same action and fields. Several are shown as a grid with one row for each.
+
+    Each of `columns` is in one of `own_columns`, `shared_columns` and `minor_columns`.
+    """
 
     objects: Sequence[ObjectDiff]
 
@@ -60,9 +75,52 @@ class FieldTable:
     def columns(self) -> list[str]:
         return list(self.objects[0].fields or ())
 
+    @cached_property
+    def minor_columns(self) -> list[str]:
+        """The columns that are folded, because they are minor in every object."""
+        return [name for name in self.columns if all(name in each.listed.minor_fields for each in self.objects)]
+
+    @cached_property
+    def shared_columns(self) -> list[str]:
+        """The columns that are shown once, because all objects have the same value. A narrow grid of edits has none."""
+        names = [name for name in self.columns if name not in self.minor_columns]
+        if len(self.objects) == 1 or (self.action == "change" and len(names) <= GRID_COLUMNS_MAX):
+            return []
+        return [name for name in names if name in self.same_columns]
+
+    @cached_property
+    def own_columns(self) -> list[str]:
+        """The columns that each object shows."""
+        return [name for name in self.columns if name not in (*self.minor_columns, *self.shared_columns)]
+
+    @cached_property
+    def context_columns(self) -> list[str]:
+        """The names of the unchanged values."""
+        return list(dict.fromkeys(name for each in self.objects for name in each.listed.context))
+
+    @cached_property
+    def same_columns(self) -> set[str]:
+        """The columns in which all objects have the same cell."""
+        return {name for name in self.columns if len({(each.fields or {})[name] for each in self.objects}) == 1}
+
+    def is_duplicate(self, found: ObjectDiff) -> bool:
+        """Whether a new object differs from another in nothing but its ID."""
+        return self.action == "create" and self._contents[_content(found)] > 1
+
+    @cached_property
+    def _contents(self) -> Counter[object]:
+        return Counter(map(_content, self.objects))
+
     @property
     def lines(self) -> list[str]:
         return [line for each in self.objects for line in each.lines]
+
+
+def _content(found: ObjectDiff) -> object:
+    fields = found.fields or {}
+    if "id" in found.listed.minor_fields:
+        return tuple(sorted((name, cell) for name, cell in fields.items() if name != "id"))
+    return found.name, tuple(sorted(fields.items()))
 
 
 def is_list_of_changes(lines: Sequence[str]) -> bool:
@@ -70,16 +128,28 @@ def is_list_of_changes(lines: Sequence[str]) -> bool:
     return bool(lines) and _HEADING.fullmatch(lines[0]) is not None
 
 
-def field_tables(lines: Sequence[str]) -> Iterator[FieldTable | ObjectDiff]:
+def field_tables(lines: Sequence[str], listed: Sequence[Change] = ()) -> Iterator[FieldTable | ObjectDiff]:
     """Yield the objects of such a diff in their order, except that a few deletions come first."""
-    for shape, group in groupby(_rare_deletions_first(list(_objects(lines))), key=_shape):
+    found = _with_entries(list(_objects(lines)), listed)
+    for shape, group in groupby(_rare_deletions_first(found), key=_shape):
         objects = list(group)
         if shape is None:
             yield from objects
-        elif len(objects[0].fields or ()) <= GRID_COLUMNS_MAX:
-            yield FieldTable(objects)
+        elif len((table := FieldTable(objects)).own_columns) <= _SCROLLED_COLUMNS_MAX:
+            yield table
         else:
             yield from (FieldTable([each]) for each in objects)
+
+
+def _with_entries(objects: list[ObjectDiff], listed: Sequence[Change]) -> list[ObjectDiff]:
+    """Objects can share a name, as new rows do. The diff and the list have them in the same order."""
+    entries: defaultdict[tuple[str, str], deque[Change]] = defaultdict(deque)
+    for change in listed:
+        entries[change.action.value, escape_invisible(" ".join(f"{change.kind} {change.name}".split()))].append(change)
+    return [
+        replace(each, listed=queue.popleft()) if (queue := entries.get((each.action, each.name))) else each
+        for each in objects
+    ]
 
 
 def _rare_deletions_first(objects: list[ObjectDiff]) -> list[ObjectDiff]:
@@ -93,7 +163,7 @@ def _rare_deletions_first(objects: list[ObjectDiff]) -> list[ObjectDiff]:
 
 
 def _shape(found: ObjectDiff) -> tuple[str, ...] | None:
-    return None if found.fields is None else (found.action, *found.fields)
+    return None if found.fields is None else (found.action, *sorted(found.fields))
 
 
 def _objects(lines: Sequence[str]) -> Iterator[ObjectDiff]:

@@ -277,7 +277,7 @@ def _build_step(declaration: Declaration, step: schema.StepTable) -> Step:
             compensation=Compensation(**DeclaredOperation(declaration, step, undo).options()) if undo else None,
             effect=Effect(step.effect.upper()) if step.effect else None,
             when=(lambda args: condition_holds(when, arguments_scope(args))) if when else None,
-            run_if=partial(_step_runs, declaration, step) if step.is_decided_late else None,
+            run_if=_late_condition(declaration, step) if step.is_decided_late else None,
             for_each=field_name(step.for_each) if step.for_each else None,
             max_items=declaration.arguments[step.for_each].max_items if step.for_each else None,
             on_rejected=step.on_rejected,
@@ -290,6 +290,12 @@ def _build_step(declaration: Declaration, step: schema.StepTable) -> Step:
             lookup_needs_result=bool(step.results_in_lookup),
             waits=step.waits_for({each.name for each in declaration.steps}),
         )
+
+
+def _late_condition(declaration: Declaration, step: schema.StepTable) -> partial[object]:
+    condition = partial(_step_runs, declaration, step)
+    condition.__doc__ = " ".join(str(step.when).split())  # approvers are shown it
+    return condition
 
 
 def _step_runs(declaration: Declaration, step: schema.StepTable, ctx: DeclaredContext) -> object:

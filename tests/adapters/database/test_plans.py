@@ -58,4 +58,4 @@ async def test_the_summary_quotes_a_change_of_the_row_that_it_names(lite, tmp_pa
     async with connected(desk) as agent:
         waiting = await agent.plan(call("shop_sql", **change("DELETE FROM team WHERE id = 1")), BLOCK)
         shown = (await desk.asks("approve", waiting["command_id"], "--show", as_json=False)).stdout
-    assert '“team_id: "1 (red)"” → “team_id: null”' in " ".join(shown.split())
+    assert 'team_id: "1 (red)" → null' in " ".join(shown.split())

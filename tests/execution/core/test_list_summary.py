@@ -3,7 +3,7 @@
 import pytest
 
 from execution.core._calls.change_context import context_json, with_context
-from execution.core._calls.list_summary import Item, summarize_items
+from execution.core._calls.list_summary import Item, odd_choices, summarize_items
 from remit import Change, ChangeAction, ChangeList, DecimalText
 
 
@@ -42,7 +42,13 @@ def test_skipped_fields_are_neither_totalled_nor_quoted():
 
 def test_a_repeated_value_is_found_where_the_others_differ():
     records = [{"email": f"{name}@example.org", "ref": n} for n, name in enumerate("abcdb")]
-    assert summary(records) == ['Duplicate: 2 items have email "b@example.org": item 2, item 5.']
+    assert summary(records) == ['2 items have email "b@example.org": item 2, item 5.']
+
+
+def test_another_currency_is_found_among_many():
+    items = [Item(f"item {n}", {"currency": "USD" if n == 7 else "EUR", "payee": f"p{n}"}) for n in range(20)]
+    assert odd_choices(items) == ['Outlier: currency is "USD" in item 7. In the other 19 it is "EUR".']
+    assert odd_choices(items, skipped=["currency"]) == []
 
 
 def test_an_edit_is_judged_by_its_factor():
