@@ -7,7 +7,6 @@ import getpass
 import re
 import shlex
 import sys
-import textwrap
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, nullcontext, redirect_stdout, suppress
 from dataclasses import dataclass, field, replace
@@ -23,7 +22,8 @@ from adapters._database.setup.url import parse_target
 from execution.api.model import Secret
 from server.authoring.workspace import usage_error
 from server.cli._questions import confirm
-from server.cli._wrap.connector import confirm_setup, save_connector, saved_settings
+from server.cli._wrap.connector import save_connector, saved_settings
+from server.cli._wrap.database_question import confirmed_plan, without_passwords
 from server.cli._wrap.overview import say
 from server.cli.options import with_home
 from server.cli.output import Output
@@ -42,13 +42,6 @@ _SAVED_KEYS: Final = (
     *("reasons", "schema_outline", "read_only", "read_url"),
     *("follow_migrations", "followed_schemas", "table_ids", "leave_out_patterns"),
 )
-_ROW_CHOICES: Final = """
-Run it?
-  y           Run it. The existing policies decide which rows agents get.
-  all         Run it with --all-rows.
-  NAME=VALUE  Run it with --setting NAME=VALUE.
-  n           Change nothing.
-[Y/all/NAME=VALUE/n]: """
 _SUFFIX_CHARS: Final = 6
 
 
@@ -124,7 +117,8 @@ def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, out
             if options.print_sql:
                 _print_sql(name, plan, saved, home, output)
             else:
-                _run(name, _confirmed(plan, request, yes=yes), saved, home, output, yes=yes)
+                plan = confirmed_plan(plan, request, yes=yes, shows_sql=output.as_json)
+                _run(name, plan, saved, home, output, yes=yes)
 
 
 @contextmanager
@@ -229,40 +223,6 @@ def _with_subscribers_ready(plan: Plan, request: Request, *, may_ask: bool) -> t
     return replace(plan, notes=[*plan.notes, f"{warning} {plan.replication_fix}"]), request
 
 
-def _confirmed(plan: Plan, request: Request, *, yes: bool) -> Plan:
-    """Show the plan, ask the one question, and return the plan that the operator chose."""
-    shown = _without_passwords(plan.statements)
-    heading = f"Remit will run this in the {plan.settings.describe()}:" if shown else f"{plan.settings.describe()}:"
-    lines = [heading, *(textwrap.indent(f"{statement};", "  ") for statement in shown), "", *plan.notes]
-    if yes or not plan.offers_row_choice or request.all_rows is not None:
-        confirm_setup(lines, "Run it?" if shown else "Save this?", yes=yes)
-        return plan
-    say("\n".join(lines))
-    answer = _ask_row_choice()
-    if answer.lower() in ("", "y", "yes"):
-        return plan
-    if answer.lower() in ("a", "all"):
-        chosen = plan.revised(replace(request, all_rows=True))
-    elif "=" in answer:
-        chosen = plan.revised(replace(request, policy_settings=[answer]))
-    else:
-        raise CommandFailed("not_confirmed", "Nothing was written.", "Answer y, or add --yes.")
-    say("\n".join(note for note in chosen.notes if note not in plan.notes))
-    return chosen
-
-
-def _ask_row_choice() -> str:
-    """Without input, the answer is no."""
-    print(_ROW_CHOICES, end="", file=sys.stderr, flush=True)
-    with suppress(OSError):
-        return (sys.stdin.readline() or "n").strip()
-    return "n"
-
-
-def _without_passwords(statements: Sequence[str]) -> list[str]:
-    return [re.sub(r"(PASSWORD|IDENTIFIED BY) '.*'$", r"\1 '<generated>'", statement) for statement in statements]
-
-
 def _run(name: str, plan: Plan, saved: Settings | None, home: Path | None, output: Output, *, yes: bool) -> None:
     try:
         plan.run()
@@ -272,7 +232,7 @@ def _run(name: str, plan: Plan, saved: Settings | None, home: Path | None, outpu
             for warning in warnings:
                 say(warning)
             plan = replace(plan, notes=[*plan.notes, *warnings])
-        _save(name, plan, saved, home, output, yes=yes, statements=_without_passwords(plan.statements))
+        _save(name, plan, saved, home, output, yes=yes, statements=without_passwords(plan.statements))
     except BaseException:
         if saved is None and not saved_settings(name, CONNECTOR, home):
             plan.take_back()
