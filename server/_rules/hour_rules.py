@@ -72,7 +72,8 @@ class HourOffer:
 
     def terms(self, at: Installation, offer: ServerOffer, rule_id: str, folder: str | None) -> RuleTerms:
         """Return one server's rule. Raises CommandFailed for a folder that is not offered."""
-        if folder not in (offer.folders or [None]):
+        is_offered = folder in offer.folders if offer.folders else folder is None
+        if not is_offered:
             fix = f"Choose one of: {', '.join(offer.folders)}." if offer.folders else "Leave the folder out."
             raise _usage_error(f'Nothing was approved: the folder "{folder}" is not offered for {offer.server}.', fix)
         root = self.shown.saga.root
