@@ -50,10 +50,16 @@ class Preview:
     notes: Sequence[str]
     advice: Sequence[str] = ()
     """The commands that would add previews. They are shown only after the questions that may replace them."""
+    conditions: Sequence[str] = ()
+    """Those of the notes that say in which calls a write has a preview."""
 
     def ability_lines(self) -> list[str]:
         """Return what the paired tools get."""
         return list(ability_lines(tomllib.loads(self.text)["tools"]))
+
+    def about_previews(self) -> set[str]:
+        """Return what is said about the previews of single tools. Each approval page says what applies to its call."""
+        return {*self.ability_lines(), *self.conditions, *self.advice}
 
 
 @dataclass(kw_only=True)
@@ -133,15 +139,16 @@ class ServerDraft:
         tables = tables_for_pairing(tomllib.loads(text))
         gaps = Gaps(tables, self._restricted_reads(tables))
         offered = gaps.unmarked_reads if gaps.writes_needing_unmarked else []
+        conditions = list(condition_notes(tables))
         notes = [
             *about_choices,
-            *condition_notes(tables),
+            *conditions,
             *mode_notes(self.name, tables, offered),
             *unwrapped_read_notes(self.source, self.found, tables),
             *self._warnings(text, offered),
         ]
         advice = [self._with_home(each) for each in preview_advice(self.name, gaps)]
-        return Preview(text, [*base.notes, *map(self._with_home, notes)], advice)
+        return Preview(text, [*base.notes, *map(self._with_home, notes)], advice, conditions)
 
     def tables(self) -> dict[str, Any]:
         """Return the tables of the tools and of the reads that only pairs use, as they would be saved."""

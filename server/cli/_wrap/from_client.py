@@ -27,7 +27,7 @@ from server.cli._wrap.draft import ServerDraft, existing_config
 from server.cli._wrap.login import offer_start_at_login
 from server.cli._wrap.overview import ServerRow, ability_counts, grouped_notes
 from server.cli._wrap.pairs import preview_summary
-from server.cli._wrap.preview_questions import ask_about_pairs, ask_about_unmarked_reads, can_ask
+from server.cli._wrap.preview_questions import ask_about_pairs_of_each, ask_about_unmarked_reads, can_ask
 from server.cli._wrap.question import confirm_servers
 from server.cli.errors import as_failure, expected_errors
 from server.cli.options import with_home
@@ -86,9 +86,11 @@ class _Result:
         state = f"stays in the client: {self.reason}" if self.status == "skipped" else self.reason
         return ServerRow(name, self.draft, state)
 
-    def unread_notes(self) -> list[str]:
-        read = self.draft.shown if self.draft else ()
-        return [note for note in self.notes if note not in read and not isinstance(note, RoutineNote)]
+    def unread_notes(self, *, with_previews: bool) -> list[str]:
+        left_out = set(self.draft.shown if self.draft else ())
+        if self.draft and not with_previews:
+            left_out |= self.draft.preview().about_previews()
+        return [note for note in self.notes if note not in left_out and not isinstance(note, RoutineNote)]
 
     def document(self) -> dict[str, Any]:
         shown = {"entry": self.entry.name, "status": self.status, "name": self.server, "reason": self.reason or None}
@@ -147,11 +149,7 @@ def wrap_from(
     notes += [with_home(note, home) for note in _other_files(file, origin)]
     unseen = [each for each in results if not each.is_shown]
     lines = [f"{each.entry.name}: {each.reason}" for each in unseen if each.status == "failed"]
-    lines += [*grouped_notes({each.server or "": each.unread_notes() for each in moved}), *notes]
-    lines += grouped_notes({each.server or "": [preview_summary(each.previews)] for each in moved if each.previews})
-    if moved:
-        lines.append(f"Moved {pluralize(len(moved), 'server')} from {file.path} to the home {folder}.")
-        lines.append(with_home("`remit wrap NAME` lists a server's tools. `remit unwrap NAME` gives it back.", home))
+    lines += _closing_lines(moved, notes, file, folder, home)
     data = {"home": folder, "client": file.client, "file": file.path, "notes": notes, "allowed_in_client": is_allowed}
     output.show(
         data | confinement | {"servers": [each.document() for each in results]},
@@ -164,6 +162,20 @@ def wrap_from(
         _finish(file.client, home, output, yes=yes)
     has_failed = any(each.status == "failed" for each in results) or (allow and not is_allowed)
     return ExitCode.FAILED if has_failed else ExitCode.OK
+
+
+def _closing_lines(
+    moved: Sequence[_Result], notes: Sequence[str], file: ClientFile, folder: Path, home: Path | None
+) -> Iterator[str]:
+    """Yield the notes that the operator has not read, and what was moved."""
+    yield from grouped_notes({each.server or "": each.unread_notes(with_previews=len(moved) == 1) for each in moved})
+    yield from notes
+    if previews := sum((Counter(each.previews) for each in moved), Counter[str]()):
+        yield preview_summary(previews)
+    if moved:
+        yield f"Moved {pluralize(len(moved), 'server')} from {file.path} to the home {folder}."
+        advice = "`remit wrap NAME` lists a server's tools and previews. `remit unwrap NAME` gives it back."
+        yield with_home(advice, home)
 
 
 def _finish(client: McpHost, home: Path | None, output: Output, *, yes: bool) -> None:
@@ -298,10 +310,10 @@ class _Mover:
 
         try:
             confirm_servers([each.overview_row() for each in batch], change_entry)
-            for each in batch:
-                if each.draft and can_ask():
-                    ask_about_unmarked_reads(each.draft)
-                    ask_about_pairs(each.draft)
+            if can_ask():
+                drafts = [each.draft for each in batch if each.draft]
+                ask_about_unmarked_reads(drafts)
+                ask_about_pairs_of_each(drafts)
         except CommandFailed as error:
             if error.code != ErrorCode.USAGE:
                 raise

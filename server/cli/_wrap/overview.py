@@ -24,6 +24,7 @@ from server.wrapping._source import RoutineNote, name_list
 
 _LEGEND: Final = "read: runs without approval. ask: runs after your approval. off: hidden from agents."
 _NAMES_MAX: Final = 20
+_SERVERS_NAMED_MAX: Final = 4
 _EXCERPT_CHARS: Final = 80
 
 
@@ -38,7 +39,11 @@ class ServerRow:
 
 
 def show_overview(rows: Sequence[ServerRow]) -> None:
-    """Print the counts of each server, and each note that is not routine."""
+    """Print the counts of each server, and each note that is not routine.
+
+    With several servers, what each tool gets is left to "details", so that it does not bury what they can expose.
+    """
+    is_single = len(rows) == 1
     cells: list[tuple[object, ...]] = []
     notes: dict[str, list[str]] = {}
     for row in rows:
@@ -49,11 +54,13 @@ def show_overview(rows: Sequence[ServerRow]) -> None:
         preview = row.draft.preview()
         modes = Counter(choice.mode for choice in row.draft.found)
         cells.append((row.name, *(modes[mode] for mode in MODES), _abilities(preview)))
-        notes[row.name] = [
-            *_tool_notes(row.draft, names_all=len(rows) == 1),
+        own = [
+            *_tool_notes(row.draft, names_all=is_single),
             *(preview.ability_lines() or _undo_exceptions(preview)),
             *_short_notes(preview.notes),
         ]
+        left_out = set() if is_single else {*preview.about_previews(), *_undo_exceptions(preview)}
+        notes[row.name] = [note for note in own if note not in left_out]
         row.draft.shown.update(preview.notes, preview.ability_lines())
     table = render_table(("server", *MODES, ""), cells)
     show_on_stderr(table, text_line(_LEGEND, "dim"), *map(text_line, grouped_notes(notes)))
@@ -66,7 +73,9 @@ def show_details(draft: ServerDraft) -> None:
         for choice in draft.found
     ]
     table = render_table((f"tools of {draft.name}", "mode", "note", "description"), rows)
-    show_on_stderr(text_line(""), table, *map(text_line, draft.preview().notes))
+    preview = draft.preview()
+    notes = [*(preview.ability_lines() or _undo_exceptions(preview)), *preview.notes]
+    show_on_stderr(text_line(""), table, *map(text_line, notes))
 
 
 def show_on_stderr(*shown: RenderableType) -> None:
@@ -87,7 +96,8 @@ def grouped_notes(notes: Mapping[str, Iterable[str]]) -> Iterator[str]:
         for note in own:
             servers[note].append(name)
     for note, names in servers.items():
-        yield f"{', '.join(names)}: {note}"
+        is_for_all = len(names) == len(notes) > _SERVERS_NAMED_MAX
+        yield f"{'All servers' if is_for_all else ', '.join(names)}: {note}"
 
 
 def _abilities(preview: Preview) -> str:
@@ -128,7 +138,9 @@ def _tool_notes(draft: ServerDraft, *, names_all: bool) -> Iterator[str]:
         if (reason or names_all) and not is_limited:
             groups[choice.mode, reason].append(choice.name)
     for mode, reason in sorted(groups, key=lambda group: (MODES.index(group[0]), group[1])):
-        yield f"{mode}{reason and f' ({reason})'}: {name_list(groups[mode, reason], _NAMES_MAX)}"
+        names = groups[mode, reason]
+        listed = name_list(names) if mode == "ask" and not names_all else name_list(names, _NAMES_MAX)
+        yield f"{mode}{reason and f' ({reason})'}: {listed}"
 
 
 def _short_notes(notes: Iterable[str]) -> Iterator[str]:

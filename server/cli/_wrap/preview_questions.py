@@ -20,7 +20,7 @@ from server.cli.output import pluralize, render_table, text_line
 from server.exits import CommandFailed
 from server.intents.declared.schema import suggest_spelling
 from server.wrapping._pairing.chosen import PairChoice
-from server.wrapping._pairing.gaps import WriteGroup
+from server.wrapping._pairing.gaps import Gaps, WriteGroup
 from server.wrapping._source import name_list
 
 _READS_MAX: Final = 12
@@ -44,30 +44,42 @@ def can_ask() -> bool:
     return bool(sys.stdin) and sys.stdin.isatty()
 
 
-def ask_about_unmarked_reads(draft: ServerDraft) -> None:
-    """A review has already asked for the mode of each tool."""
-    gaps = draft.unasked_gaps()
-    if not gaps.writes_needing_unmarked:
+def ask_about_unmarked_reads(drafts: Sequence[ServerDraft]) -> None:
+    """Ask one question for all servers. A review has already asked for the mode of each tool."""
+    offered: list[tuple[ServerDraft, Gaps]] = []
+    for draft in drafts:
+        gaps = draft.unasked_gaps()
+        draft.asked.update(gaps.unmarked_reads)
+        if gaps.unmarked_reads and not draft.is_reviewed:
+            offered.append((draft, gaps))
+    if not offered:
         return
-    reads = gaps.unmarked_reads
-    draft.asked.update(reads)
-    if draft.is_reviewed:
-        return
-    tables = draft.tables()
-    say(f"\n{draft.name}: These tools look like reads, but the server does not mark them, so they need approval.")
-    rows = [(name, excerpt(tables[name]["description"])) for name in reads]
+
+    rows = []
+    replacing: list[str] = []
+    unclear: list[str] = []
+    for draft, gaps in offered:
+        prefix = f"{draft.name}." if len(offered) > 1 else ""
+        tables = draft.tables()
+        rows += [(prefix + name, excerpt(tables[name]["description"])) for name in gaps.unmarked_reads]
+        for name in gaps.writes_needing_unmarked:
+            (replacing if gaps.surely_replaces(name) else unclear).append(prefix + name)
+    servers = ", ".join(draft.name for draft, _ in offered)
+    say(f"\n{servers}: These tools look like reads, but the server does not mark them, so they need approval.")
     show_on_stderr(render_table(("tool", "description"), rows))
-    replacing = list(filter(gaps.surely_replaces, gaps.writes_needing_unmarked))
     if replacing:
         names = name_list(replacing, 20)
         show_on_stderr(text_line(f"Remit needs them to show an approver what these writes replace: {names}."))
-    if unclear := [name for name in gaps.writes_needing_unmarked if name not in replacing]:
+    if unclear:
         show_on_stderr(text_line(f"{_unclear(unclear)} With the reads, it can show their objects."))
     say("If you answer yes, agents can call them without approval.")
-    confirmed = _confirmed_reads(reads)
-    for choice in draft.found:
-        if choice.name in confirmed:
-            draft.set_mode(choice, "read")
+
+    confirmed = _confirmed_reads([name for name, _ in rows])
+    for draft, _ in offered:
+        prefix = f"{draft.name}." if len(offered) > 1 else ""
+        for choice in draft.found:
+            if prefix + choice.name in confirmed:
+                draft.set_mode(choice, "read")
 
 
 def _unclear(writes: Sequence[str]) -> str:
@@ -81,11 +93,27 @@ def _confirmed_reads(reads: Sequence[str]) -> Sequence[str]:
             return reads
         if answer.lower() in ("", "n", "no"):
             return ()
-        names = answer.replace(",", " ").split()
-        unknown = [name for name in names if name not in reads]
+        patterns = answer.replace(",", " ").split()
+        unknown = [pattern for pattern in patterns if not any(fnmatchcase(name, pattern) for name in reads)]
         if not unknown:
-            return names
+            return [name for name in reads if any(fnmatchcase(name, pattern) for pattern in patterns)]
         say(f'"{unknown[0]}" is not in the list. {suggest_spelling(unknown[0], reads)}')
+
+
+def ask_about_pairs_of_each(drafts: Sequence[ServerDraft]) -> None:
+    """Each server can take several long questions, so the operator first chooses whether to get those of several."""
+    open_drafts = []
+    for draft in drafts:
+        gaps = draft.unasked_gaps()
+        if gaps.off_reads or gaps.groups:
+            open_drafts.append(draft)
+    if len(open_drafts) > 1:
+        servers = ", ".join(draft.name for draft in open_drafts)
+        say(f"\n{servers}: Some writes have no preview, unless you choose a read. `remit wrap NAME` asks again later.")
+        if not confirm("Choose those reads now?", default=False):
+            return
+    for draft in open_drafts:
+        ask_about_pairs(draft)
 
 
 def ask_about_pairs(draft: ServerDraft) -> None:

@@ -567,7 +567,7 @@ def _ask_questions(draft: ServerDraft) -> None:
     if has_overview:
         confirm_servers([ServerRow(draft.name, draft)])
     if is_terminal and not has_pair_option:
-        preview_questions.ask_about_unmarked_reads(draft)
+        preview_questions.ask_about_unmarked_reads([draft])
     if not draft.is_reviewed and (draft.before or not has_overview):
         draft.review_server()
     if is_terminal and has_pair_option:

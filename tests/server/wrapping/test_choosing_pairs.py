@@ -74,8 +74,26 @@ def test_an_unmarked_read_of_secrets_is_not_offered_in_any_mode():
     assert Gaps(file_tables([], ["get_token id", "get_settings id", "get_note id"])).unmarked_reads == ["get_note"]
 
 
+@pytest.mark.parametrize(("typed", "reads"), [("", set()), ("y", {"search_web", "get_time"}), ("get_*", {"get_time"})])
+def test_unmarked_reads_are_asked_about_although_no_write_needs_them(desk, tmp_path, answer, typed, reads):
+    unmarked = ["search_web text", "get_time zone", "get_news topic", "list_jobs state", "get_token id", "get_page url"]
+    answer("", typed)
+    done = desk.wrap("notes", "--ask", "get_news", "--off", "list_jobs", command=server(tmp_path, [], unmarked).command)
+    listed = done.stderr.partition("look like reads")[2].split()
+    assert [name for name in tables(desk) if name in listed] == ["search_web", "get_time"]
+    assert reads_of(desk) == reads
+    answer()
+    assert "look like reads" not in desk.wrap("notes").stderr
+
+
+def test_yes_never_makes_an_unmarked_tool_a_read(desk, tmp_path, answer):
+    answer("y")
+    done = desk.wrap("notes", "--yes", command=server(tmp_path, [], ["search_web text", "get_time zone"]).command)
+    assert (done.code, reads_of(desk)) == (0, set())
+
+
 def test_a_server_that_pairs_well_gets_no_question(desk, tmp_path, answer):
-    writes = ["update_note book id text", "create_note book text", "search_notes book text"]
+    writes = ["update_note book id text", "create_note book text"]
     answer("")
     done = desk.wrap("notes", command=server(tmp_path, ["get_note book id", "list_notes book"], writes).command)
     assert (done.code, done.stderr.count("]: ")) == (0, 1)

@@ -122,3 +122,49 @@ def test_a_large_api_asks_for_groups_and_then_shows_the_table(desk, tmp_path, an
     assert modes(desk, "notes") == {"get_v1_reports_7": "read", "create": "ask", "drop": "ask"}
     assert any(line.split()[:2] == ["reports", "101"] for line in done.stderr.splitlines())
     assert "undo" in tomllib.loads((desk.home / "intents/notes.toml").read_text())["tools"]["create"]
+
+
+def test_one_question_covers_the_unmarked_reads_of_all_servers(account, answer):
+    servers = {}
+    for name in ("mail", "wiki"):
+        program, *arguments = Upstream(account.top / name, tool("list_pages"), tool("get_time"), tool("save")).command
+        servers[name] = {"command": program, "args": arguments}
+    account.write({"~/.claude.json": {"mcpServers": servers}})
+    answer("", "mail.* wiki.get_time", "n", "n")
+    done = account.desk.remit("wrap", "--from", "claude-code", as_json=False)
+    assert done.stderr.count("Do they all only read?") == 1
+    assert modes(account.desk, "mail") == {"list_pages": "read", "get_time": "read", "save": "ask"}
+    assert modes(account.desk, "wiki") == {"list_pages": "ask", "get_time": "read", "save": "ask"}
+
+
+def test_several_servers_leave_the_previews_of_single_tools_to_details(account, answer):
+    key = {"id": {"type": "integer"}}
+    tools = tool("get_note", key, read_only=True), tool("update_note", key | {"text": {"type": "string"}})
+    servers = {}
+    for name in ("mail", "wiki"):
+        program, *arguments = Upstream(account.top / name, *tools).command
+        servers[name] = {"command": program, "args": arguments}
+    account.write({"~/.claude.json": {"mcpServers": servers}})
+    answer("details wiki", "", "n", "n")
+    done = account.desk.remit("wrap", "--from", "claude-code", as_json=False)
+    summary, _, details = done.stderr.partition("Accept?")
+    assert "update_note" not in summary + done.stdout
+    assert "diff: update_note" in details
+    assert "Writes with a preview: 2 of 2" in done.stdout
+
+
+@pytest.mark.parametrize(("typed", "questions"), [([""], 0), (["y", "", ""], 2)])
+def test_the_reads_for_the_previews_of_several_servers_are_chosen_on_request(account, answer, typed, questions):
+    file = {"filename": {"type": "string"}}
+    read = tool("get_document_text", file, required=["filename"], read_only=True)
+    write = tool("replace_font", file | {"font": {"type": "string"}}, required=["filename"])
+    servers = {}
+    for name in ("mail", "wiki"):
+        program, *arguments = Upstream(account.top / name, read, write).command
+        servers[name] = {"command": program, "args": arguments}
+    account.write({"~/.claude.json": {"mcpServers": servers}})
+    answer("", *typed, "n", "n")
+    done = account.desk.remit("wrap", "--from", "claude-code", as_json=False)
+    assert done.code == 0
+    assert done.stderr.count("Choose those reads now?") == 1
+    assert done.stderr.count("Which read shows what they change?") == questions
