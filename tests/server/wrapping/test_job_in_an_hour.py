@@ -89,6 +89,10 @@ async def finish(agent, visitor, job, status):
     return decisions
 
 
+def as_plan(calls):
+    return {"title": "Part", "calls": [{"tool": f"propose_{tool}", "arguments": values} for tool, values in calls]}
+
+
 async def test_call_by_call_it_takes_three_decisions_and_the_rest_still_asks(desk, job):
     async with logged_in(desk) as visitor, serving_like_up(desk) as agent:
         decisions = 0
@@ -105,6 +109,7 @@ async def test_call_by_call_it_takes_three_decisions_and_the_rest_still_asks(des
             ("web_browser_run_code_unsafe", {"code": "async (page) => page.title()"}),
             ("web_browser_file_upload", {"paths": [str(job.project / "app.ini")]}),
             ("web_browser_tabs", {"action": "new", "url": job.other_site.url}),
+            ("web_browser_tabs", {"action": "select", "index": 0}),  # it names no site
             navigate("javascript:count()"),
             navigate(console),
             write(job.project.parent / "outside.txt", "text"),
@@ -131,3 +136,18 @@ async def test_call_by_call_it_takes_three_decisions_and_the_rest_still_asks(des
     assert (job.site.clicks, job.other_site.clicks) == (["/staging"] * 2, [])
     assert git(job.project, "status", "--short") == []
     assert sorted(rule["intent"] for rule in await rules(desk)) == ["files", "git", "web"]
+
+
+async def test_in_plans_it_takes_two_decisions(desk, job):
+    async with logged_in(desk) as visitor, serving_like_up(desk) as agent:
+        decisions = 0
+        for part in job.parts():
+            decisions += await finish(agent, visitor, job, await agent.send("propose_plan", as_plan(part)))
+        assert decisions == 2
+        job.check_done()
+
+        for calls in ([write(job.project / ".env", "KEY=1")], [navigate(job.other_site.url), CLICK]):
+            plan = as_plan([write(job.project / "first.md", str(calls)), *calls])
+            assert (await agent.settled(await agent.send("propose_plan", plan)))["state"] == WAITS
+    assert git(job.project, "status", "--short") == []
+    assert job.other_site.clicks == []
