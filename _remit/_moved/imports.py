@@ -182,6 +182,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "weakref:WeakValueDictionary",
     ),
     "execution.engine.attempts": (
+        "execution.core._decisions.recheck:failed_pivot",
         "execution._plans.approval:verify_group_approval",
         "execution.core.follow_up:step_link_of",
     ),
@@ -245,6 +246,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.core.states:Verdict",
     ),
     "execution.views.review_case": (
+        "execution.core.states:CompensationState",
         "execution.core._calls.readings:STATE_UNCLEAR",
         "execution.text.timestamps:format_timestamp",
     ),
@@ -363,6 +365,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.core._principals:PERSON as OPERATOR",
     ),
     "server.console.pages": (
+        "execution.store._access:authority",
         "server._approvals.undo_outlook:with_undo_outlook",
         "execution.admission.history:load_object_state",
         "execution.core.command:Command",

@@ -11,13 +11,12 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from _remit.error_codes import ErrorCode
 from execution.core import nested
-from execution.core._calls.losses import is_lost_step
+from execution.core._calls.losses import GONE, is_gone_step, is_lost_step
 from execution.core._calls.tools import has_tool_error
 from execution.core._decisions.apply import REBASED, is_refusal_unconfirmed, landed_receipt
 from execution.core._left_unknown import is_rollback_left_unknown, steps_left_unknown
-from execution.core.command import Command, SagaState, parse_receipt
+from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.next_action import WAITING
 from execution.core.states import IN_DOUBT, CommandKind, CompensationState, EffectClass, State
 
@@ -123,6 +122,11 @@ def command_outcome(saga: SagaState) -> CommandOutcome:
     return CommandOutcome(extent=extent, cause=_cause(saga, extent, steps), steps=steps, pivot=pivot)
 
 
+def is_authors_saga(saga: SagaState) -> bool:
+    """Whether the saga is built on the public API, so that Remit does not know what its steps mean to each other."""
+    return "arguments" in parse_params(saga.root.params or "{}").get("plan", {})
+
+
 def was_never_tried(row: Command) -> bool:
     """Whether a step that has not succeeded has neither made an attempt nor met an error."""
     return row.error_code is None and not row.attempt_count
@@ -139,7 +143,7 @@ def _outcome_of_finished_step(saga: SagaState, row: Command) -> StepOutcome:
             return StepOutcome.ROLLED_BACK
         if rollback.is_unconfirmed:
             return StepOutcome.UNKNOWN
-    return StepOutcome.GONE if is_lost_step(row) else StepOutcome.STANDING
+    return StepOutcome.GONE if is_gone_step(row) or is_lost_step(row) else StepOutcome.STANDING
 
 
 def _had_nothing_to_write(row: Command) -> bool:
@@ -185,4 +189,4 @@ def _cause(saga: SagaState, extent: Extent, steps: tuple[tuple[Command, StepOutc
     if nested.failed_nested_sagas(saga):
         return "nested_saga_failed"
     is_gone = any(outcome is StepOutcome.GONE for _, outcome in steps)
-    return ErrorCode.EFFECT_VANISHED if is_gone else "abandoned"
+    return GONE if is_gone else "abandoned"

@@ -27,6 +27,7 @@ from typing import Any, Final
 from _remit.error_codes import ErrorCode
 from execution.core._calls.attachments import AttachmentKind
 from execution.core._calls.batches import reported_progress, since_last_batch
+from execution.core._calls.late_pivots import LANDED_LATE
 from execution.core._calls.order import SHIFTED_BY
 from execution.core._calls.risks import NEW_RISK
 from execution.core._decisions import decide
@@ -48,7 +49,6 @@ from execution.core._decisions.batches import queue_next_batch, record_batch
 from execution.core._decisions.decide import StepDecision
 from execution.core._decisions.outage import is_outage, is_unavailable
 from execution.core._decisions.progress import missed_schedule
-from execution.core._decisions.recheck import failed_pivot
 from execution.core._decisions.stale_approvals import is_untouched
 from execution.core._plans.groups import link_of
 from execution.core._stop_here import awaits_ruling_on_withdrawal
@@ -77,6 +77,12 @@ from execution.core.unit_of_work import Authorization, Fence, UnitOfWork
 from execution.engine._context_switches import end_waiting_for_write
 from execution.engine._exclusive import ask_again_if_changed, wait_for_target
 from execution.engine._hooks import ApprovalCheck
+from execution.engine._late_pivots import (
+    is_late_pivot,
+    is_made_by_late_pivot,
+    look_up_failed_pivot,
+    record_pivot_lookup,
+)
 from execution.engine._long_previews import run_preview
 from execution.engine._own_changes import preview_after_own_change
 from execution.engine._renewals import renewed_until_ms, should_ask_again
@@ -222,9 +228,12 @@ async def _prepare_and_send(leased: LeasedSaga, command_id: str) -> Next:
         if not turn.is_now:
             return await yield_turn(leased, command_id, turn)
 
-        objection = await _recheck_pivot(leased, command_id)
-        if objection is not None:
-            return await _record_decision(leased, command_id, objection, None)
+        if await is_made_by_late_pivot(leased, command_id):
+            refusal = Refused(failure=FailureClass.BUSINESS, code="already_done")
+            return await _record_unsent(leased, command_id, refusal, None)
+        next_action = await _recheck_pivot(leased, command_id)
+        if next_action is not None:
+            return next_action
 
         probe_failure = await _probe_before_write(leased, command_id, action)
         if probe_failure is not None:
@@ -314,34 +323,35 @@ def _resend_policy(leased: LeasedSaga, command_id: str, action: Action[Ports]) -
     return resend_policy(action, leased.saga, leased.saga.member(command_id), leased.env.clock.now_ms())
 
 
-async def _recheck_pivot(leased: LeasedSaga, command_id: str) -> StepDecision | None:
-    """Before a compensation, confirm that the failed pivot has not landed since. Return a decision if it must wait.
+async def _recheck_pivot(leased: LeasedSaga, command_id: str) -> Next | None:
+    """Before a compensation, confirm that the failed pivot has not landed since. Return None if it may be sent.
 
     The last lookup can be days old, for example when an operator retries a failed compensation.
     """
     row = leased.saga.member(command_id)
     if row.compensates is None or row.removes:
         return None
-    pivot = failed_pivot(leased.saga)
-    if pivot is None or not leased.action(pivot.command_id).rechecked:
+    lookup = await look_up_failed_pivot(leased)
+    if lookup is None:
         return None
-
-    asked_at_ms = leased.env.clock.now_ms()
-    result = await leased.observe(pivot.command_id)
-    if result is None:
-        return None
-    body = lookup_event_body(result, source=pivot.target_system, asked_at_ms=asked_at_ms, purpose="before_compensating")
-    await leased.commit(lambda draft: draft.note(pivot.command_id, FactType.OBSERVED, body), fold=False)
+    result = lookup.sighting
+    adopts = await is_late_pivot(leased, lookup.command_id, result)
+    record = partial(record_pivot_lookup, lookup=lookup, purpose="before_compensating", adopts=adopts)
+    next_action = await leased.commit(record, fold=adopts)
+    if adopts:
+        return next_action
 
     state = leased.step_state(leased.saga, command_id)
     state = replace(state, attempts=state.attempts + 1, fresh_in_s=0.0, repeat=ResendPolicy.NEVER)
-    if isinstance(result, Present | Pending):
-        return decide.after_pre_send_lookup(state, Foreign(code="pivot_landed_late"), leased.jitter())
     # An earlier compensation may have removed the object under which the pivot is looked up.
     partly_undone = any(member.compensates and member.state is State.SUCCESS for member in leased.saga.members)
-    if isinstance(result, CannotTell) and (is_outage(result.code) or not partly_undone):
-        return decide.after_pre_send_lookup(state, result, leased.jitter())
-    return None
+    if isinstance(result, Present | Pending):  # work that is still running may yet fail, so a person decides
+        decision = decide.after_pre_send_lookup(state, Foreign(code=LANDED_LATE), leased.jitter())
+    elif isinstance(result, CannotTell) and (is_outage(result.code) or not partly_undone):
+        decision = decide.after_pre_send_lookup(state, result, leased.jitter())
+    else:
+        return None
+    return await _record_decision(leased, command_id, decision, None)
 
 
 def _choose_request(leased: LeasedSaga, command_id: str) -> Forward[Ports] | None:

@@ -22,6 +22,7 @@ from execution.core.definition import Action, SagaDefinition
 from execution.core.identity import BusinessKey, marker
 from execution.core.outcomes import CannotTell, LookupResult, Receipt
 from execution.core.states import ApprovalState, CommandKind, EffectClass
+from execution.engine._finished_steps import look_up_finished_step
 from execution.engine.performer import Performer
 from execution.engine.throttle import SystemPaused, Throttle
 from execution.ports import Clock, Ports
@@ -164,6 +165,27 @@ class Observer:
         asked, sighting = await self._run_timed_lookup(action, replace(context, is_audit=True), row)
         return StepLookup(
             command_id=command_id, step=row.command_type, system=action.system, asked_at_ms=asked, sighting=sighting
+        )
+
+    async def look_at_finished_step(
+        self, saga: SagaState, definition: SagaDefinition[Ports], row: Command, plan: dict[str, Any]
+    ) -> StepLookup:
+        """Like `look`, but a record that someone has cancelled counts as absent."""
+
+        async def observe(action: Action[Ports], context: StepContext) -> LookupResult | None:
+            if action.observe is None:
+                return None
+            return (await self._run_timed_lookup(action, context, row))[1]
+
+        context = step_context(saga, definition, row.command_id, installation=self.installation, plan=plan)
+        asked_at_ms = self.clock.now_ms()
+        sighting = await look_up_finished_step(observe, step_of(definition, saga, row), replace(context, is_audit=True))
+        return StepLookup(
+            command_id=row.command_id,
+            step=row.command_type,
+            system=row.target_system,
+            asked_at_ms=asked_at_ms,
+            sighting=sighting,
         )
 
     async def read(self, system: str, tenant: str, work: Callable[[], Awaitable[_T]]) -> _T | CannotTell:

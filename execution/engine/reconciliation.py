@@ -35,6 +35,7 @@ from execution.core._decisions.apply import (
 from execution.core._decisions.batches import queue_next_batch, record_found_batch
 from execution.core._decisions.decide import StepDecision, StepState
 from execution.core._decisions.duplicates import count_duplicates, is_already_reported, must_keep_own_object
+from execution.core._decisions.late_pivot import adopt_late_pivot
 from execution.core._decisions.recheck import next_recheck_ms, settle_quiescent_attempts
 from execution.core._decisions.restored_steps import (
     awaits_earlier_lookup,
@@ -49,6 +50,8 @@ from execution.core.outcomes import Absent, CannotTell, FailureClass, Foreign, L
 from execution.core.states import AttemptCause, Blocker, CompensationState, EffectClass, ResendPolicy, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
+from execution.engine._earlier_steps import look_up_earlier_steps, record_earlier_steps
+from execution.engine._late_pivots import is_late_pivot
 from execution.engine.conflict_diff import conflict_facts, with_facts
 from execution.engine.leased_saga import LeasedSaga
 
@@ -72,6 +75,7 @@ class _Recheck:
     visible_in_s: float
     result: LookupResult | None
     conflict: Mapping[str, Any]
+    is_late_pivot: bool
 
 
 async def verify(drive: LeasedSaga, command_id: str) -> Next:
@@ -118,8 +122,11 @@ async def reconcile(drive: LeasedSaga, command_id: str) -> Next:
     decision = with_facts(decision, conflict)
     system = drive.action(command_id).system
     settles_placeholders = _settles_placeholders(drive, command_id, result, asked_at_ms)
+    needs_ruling = decision.review is ReviewKind.OUTCOME_UNKNOWN
+    earlier_steps = await look_up_earlier_steps(drive, {command_id: result}) if needs_ruling else []
 
     def journal_lookup(draft: UnitOfWork) -> None:
+        record_earlier_steps(draft, earlier_steps)
         has_new_receipt = landed_receipt(draft.saga, draft.row(command_id)) != known_receipt
         if result is not None:
             draft.note(command_id, FactType.OBSERVED, _lookup_event_body(result, system, asked_at_ms, "reconcile"))
@@ -268,7 +275,12 @@ async def recheck_steps(drive: LeasedSaga, command_ids: tuple[str, ...]) -> Next
             result = await drive.observe(command_id)
         conflict = await conflict_facts(drive, command_id, result)
         recheck = _Recheck(
-            command_id=command_id, asked_at_ms=asked_at_ms, visible_in_s=visible_in_s, result=result, conflict=conflict
+            command_id=command_id,
+            asked_at_ms=asked_at_ms,
+            visible_in_s=visible_in_s,
+            result=result,
+            conflict=conflict,
+            is_late_pivot=await is_late_pivot(drive, command_id, result),
         )
         rechecks.append(recheck)
 
@@ -301,7 +313,10 @@ def _record_recheck(leased: LeasedSaga, draft: UnitOfWork, recheck: _Recheck) ->
     if result is not None:
         body = _lookup_event_body(result, leased.action(command_id).system, recheck.asked_at_ms, "watch")
         draft.note(command_id, FactType.OBSERVED, body)
-    if _repeat_if_inconclusive(leased, draft, recheck, has_finding=finding is not None):
+    if recheck.is_late_pivot and isinstance(result, Present):
+        # The finding still opens a review, because the agent was told that the command had failed.
+        adopt_late_pivot(draft, command_id, result)
+    elif _repeat_if_inconclusive(leased, draft, recheck, has_finding=finding is not None):
         return
 
     draft.end_outage(command_id)

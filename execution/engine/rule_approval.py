@@ -422,7 +422,7 @@ def _history_needs_person(conn: Connection, saga: SagaState) -> str | None:
         return "Approval rules do not apply after an approval was withdrawn or became invalid."
     root = saga.root
     if stopped_original(conn, root) is not None:
-        return "Approval rules do not repeat a command that a person has stopped, because some steps would run twice."
+        return "Approval rules do not repeat a command that was stopped halfway, because some steps would run twice."
     since_ms = 0
     if root.repeat_of is not None:  # a person must have approved any success that followed a stop
         since_ms = object_history.last_success_ms(conn, root.tenant, root.workflow_id)

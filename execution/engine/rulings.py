@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.core import nested
+from execution.core._calls.losses import GONE
 from execution.core._decisions.apply import (
     REBASED,
     RULED_ABSENT,
@@ -57,6 +58,8 @@ from execution.core.states import (
 )
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
+from execution.engine._earlier_steps import look_up_earlier_steps, record_earlier_steps
+from execution.engine._late_pivots import is_late_pivot, look_up_failed_pivot, record_pivot_lookup
 from execution.engine.leased_saga import LeasedSaga
 from execution.policy import _permissions as permissions
 from execution.policy import signed_acts
@@ -74,15 +77,29 @@ async def apply_ruling(drive: LeasedSaga, review_id: str) -> Next:
     sighting, quiet = await _lookup_for_ruling(drive, review) if unproven is None else (None, None)
     is_unclear = isinstance(sighting, CannotTell) and sighting.code in INCONCLUSIVE_READINGS
     contradiction = await drive.env.hooks.composite.object_to_ruling(drive, review) if unproven is None else None
+    # The review may be days old, so what the ruling builds on is looked up too.
+    earlier_steps = await look_up_earlier_steps(drive, {row.command_id: sighting}) if unproven is None else []
+    pivot = await look_up_failed_pivot(drive) if unproven is None else None
+    has_landed = pivot is not None and await is_late_pivot(drive, pivot.command_id, pivot.sighting)
+    is_pivot_pending = pivot is not None and isinstance(pivot.sighting, Pending) and not drive.saga.root.is_terminal
 
     def journal_verdict(draft: UnitOfWork) -> None:
+        if any(step.is_too_early for step in earlier_steps):
+            return  # the ruling is applied once the lookup's lag has passed
         known = draft.saga.review(review_id)
+        has_lost_step = record_earlier_steps(draft, earlier_steps)
+        if pivot is not None:
+            record_pivot_lookup(draft, pivot, "ruling", adopts=has_landed)
         refusal = (
             unproven
             or _signature_problem(drive, known)
             or contradiction
             or ruling_objection(draft, known, sighting, quiet, observable=_has_lookup(drive, review) and not is_unclear)
         )
+        if refusal is None and is_pivot_pending:
+            refusal = "still_pending"
+        if refusal is None and has_lost_step and _sends_more(known, row, sighting):
+            refusal = GONE  # only once, so that the operator decides with that knowledge
         if refusal == NOT_QUIESCENT and quiet and not _ruled_before_quiescence(draft, known):
             return  # quiescent by the clock, but not yet by this worker's timer: apply the ruling later
         found: dict[str, Any] = {"before": row.state}
@@ -100,6 +117,15 @@ async def apply_ruling(drive: LeasedSaga, review_id: str) -> Next:
         journal_ruling(draft, known, **found, after=draft.row(review.command_id).state, saga=draft.root.state)
 
     return await drive.commit(journal_verdict)
+
+
+def _sends_more(review: Review, row: Command, sighting: LookupResult | None) -> bool:
+    """Whether the ruling has its step sent. Others only record what has happened, or end something."""
+    if row.kind is not CommandKind.STEP or row.state is not State.NEEDS_REVIEW:
+        return False
+    if review.verdict == Verdict.CONTINUE:
+        return not _completes_step(review, row, sighting)
+    return review.verdict in (Verdict.ABSENT, Verdict.REBASE)
 
 
 def _signature_problem(drive: LeasedSaga, review: Review) -> str | None:

@@ -8,7 +8,7 @@ from typing import Final
 
 from execution.views.review_case import ReviewCase
 
-_FIELDS: Final = ("step", "asked_at_ms", "query", "verdict", "code", "difference", "rollback")
+_FIELDS: Final = ("step", "asked_at_ms", "query", "verdict", "code", "difference", "rollback", "outcome")
 
 
 def encode_verdicts(case: ReviewCase) -> str:

@@ -9,6 +9,7 @@ from typing import Final
 from execution.catalog import StatusWording
 from execution.core import nested
 from execution.core._calls.batches import has_stopped_early, is_amid_batches
+from execution.core._calls.late_pivots import has_pivot_landed_late
 from execution.core._calls.tools import has_tool_error
 from execution.core._decisions.stale_gates import pivot_done
 from execution.core._person import person_of
@@ -296,7 +297,7 @@ def _finished_message(presenter: Presenter, told: MessageFacts, finding: str) ->
     if told.overtaken:
         steps = _name_steps(saga, told.overtaken, " and no ")
         notes.append(phrase("No {steps} is on record: it was {past} already.", steps=steps, past=told.past))
-    if told.given_up and not was_stopped_here(saga):
+    if told.given_up and not (was_stopped_here(saga) or has_pivot_landed_late(saga.root)):
         notes.append(phrase("An administrator skipped these steps: {steps}.", steps=_name_steps(saga, told.given_up)))
     notes.append(finding)
     if presenter.lacks_steps():

@@ -10,7 +10,7 @@ from execution.catalog import StatusWording
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._decisions.stale_gates import pivot_done
 from execution.core._left_unknown import is_pivot_left_unknown
-from execution.core._saga_outcome import CommandOutcome, StepOutcome, command_outcome
+from execution.core._saga_outcome import CommandOutcome, StepOutcome, command_outcome, is_authors_saga
 from execution.core._stop_here import was_stopped_here
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.states import EffectClass
@@ -54,7 +54,7 @@ class Presenter:
             return True
         if not pivot_done(self.saga) or not self.outcome.incomplete_steps:
             return False
-        return "arguments" in parse_params(self.saga.root.params or "{}").get("plan", {})
+        return is_authors_saga(self.saga)
 
     def name(self) -> str:
         """Name the object at the start of a sentence."""

@@ -7,7 +7,7 @@ result; the attempts and compensations; what can safely be retried; and the effe
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
@@ -15,21 +15,25 @@ from execution.catalog import Catalog
 from execution.core._calls.attachments import unsealed_saga
 from execution.core._calls.member_order import ordered_arguments
 from execution.core._decisions.apply import action_of, lookup_event_body, resend_policy, step_of
+from execution.core._decisions.recheck import failed_pivot
 from execution.core._reviews.verdicts import default_manual_check, describe_review, describe_verdict, is_unchecked
+from execution.core._saga_outcome import StepOutcome, is_authors_saga, step_outcome
 from execution.core.command import Attempt, Command, Review, SagaState
 from execution.core.definition import SagaDefinition
 from execution.core.events import FactType, JournalEvent
+from execution.core.outcomes import Absent, Present
 from execution.core.states import (
     ApprovalState,
     CommandKind,
-    CompensationState,
     EffectClass,
+    Phase,
     ResendPolicy,
     ReviewKind,
     State,
     Verdict,
 )
 from execution.core.transitions import Trigger
+from execution.engine._finished_steps import is_absence_conclusive, is_taken_over, steps_to_look_up
 from execution.engine.observer import Observer, StepLookup
 from execution.ports import Clock, Ports
 from execution.proposal import SystemMessage
@@ -37,12 +41,22 @@ from execution.store._commands import journal, registry
 from execution.store.connection import Connection
 from execution.store.errors import FenceRefusalReason
 from execution.store.writer import Store
-from execution.text._phrases import StepName, phrase, timestamp
+from execution.text._phrases import StepName, join_phrases, phrase, step_names, timestamp
 from execution.text._plurals import list_first
 from execution.views._results.responses import system_messages
+from execution.views._review_checks import CheckResult, check_results
 
 SIGHTINGS: Final = frozenset({FactType.OBSERVED, FactType.VERIFIED, FactType.RULED})
 _READS_SHOWN: Final = 10
+_OCCASIONS: Final = {
+    "before_sending": "before the write",
+    "verify": "after the write",
+    "reconcile": "to find out the outcome",
+    "before_compensating": "before a rollback",
+    "watch": "in a later check",
+    "ruling": "for a ruling",
+    "person": "just now",
+}
 _ROLLBACK_LOOKUPS: Final[Mapping[str | None, str]] = {
     "PRESENT": "rollback done",
     "ABSENT": "rollback not done",
@@ -54,7 +68,8 @@ _ROLLBACK_LOOKUPS: Final[Mapping[str | None, str]] = {
 class LastLookup:
     """The last lookup result for one step. `asked_at_ms` is None if there was no lookup.
 
-    `rollback` replaces the verdict for people where "present" would mislead.
+    `rollback` replaces the verdict for people where "present" would mislead. `outcome` is what happened to the step, by
+    the journal and by this lookup.
     """
 
     step: str
@@ -70,6 +85,25 @@ class LastLookup:
     code: str | None = None
     difference: tuple[str, ...] = ()
     rollback: str | None = None
+    outcome: str = ""
+
+    @property
+    def occasion(self) -> str:
+        """Why the lookup was made."""
+        return _OCCASIONS.get(self.query or "", self.query or "")
+
+    @property
+    def result(self) -> str | None:
+        """The verdict for people, with its code and what differs. None if there was no lookup."""
+        if self.outcome == StepOutcome.GONE:
+            return "ABSENT (someone has cancelled or deleted it)"
+        result = "found, but not as this step leaves it" if self.verdict == "FOREIGN" else self.verdict
+        result = self.rollback or result
+        if result is not None and self.code:
+            result += f" ({self.code})"
+        if result is not None and self.difference:
+            result += f": {', '.join(self.difference)}"
+        return result
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -115,6 +149,22 @@ class ReviewCase:
     """What each step and check does, by its name."""
     manual_check: str = ""
     """Where a person can look for the reviewed write, if the intent's author has said so."""
+    checks: tuple[CheckResult, ...] = ()
+
+    @property
+    def warning(self) -> str:
+        """Say what the lookups of other steps have found, if that changes the decision. A review shows this first."""
+        sentences = []
+        if gone := [record.step for record in self.records if record.outcome == StepOutcome.GONE]:
+            loss = "The effect of {steps} is gone: someone has cancelled or deleted it. Remit does not make it again."
+            sentences.append(phrase(loss, steps=step_names(gone)))
+        pivot = next((row for row in self.saga.members if row.effect_class is EffectClass.PIVOT), None)
+        found = {record.step for record in self.records if record.verdict == "PRESENT"}
+        is_rolling_back = self.saga.root.phase is Phase.UNWINDING and not self.saga.root.is_terminal
+        if is_rolling_back and pivot is not None and pivot.state is State.FAILED and pivot.command_type in found:
+            late = "{step} has taken effect after all. Whatever you answer, Remit keeps it and rolls back nothing more."
+            sentences.append(phrase(late, step=StepName(pivot.command_type)))
+        return join_phrases(sentences)
 
     @property
     def how_to_check(self) -> str:
@@ -154,8 +204,13 @@ async def _look_up_started_steps(
 ) -> list[StepLookup]:
     """Look up every step that has started."""
     plan = json.loads(saga.root.params)["plan"]
-    begun = [row for row in saga.members if row.started_at_ms is not None]
-    looks = [await looker.look(saga, definition, row.command_id, plan) for row in begun]
+    finished = steps_to_look_up(saga, definition)
+    looks: list[StepLookup | None] = []
+    for row in saga.members:
+        if row in finished:
+            looks.append(await looker.look_at_finished_step(saga, definition, row, plan))
+        elif row.started_at_ms is not None and not row.is_skipped:
+            looks.append(await looker.look(saga, definition, row.command_id, plan))
     return [look for look in looks if look is not None]
 
 
@@ -170,7 +225,7 @@ def build_review_case(
     """Build a case. `looks` override the journal's lookups. `definition` is None if this release lacks it."""
     row = _reviewed_step(saga, review)
     events = tuple(events)
-    records = _last_lookups(saga, events, looks)
+    records = _last_lookups(saga, events, tuple(looks), definition)
     versions = _known_versions(saga, row, records)
     has_lookup = _has_lookup(saga, review, definition)
     return ReviewCase(
@@ -183,6 +238,7 @@ def build_review_case(
         versions=versions,
         agreeing=_group_equal_versions(versions),
         records=records,
+        checks=check_results(saga),
         step_summaries={part.name: part.summary for part in definition.parts} if definition else {},
         manual_check=_manual_check(saga, row, definition),
         tried=tuple(_step_attempts(saga, member, definition, now_ms) for member in saga.members if _has_effect(member)),
@@ -199,8 +255,7 @@ def build_review_case(
 
 def _manual_check(saga: SagaState, row: Command, definition: SagaDefinition[Ports] | None) -> str:
     """The notes of built-in steps say how to do them by hand, which is no advice for a write that may have happened."""
-    is_custom = "arguments" in json.loads(saga.root.params or "{}").get("plan", {})
-    if definition is None or row.kind is not CommandKind.STEP or not is_custom:
+    if definition is None or row.kind is not CommandKind.STEP or not is_authors_saga(saga):
         return ""
     manual = step_of(definition, saga, row).manual
     return "" if manual == default_manual_check(row.command_type.lower()) else manual
@@ -235,7 +290,10 @@ def _has_effect(row: Command) -> bool:
 
 
 def _last_lookups(
-    saga: SagaState, events: Iterable[JournalEvent], looks: Iterable[StepLookup]
+    saga: SagaState,
+    events: Iterable[JournalEvent],
+    looks: Sequence[StepLookup],
+    definition: SagaDefinition[Ports] | None,
 ) -> tuple[LastLookup, ...]:
     seen: dict[str, Mapping[str, Any]] = {}
     for event in events:
@@ -246,18 +304,42 @@ def _last_lookups(
     for look in looks:
         body = lookup_event_body(look.sighting, source=look.system, asked_at_ms=look.asked_at_ms, purpose="person")
         seen[look.command_id] = body
+    outcomes = {} if definition is None else _outcomes_by_lookup(saga, definition, looks)
     records = []
     for row in filter(_has_effect, saga.members):
         record = _last_lookup(row, seen.get(row.command_id))
-        records.append(replace(record, rollback=_describe_rollback(saga, row, record)))
+        outcome = outcomes.get(row.command_id) or step_outcome(saga, row)
+        records.append(replace(record, rollback=_describe_rollback(saga, row, record), outcome=outcome))
     return tuple(records)
+
+
+def _outcomes_by_lookup(
+    saga: SagaState, definition: SagaDefinition[Ports], looks: Sequence[StepLookup]
+) -> dict[str, StepOutcome]:
+    """Return what fresh lookups show of the steps that have ended. The journal learns that only with the ruling."""
+    found = {look.command_id: look.sighting for look in looks}
+    finished = {row.command_id: row for row in steps_to_look_up(saga, definition)}
+    pivot = failed_pivot(saga)
+    outcomes = {}
+    for look in looks:
+        if pivot is not None and look.command_id == pivot.command_id and isinstance(look.sighting, Present):
+            outcomes[look.command_id] = StepOutcome.STANDING
+        row = finished.get(look.command_id)
+        if row is None:
+            continue
+        is_conclusive = is_absence_conclusive(step_of(definition, saga, row), row, look.asked_at_ms)
+        if isinstance(look.sighting, Present) or is_taken_over(saga, row, found):
+            outcomes[row.command_id] = StepOutcome.STANDING
+        elif isinstance(look.sighting, Absent) and is_conclusive:
+            outcomes[row.command_id] = StepOutcome.GONE
+    return outcomes
 
 
 def _describe_rollback(saga: SagaState, row: Command, record: LastLookup) -> str | None:
     """A compensation's lookup finds the rollback and not the object, and a step's lookup may predate its rollback."""
     if row.kind is CommandKind.COMPENSATION:
         return _ROLLBACK_LOOKUPS.get(record.verdict)
-    if row.compensation_state is not CompensationState.DONE:
+    if step_outcome(saga, row) is not StepOutcome.ROLLED_BACK:
         return None
     undone_ms = saga.member(row.compensation_command).completed_at_ms if row.compensation_command else None
     if record.verdict == "PRESENT" and undone_ms is not None and (record.asked_at_ms or 0) > undone_ms:
@@ -340,6 +422,8 @@ def _step_attempts(
 def _retry_advice(saga: SagaState, row: Command, repeat: ResendPolicy) -> str:
     """Say whether the step can safely be retried."""
     open_attempts = saga.open_attempts(row.command_id)
+    if step_outcome(saga, row) in (StepOutcome.SKIPPED, StepOutcome.NOT_RUN):
+        return "no: the step is left out"
     if row.is_terminal:
         return "no: the step has finished"
     if row.effect_class is EffectClass.IRREVERSIBLE and open_attempts:

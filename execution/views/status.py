@@ -21,6 +21,7 @@ from execution.catalog import Catalog, StatusWording
 from execution.core._agent_withdrawal import is_withdrawn_by_agent
 from execution.core._calls.attachments import is_erased, unsealed_saga
 from execution.core._calls.batches import has_skipped_some, has_stopped_early, runs_in_batches
+from execution.core._calls.late_pivots import has_pivot_landed_late
 from execution.core._calls.losses import DIVERGED
 from execution.core._calls.requests import reason_of, request_id_of
 from execution.core._decisions.outage import is_outage
@@ -358,6 +359,10 @@ class StatusReader:
 
             view = with_stop(view, saga)
         view = self._with_preview_progress(conn, view, saga)
+        if has_pivot_landed_late(saga.root):
+            from execution.views._stops.late_pivot import with_late_pivot
+
+            view = with_late_pivot(view)
         view = with_notices(view, saga)
         if is_connector_call(saga, self._catalog):
             from execution.views._results.readiness import with_readiness
@@ -601,6 +606,9 @@ def _error_code(saga: SagaState) -> str | None:
     for row in saga.members:
         if row.kind is CommandKind.GATE and row.state is State.SUCCESS:
             # A gate keeps the code of a finding that an operator accepted, but that is no error of the command.
+            continue
+        if saga.root.ending == "completed" and row.compensates and not row.removes:
+            # The rollback failed, and was no longer needed once the pivot had landed.
             continue
         if row.error_code and not (row.is_pending or row.is_skipped):
             return row.error_code

@@ -11,6 +11,7 @@ from execution.core._left_unknown import rules_out_and_rolls_back
 from execution.core._plans.groups import RESTORED
 from execution.core._reviews.abandonment import Abandonment, abandonment_of
 from execution.core._reviews.verdicts import FINDINGS, has_unknown_outcome
+from execution.core._saga_outcome import StepOutcome, step_outcome
 from execution.core._stop_here import holds_remaining_steps, is_stopping
 from execution.core.follow_up import step_link_of
 from execution.core.next_action import steps_to_compensate
@@ -98,8 +99,17 @@ def _abandon_label(case: ReviewCase) -> str:
     if is_about_rollback(case):
         return "Abandon the rollback"
     if has_unknown_outcome(case.saga, case.review):
-        return "Leave it"
+        return "Give it up and roll back" if _abandoning_rolls_back(case) else "Leave it"
     return "Abandon: keep the other version" if case.review.kind is ReviewKind.CONFLICT else "Abandon"
+
+
+def _abandoning_rolls_back(case: ReviewCase) -> bool:
+    abandonment = abandonment_of(case.saga, case.review)
+    if abandonment is Abandonment.ROLL_BACK_NESTED:
+        return True
+    steps = steps_to_compensate(case.saga)
+    has_effects = any(step_outcome(case.saga, row) is not StepOutcome.ROLLED_BACK for row in steps)
+    return abandonment is Abandonment.ROLL_BACK and has_effects
 
 
 def _abandon_gist(case: ReviewCase) -> str:

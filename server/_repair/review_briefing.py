@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.core._decisions.stale_gates import pivot_done
 from execution.core._reviews.verdicts import has_unknown_outcome, only_page_differs
-from execution.core._saga_outcome import StepOutcome, command_outcome
+from execution.core._saga_outcome import StepOutcome
+from execution.core.command import Command
 from execution.core.follow_up import STEP_FAILED
 from execution.core.identity import ARTICLE
 from execution.core.states import AttemptCause, AttemptSettlement, CommandKind, EffectClass, ReviewKind, State
@@ -21,14 +23,16 @@ from execution.views._kept_drafts import public_draft_url, public_duplicate
 from execution.views._plans.groups import CallState
 from execution.views._step_titles import reviewed_title
 from execution.views.objects import ArticleState
-from execution.views.review_case import ReviewCase
+from execution.views.review_case import LastLookup, ReviewCase
 from execution.views.titles import shorten_title
+from server._approvals.step_text import step_summary
 from server._history.lookup import find_status
 from server._repair.review_answers import is_about_rollback, question_of, without_step_name
 from server.installation import Installation
 from server.intents.declared._previews.summaries import fill_in_summary
 
 _EXCERPT_CHARS_MAX: Final = 160
+_ITEM_CHARS_MAX: Final = 60
 _NAMED_MAX: Final = 3
 _RESPONSES: Final = {
     AttemptSettlement.OPEN: "No response confirmed it",
@@ -51,6 +55,7 @@ _REFUSALS: Final[Mapping[str, str]] = {
     "not_seen_gone": "Remit could not confirm that it is gone.",
     "still_in_the_way": "The other version is still there.",
     "still_pending": "The system is still working on it.",
+    ErrorCode.EARLIER_STEP_GONE: "Remit has just found that an earlier step is gone. Answer again to go on without it.",
     "cannot_be_read": "Remit could not read the system to check your answer.",
 }
 _ARTICLE_STATES: Final[Mapping[str | None, str]] = {
@@ -87,8 +92,9 @@ async def load_briefing(at: Installation, case: ReviewCase, view: CommandView) -
         _describe_step_result(case),
         _describe_finished_steps(case),
     )
+    title = await at.store.read(lambda conn: reviewed_title(conn, case.saga))
     return ReviewBriefing(
-        title=await at.store.read(lambda conn: reviewed_title(conn, case.saga)),
+        title=title + _describe_item(case),
         planned=_describe_planned(case, view),
         response=_describe_response(case, view),
         quote=_quote_system(case, view),
@@ -101,8 +107,34 @@ async def load_briefing(at: Installation, case: ReviewCase, view: CommandView) -
 
 
 def _step_summary(case: ReviewCase, name: str) -> str:
+    if signed := _signed_loop_step(case, name):
+        return shorten_title(step_summary(signed, case.arguments), _EXCERPT_CHARS_MAX)
     summary = case.step_summaries.get(name) or name.lower().replace("_", " ")
     return shorten_title(fill_in_summary(summary, case.arguments), _EXCERPT_CHARS_MAX)
+
+
+def _signed_loop_step(case: ReviewCase, name: str) -> Mapping[str, Any] | None:
+    """Return the step as its approver saw it, if it belongs to a loop."""
+    approvals = case.saga.approvals
+    steps = json.loads(approvals[-1].subject).get("steps", ()) if approvals else ()
+    return next((step for step in steps if "item" in step and step["name"].upper() == name), None)
+
+
+def _forward_step(case: ReviewCase) -> Command:
+    return case.saga.member(case.row.compensates) if case.row.compensates else case.row
+
+
+def _describe_item(case: ReviewCase) -> str:
+    """Return what a headline adds to say which item of a loop the review is about."""
+    signed = _signed_loop_step(case, _forward_step(case).command_type)
+    if signed is None or case.saga.member(case.review.command_id).is_root:
+        return ""
+    argument, index = signed["item"]["argument"], signed["item"]["index"]
+    items = case.arguments.get(argument)
+    if not items:  # the arguments were erased
+        return f", item {index + 1} of {argument}"
+    value = items[index] if isinstance(items[index], str) else json.dumps(items[index], ensure_ascii=False)
+    return f", item {index + 1} of {argument}: {shorten_title(value, _ITEM_CHARS_MAX)}"
 
 
 def _as_sentence(text: str) -> str:
@@ -116,8 +148,7 @@ def _describe_planned(case: ReviewCase, view: CommandView) -> str:
         return f"Run the plan's calls: {list_first([call.title for call in view.group.calls], _NAMED_MAX)}."
     if case.row.removes:
         return "Remove a duplicate."
-    step = case.saga.member(case.row.compensates) if case.row.compensates else case.row
-    summary = _step_summary(case, step.command_type)
+    summary = _step_summary(case, _forward_step(case).command_type)
     if is_about_rollback(case):
         return f"Roll back an earlier step: {summary}."
     return _as_sentence(summary)
@@ -182,16 +213,25 @@ def _describe_step_result(case: ReviewCase) -> str:
         return ""
     if case.review.kind in (ReviewKind.DRIFT, ReviewKind.DUPLICATE):
         return _dated(f"Remit found {_describe_finding(case)}", case.review.opened_at_ms)
+    record = _own_record(case)
+    if record.outcome == StepOutcome.GONE:
+        return "This step was done, and its effect is gone."
     if row.state is State.SUCCESS:
         return "The journal lists this step as done."
     # A lookup that finds nothing does not settle a request that may still arrive.
     if has_unknown_outcome(case.saga, case.review):
+        if record.verdict in ("PRESENT", "PENDING", "FAILED") and (found := _describe_last_lookup(case)):
+            return found
         return "This step may or may not have taken effect."
     return _describe_last_lookup(case) or "This step is not done."
 
 
+def _own_record(case: ReviewCase) -> LastLookup:
+    return next(each for each in case.records if each.step == case.row.command_type)
+
+
 def _describe_last_lookup(case: ReviewCase) -> str:
-    record = next(each for each in case.records if each.step == case.row.command_type)
+    record = _own_record(case)
     asked_at_ms = record.asked_at_ms or 0
     if record.verdict not in _LOOKUPS or asked_at_ms < (case.row.last_attempt_at_ms or 0):
         return ""
@@ -222,8 +262,9 @@ def _describe_finished_steps(case: ReviewCase) -> str:
         return ""
     if case.saga.root.state is State.SUCCESS:
         return ""
-    standing = command_outcome(case.saga).steps_that_are(StepOutcome.STANDING)
-    done = [_step_summary(case, row.command_type) for row in standing if row != case.row]
+    rollbacks = {tried.step for tried in case.tried if tried.undoes}
+    standing = [record.step for record in case.records if record.outcome == StepOutcome.STANDING]
+    done = [_step_summary(case, name) for name in standing if name not in rollbacks and name != case.row.command_type]
     return f"Already done: {list_first(done, _NAMED_MAX)}." if done else ""
 
 

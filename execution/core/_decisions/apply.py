@@ -9,6 +9,7 @@ from _remit.error_codes import ErrorCode
 from execution.core import nested
 from execution.core._calls.attachments import AttachmentKind
 from execution.core._calls.batches import BATCH, is_batch, reported_progress, runs_in_batches
+from execution.core._calls.late_pivots import has_pivot_landed_late
 from execution.core._decisions.decide import StepDecision, StepState
 from execution.core._decisions.duplicates import is_duplicate_object
 from execution.core._decisions.outage import attempts_lost_to_outage, outage_s
@@ -165,7 +166,7 @@ def step_state(
         attempts=row.attempt_count - (attempts_lost_to_outage(saga, row, action.repeat) if window_open else 0),
         unproven=unproven,
         landed=landed_receipt(saga, row),
-        abandon=is_aborting(saga) and not compensation,
+        abandon=_is_abandoned(saga, row),
         forward_only=after_pivot,
         adopts=action.adopts,
         unverified=action.unverified,
@@ -178,6 +179,13 @@ def step_state(
         sent_s=(now_ms - (row.last_attempt_at_ms or row.started_at_ms or row.created_at_ms)) / 1000,
         failed_before=any(attempt.cause in (AttemptCause.AFTER_FAILURE, AttemptCause.RECOVERY) for attempt in made),
     )
+
+
+def _is_abandoned(saga: SagaState, row: Command) -> bool:
+    """Whether the row is only looked up from now on, and never sent again."""
+    if row.kind is not CommandKind.COMPENSATION:
+        return is_aborting(saga)
+    return has_pivot_landed_late(saga.root) and not row.removes
 
 
 def resend_policy(action: Action[Any], saga: SagaState, row: Command, now_ms: int) -> ResendPolicy:

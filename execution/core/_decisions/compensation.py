@@ -15,9 +15,11 @@ from typing import Any
 
 from _remit.error_codes import ErrorCode
 from execution.core import nested
+from execution.core._calls.late_pivots import LANDED_LATE, has_pivot_landed_late
 from execution.core._decisions.apply import action_of, is_refusal_unconfirmed, landed_receipt, void_approvals
 from execution.core._decisions.batches import end_after_some_batches
 from execution.core._decisions.duplicates import removable_duplicates, removal_params
+from execution.core._decisions.late_pivot import end_with_late_pivot
 from execution.core._decisions.recheck import recheck_finished_saga
 from execution.core._decisions.stale_gates import pivot_done
 from execution.core._decisions.stopping import end_stopped_saga
@@ -93,8 +95,23 @@ def _mark_pending(draft: UnitOfWork, rows: Iterable[Command]) -> None:
 
 def abandon_saga(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next:
     """Resolve every unknown outcome of an aborted saga, then start compensating."""
+    next_action = _settle_sent_writes(draft, forward_rows(draft.saga), at)
+    if next_action is not None:
+        # Only successful steps are compensated, so starting now would miss one that turns out to have landed.
+        return next_action
+
+    # Committed batches and the steps before a stop stay, so such a saga must not be reported as rolled back.
+    after_partial_end = end_stopped_saga(draft, at) or end_after_some_batches(draft, at)
+    if after_partial_end is not None:
+        return after_partial_end
+    start_compensation(draft, draft.root.ending or "cancelled", at)
+    return Wait(until_ms=at.now_ms)
+
+
+def _settle_sent_writes(draft: UnitOfWork, rows: Iterable[Command], at: DecisionContext) -> Next | None:
+    """Find out how the rows' requests have ended, and send none. Return None once no outcome is unknown."""
     due_times: list[int | None] = []
-    for row in forward_rows(draft.saga):
+    for row in rows:
         if row.state is State.SUCCESS or row.state is State.FAILED:
             continue
         # A step that waits for a retry counts as unstarted, although an earlier attempt may have landed.
@@ -107,15 +124,21 @@ def abandon_saga(draft: UnitOfWork, definition: SagaDefinition[Any], at: Decisio
             return next_action
         due_times.append(next_action.until_ms)
     if due_times:
-        # Only successful steps are compensated, so starting now would miss one that turns out to have landed.
         return Wait(until_ms=earliest(due_times))
+    return None
 
-    # Committed batches and the steps before a stop stay, so such a saga must not be reported as rolled back.
-    after_partial_end = end_stopped_saga(draft, at) or end_after_some_batches(draft, at)
-    if after_partial_end is not None:
-        return after_partial_end
-    start_compensation(draft, draft.root.ending or "cancelled", at)
-    return Wait(until_ms=at.now_ms)
+
+def _stop_rollback(draft: UnitOfWork, at: DecisionContext) -> Next:
+    """End a saga whose pivot has landed after all, once each compensation that was sent has a known outcome."""
+    compensations = [row for row in draft.saga.members if row.compensates is not None and not row.removes]
+    next_action = _settle_sent_writes(draft, compensations, at)
+    if next_action is not None:
+        return next_action
+    for row in compensations:
+        if draft.row(row.command_id).state in UNSTARTED:
+            draft.move(row.command_id, Trigger.GIVEN_UP, {"reason": LANDED_LATE}, next_retry_at_ms=None)
+    end_with_late_pivot(draft)
+    return recheck_finished_saga(draft, at)
 
 
 def _effect_may_exist(draft: UnitOfWork, row: Command) -> bool:
@@ -169,6 +192,8 @@ def _reconcile_when_due(row: Command, context: DecisionContext) -> Reconcile | W
 
 def next_compensation(draft: UnitOfWork, definition: SagaDefinition[Any], at: DecisionContext) -> Next:
     """Return the next compensation action, or end the saga if none is left."""
+    if has_pivot_landed_late(draft.root):
+        return _stop_rollback(draft, at)
     next_action = _compensate_each(draft, definition, steps_to_compensate(draft.saga), at)
     if next_action is not None:
         return next_action

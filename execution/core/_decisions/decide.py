@@ -568,8 +568,8 @@ def _retry_or_fail(
 def _failure_decision(
     at: StepState, moves: tuple[T, ...], failure: FailureClass, code: str, policy: OnRefused
 ) -> StepDecision:
-    asks = not at.abandon and (at.forward_only or policy is not OnRefused.UNWIND)
-    if at.compensation or asks:
+    asks = not at.abandon and (at.compensation or at.forward_only or policy is not OnRefused.UNWIND)
+    if asks:
         given_up = ReviewKind.DEAD_LETTER if failure is FailureClass.TRANSIENT else ReviewKind.PERMANENT_FAILURE
         asked = ReviewKind.COMPENSATION_FAILED if at.compensation else given_up
         return StepDecision(moves=(*moves, T.PERSON_NEEDED), failure=failure, code=code, review=asked)

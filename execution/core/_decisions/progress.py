@@ -16,6 +16,7 @@ from typing import Any, Final
 from _remit.error_codes import ErrorCode
 from execution.core import nested
 from execution.core._calls.batches import SKIPPED_SOME, shortfall_of
+from execution.core._calls.losses import is_gone_step
 from execution.core._calls.lost_values import VALUES_LOST, has_lost_values
 from execution.core._decisions.apply import gate_of, is_aborting, landed_receipt, throttle_name
 from execution.core._decisions.compensation import (
@@ -482,11 +483,12 @@ def _await_approval(draft: UnitOfWork, command_id: str, context: DecisionContext
 
 
 def _complete_saga(draft: UnitOfWork, context: DecisionContext) -> Next:
-    """End the saga as a success, and list the steps that failed as its gaps."""
+    """End the saga as a success, and list the steps that failed or are gone as its gaps."""
     root_id = draft.root.command_id
     gaps = [
         row.command_type for row in forward_rows(draft.saga) if has_failed(row) and not is_overtaken(draft.root, row)
     ]
+    gaps += [row.command_type for row in forward_rows(draft.saga) if is_gone_step(row)]
     if gaps:
         draft.move(root_id, Trigger.SUCCEEDED, {"gaps": gaps}, ending="completed_with_gaps")
     elif shortfall_of(draft.saga) is not None:

@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.core._calls.attachments import SEALED
+from execution.core._calls.late_pivots import has_pivot_landed_late
 from execution.core._calls.tools import has_tool_error
 from execution.core._plans.selection import CANDIDATE, SELECTION, SORTING
 from execution.core._principals import RULE
@@ -291,7 +292,7 @@ def outcome_of(call: SagaState) -> Outcome:
         is_due_for_steps = Blocker.FINDING_OPEN in root.blocked_by and has_steps_to_run(call)
         if was_resent and root.next_check_at_ms is not None and not is_due_for_steps:
             return Outcome.OPEN
-        return Outcome.UNCERTAIN if has_tool_error(call) else Outcome.DONE
+        return Outcome.UNCERTAIN if has_tool_error(call) or has_pivot_landed_late(root) else Outcome.DONE
     if unsettled and root.next_check_at_ms is not None:
         return Outcome.OPEN
     remains = any(row.compensation_state is not CompensationState.DONE for row in steps_to_compensate(call))

@@ -165,8 +165,8 @@ _ASKS_ABOUT: Final[Mapping[tuple[ReviewKind, str], str]] = MappingProxyType(
             "target system, then record what you found."
         ),
         (ReviewKind.CONFLICT, "pivot_landed_late"): (
-            "The main step took effect after it was given up, so {step} was stopped. To keep its effect, abandon "
-            "the rollback and do any later steps by hand. Otherwise remove the effect, then continue."
+            "The main step turned up after it was given up, so {step} was stopped. Remit looks it up again when you "
+            "answer. If it has taken effect, Remit keeps it, rolls back nothing more, and runs no later step."
         ),
         (ReviewKind.DUPLICATE, "exists_after_undoing"): (
             "The result of step {step} exists although the step was given up or rolled back. A slow request may "
@@ -407,6 +407,8 @@ def _describe_abandon(saga: SagaState, review: Review) -> str:
     row = saga.member(review.command_id)
     if row.removes:
         return _about(row, "Skip {step} and keep the duplicate.")
+    if row.kind is CommandKind.COMPENSATION and review.kind is ReviewKind.OUTCOME_UNKNOWN:
+        return _about(row, "Do not send the rollback step {step} again. The change may stay, and the status says so.")
     if row.kind is CommandKind.COMPENSATION:
         return _about(row, "Skip the rollback step {step}. The change stays, and the final status reports that.")
     abandonment = abandonment_of(saga, review)

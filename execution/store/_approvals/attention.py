@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from sqlalchemy import Connection, bindparam, exists, func, or_, select
 
 from execution.core._calls.batches import SKIPPED_SOME, STOPPED_EARLY
+from execution.core._calls.late_pivots import LANDED_LATE
 from execution.core._calls.tools import TOOL_ERROR
 from execution.core._decisions.restored_steps import asks_whether_it_ran
 from execution.core.command import Command
@@ -122,7 +123,7 @@ def failed_after_approval(conn: Connection, tenant: str, since_ms: int) -> list[
     approved = exists().where(_A.root_id == C.command_id, _A.decided_by.is_not(None))
     failed = _HAS_FAILED & C.ending.not_in(_ENDED_ON_PURPOSE) & approved & ~_WAS_MADE_UP_FOR
     partial_plan = (C.object_kind == "plan") & (C.ending == "completed_with_gaps")
-    went_wrong = failed | partial_plan | C.error_code.in_((STOPPED_EARLY, SKIPPED_SOME)) | HAS_TOOL_ERROR
+    went_wrong = failed | partial_plan | C.error_code.in_((STOPPED_EARLY, SKIPPED_SOME, LANDED_LATE)) | HAS_TOOL_ERROR
     wanted = select(C.command_id).where(is_recent(tenant), C.completed_at_ms > since_ms, went_wrong)
     return list(conn.scalars(wanted.order_by(C.completed_at_ms.desc(), C.command_id)))
 

@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple
 from sqlalchemy import Connection, desc, exists, select, text, union_all
 
 from execution.core._calls.batches import has_skipped_some, has_stopped_early
+from execution.core._calls.late_pivots import has_pivot_landed_late
 from execution.core._calls.lost_values import VALUES_LOST
 from execution.core._plans.groups import is_group, link_of
 from execution.core._principals import PERSON
@@ -98,7 +99,9 @@ def _lacks_its_effect(root: Command) -> bool:
         return True
     if link_of(root) is not None:
         return False
-    return root.ending != PARTLY_DONE or is_group(root) or has_stopped_early(root) or has_skipped_some(root)
+    if root.ending != PARTLY_DONE or is_group(root):
+        return True
+    return has_stopped_early(root) or has_skipped_some(root) or has_pivot_landed_late(root)
 
 
 def _as_dropped(root: Command, ended_at_ms: int) -> DroppedWrite:

@@ -7,6 +7,7 @@ from typing import Any, Final
 from sqlalchemy import Connection, case, func, select
 
 from execution.core._calls.batches import SKIPPED_SOME, STOPPED_EARLY
+from execution.core._calls.late_pivots import LANDED_LATE
 from execution.core._calls.tools import TOOL_ERROR
 from execution.core._plans.groups import PARTLY_DONE
 from execution.core.states import State
@@ -25,6 +26,7 @@ def decided_page(conn: Connection, tenant: str, *, since_ms: int, after: str) ->
     state = case(
         ((C.state == State.SUCCESS.value) & HAS_TOOL_ERROR, TOOL_ERROR),
         (C.error_code.in_((STOPPED_EARLY, SKIPPED_SOME)), PARTLY_DONE),
+        ((C.state == State.SUCCESS.value) & (C.error_code == LANDED_LATE), PARTLY_DONE),
         ((C.object_kind == "plan") & (C.ending == "completed_with_gaps"), PARTLY_DONE),
         else_=C.state,
     )

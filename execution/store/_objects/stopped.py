@@ -1,7 +1,8 @@
-"""Queries about commands that a person has stopped after their pivot."""
+"""Queries about commands that were stopped after their pivot, by a person or because it landed late."""
 
 from __future__ import annotations
 
+from execution.core._calls.late_pivots import has_pivot_landed_late
 from execution.core._saga_outcome import StepOutcome, command_outcome
 from execution.core._stop_here import was_stopped_here
 from execution.core.command import Command, SagaState
@@ -18,7 +19,7 @@ def stopped_original(conn: Connection, root: Command) -> SagaState | None:
     if earlier is None or earlier.error_code is None:
         return None
     saga = registry.load_saga(conn, earlier.command_id)
-    return saga if was_stopped_here(saga) else None
+    return saga if was_stopped_here(saga) or has_pivot_landed_late(saga.root) else None
 
 
 def repeated_steps(conn: Connection, repeat: SagaState) -> tuple[str, ...]:

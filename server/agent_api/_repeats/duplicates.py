@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from execution.core._calls.batches import SKIPPED_SOME
 from execution.core._calls.refusals import READ_AGAIN
 from execution.proposal import RUNS_ONCE_ADVICE, AcceptedProposal, CommandView
 from server.agent_api._repeats.repeated_calls import Duplicate
@@ -46,7 +45,7 @@ def as_duplicate(
         caveat = "The system has since been found to differ, and an operator must review that."
     else:
         caveat = "Remit has not checked whether it is still in effect."
-    is_custom_effect = accepted.repeat_advice and view.answers.executed == "yes"
+    is_custom_effect = accepted.repeat_advice and view.answers.executed == "yes" and not view.is_partly_done
     if view.undone_by:
         changes["verified"] = None
     elif is_custom_effect or (view.live and (is_old or view.answers.diverged)):
@@ -88,7 +87,7 @@ def _how_to_repeat(answer: CommandStatus, view: CommandView, accepted: AcceptedP
     if view.error_code in READ_AGAIN:  # a new read makes the same call a new proposal
         return None
     # A repeat of a change that ran in part would make that part twice.
-    is_partial = view.progress or view.error_code == SKIPPED_SOME or view.answers.executed == "partly"
+    is_partial = view.progress or view.is_partly_done or view.answers.executed == "partly"
     if accepted.repeat_advice and view.done and (view.undone_by or not is_partial):
         return accepted.repeat_advice
     if accepted.is_final and answer.to_repeat:  # the next version of an article would be refused under this ID

@@ -58,6 +58,8 @@ def review_json(case: ReviewCase, compared: tuple[FieldComparison, ...], may_rul
         "agreeing": [list(names) for names in case.agreeing],
         "records": [_lookup_json(asdict(record)) for record in case.records],
         "actions": [_attempts_json(tried) for tried in case.tried],
+        "checks": [asdict(check) for check in case.checks],
+        "warning": case.warning or None,
         "verdicts": [{"verdict": option.verdict.value, "would": option.would} for option in case.options],
         "ruling": found.verdict,
         "by": found.closed_by,
@@ -126,6 +128,7 @@ def render_review(
     stop_advice = f"To end the whole command and keep what is done, run `remit cancel {root.command_id} --keep-done`."
     answers = [(each.verdict.value, f"{each.label}. {each.gist or each.would}") for each in answers_of(case)]
     return [
+        *([text_line(f"{case.warning}\n", "bold yellow")] if case.warning else []),
         text_line(f"{case.asks}\n", "bold"),
         *([_render_briefing(case, briefing)] if briefing else []),
         text_line(f"\n{question_of(case)}", "bold"),
@@ -143,7 +146,8 @@ def render_review(
             ["step", "record", "result", "checked at", "lookup"], [_lookup_row(record) for record in case.records]
         ),
         text_line("\nSteps and attempts", "bold"),
-        render_table(["step", "state", "attempts", "safe to retry"], [_attempts_row(tried) for tried in case.tried]),
+        render_table(["step", "outcome", "attempts", "safe to retry"], [*map(_attempts_row, case.tried, case.records)]),
+        *_render_checks(case),
         text_line("\nVerdicts", "bold"),
         render_fields([(option.verdict.value, option.would) for option in case.options]),
     ]
@@ -182,6 +186,21 @@ def _render_versions(case: ReviewCase) -> list[RenderableType]:
     return [text_line("\nVersions", "bold"), render_fields([*shown, ("matching", same)])]
 
 
+def _render_checks(case: ReviewCase) -> list[RenderableType]:
+    if not case.checks:
+        return []
+    rows = [
+        (
+            check.name,
+            check.result,
+            format_value(check.values) if check.values else None,
+            format_time(check.checked_at_ms),
+        )
+        for check in case.checks
+    ]
+    return [text_line("\nChecks", "bold"), render_table(["check", "result", "values", "checked at"], rows)]
+
+
 def _render_three_way_diff(each: FieldComparison) -> list[RenderableType]:
     changed = each.changed or ["(nothing)"]
     return [
@@ -193,17 +212,12 @@ def _render_three_way_diff(each: FieldComparison) -> list[RenderableType]:
 
 
 def _lookup_row(record: LastLookup) -> tuple[object, ...]:
-    seen = record.rollback or record.verdict
-    if seen is not None and record.code:
-        seen += f" ({record.code})"
-    if seen is not None and record.difference:
-        seen += f": {', '.join(record.difference)}"
     how = None if record.query is None else f"{record.system}, {record.query}"
     named = " ".join(part for part in (record.resource_id, record.reference) if part) or None
-    return record.step, named, seen or "not checked", format_time(record.asked_at_ms), how
+    return record.step, named, record.result or "not checked", format_time(record.asked_at_ms), how
 
 
-def _attempts_row(tried: StepAttempts) -> tuple[object, ...]:
+def _attempts_row(tried: StepAttempts, record: LastLookup) -> tuple[object, ...]:
     name = f"{tried.step} (undoes {tried.undoes})" if tried.undoes else tried.step
     attempts = ", ".join(f"{a.number}: {a.settlement}{f' {a.code}' if a.code else ''}" for a in tried.attempts)
-    return name, tried.state, attempts or "none", tried.again
+    return name, record.outcome.replace("_", " "), attempts or "none", tried.again

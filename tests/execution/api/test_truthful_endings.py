@@ -11,37 +11,10 @@ from pydantic import BaseModel
 
 import remit
 from execution.api.calls import BoundIntent
-from execution.views.review_case import load_review_case
 from server._repair.review_answers import answers_of
+from tests.support.intents.orders import RECORD, decline, find, open_case, order, write
 from tests.support.intents.undoing_harness import UndoingHarness as Harness
 
-
-class Order(BaseModel):
-    order_id: str = "o1"
-
-
-async def write(ctx):
-    ctx.client.append(ctx.step)
-
-
-async def find(ctx):
-    return ctx.step in ctx.client
-
-
-async def decline(ctx):
-    raise remit.Rejected("declined")
-
-
-def order(*steps):
-    return remit.Intent("order", summary="Order", arguments=Order, key="order_id", steps=steps)
-
-
-async def open_case(harness, command_id):
-    review = next(each for each in (await harness.saga(command_id)).reviews if each.closed_at_ms is None)
-    return await load_review_case(harness.store, harness.catalog, harness.clock, review)
-
-
-RECORD = remit.Step("record", write, lookup=find, compensation=remit.Compensation(write, lookup=find))
 DECLINED = remit.Step("pay", decline)
 ACTIVATION = order(RECORD, remit.Step("entitle", write, max_run_s=600), remit.Step("notice", write))
 

@@ -45,12 +45,14 @@ def test_every_state_is_reachable_and_can_reach_a_terminal_state() -> None:
     assert all(reachable(state) & TERMINAL for state in State)
 
 
-def test_terminal_states_are_final_except_failed_to_review_compensation_or_its_earlier_batches() -> None:
-    assert TRANSITIONS[State.SUCCESS] == TRANSITIONS[State.COMPENSATED] == {}
+def test_terminal_states_are_final_except_for_a_review_a_compensation_or_an_effect_that_stands() -> None:
+    assert TRANSITIONS[State.SUCCESS] == {}
+    assert TRANSITIONS[State.COMPENSATED] == {Trigger.LANDED_LATE: State.SUCCESS}
     assert dict(TRANSITIONS[State.FAILED]) == {
         Trigger.PERSON_NEEDED: State.NEEDS_REVIEW,
         Trigger.UNWIND_STARTED: State.COMPENSATING,
         Trigger.STOPPED_EARLY: State.SUCCESS,
+        Trigger.LANDED_LATE: State.SUCCESS,
     }
 
 

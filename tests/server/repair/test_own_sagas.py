@@ -92,4 +92,5 @@ async def test_the_page_of_a_failed_rollback_has_its_keys_and_looks_up_again(sho
         worker.cancel()
         await asyncio.wait([worker])
     assert "just looked these up" in text(page)
+    assert text(page).index("is gone") < text(page).index("Planned")
     assert not built, "the console loaded the systems' credentials"

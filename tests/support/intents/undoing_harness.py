@@ -5,6 +5,8 @@ import random
 from execution.admission.intake import Intake
 from execution.api._undo.compiler import with_undo
 from execution.api._undo.requests import undo_request
+from execution.engine.observer import Observer
+from execution.views.review_case import load_review_case
 from remit.testing import Harness
 from server.authoring._harness import _AGENT, _OPERATOR
 
@@ -37,6 +39,7 @@ class UndoingHarness(Harness):
         super().__init__(intent, **options)
         self.clock = _StoppedClock()
         self._jitter = _SeededJitter(seed)
+        self._limit_s = None
 
     @property
     def catalog(self):
@@ -55,8 +58,26 @@ class UndoingHarness(Harness):
         """Unlike `cancel`, this lets no time pass."""
         await self._operations.cancel(command_id, operator=_OPERATOR, reason="test")
 
+    async def rule(self, command_id, verdict, *, within_s=None):
+        """`within_s` limits the time that passes after the ruling."""
+        self._limit_s = within_s
+        try:
+            return await super().rule(command_id, verdict)
+        finally:
+            self._limit_s = None
+
+    async def settle(self, command_id, *, within_s=3_600.0):
+        return await super().settle(command_id, within_s=self._limit_s or within_s)
+
     def _compile(self, intent):
         return with_undo(super()._compile(intent), intent, self._faults)
 
     def _queue_fault_for_step(self, step, fault):
         self._faults.pending[step].append(fault)  # the pivot's compensation runs only in an undo
+
+
+async def look_up_review(harness, review):
+    """Return the review's case with fresh lookups, as `remit review show --look` does."""
+    env = harness._env
+    observer = Observer(performer=env.performer, clock=harness.clock, pace=env.pace, installation=env.installation)
+    return await load_review_case(harness.store, env.catalog, harness.clock, review, observer)

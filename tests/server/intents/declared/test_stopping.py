@@ -65,7 +65,7 @@ async def test_the_same_proposal_claims_no_success_and_its_repeat_needs_a_person
 
     await rollouts.remit("rule add again --intent rollout --repeats --count 5")
     repeat = await rollouts.run((await rollouts.call(repeat_of=command_id)).command_id)
-    assert "a person has stopped" in repeat.approval.why_manual
+    assert "stopped halfway" in repeat.approval.why_manual
     shown = json.dumps(await rollouts.remit(f"approve {repeat.command_id} --show"))
     assert "a second time: drain_1, upgrade_1, restore_1, drain_2, upgrade_2, restore_2." in shown
 

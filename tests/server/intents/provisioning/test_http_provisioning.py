@@ -10,14 +10,16 @@ from adapters.sandbox.injection import FakeServer
 from adapters.sandbox.provisioning import FakeProvisioningServices
 from adapters.sandbox.rest import RequestFaults
 from adapters.sandbox.wire import Response
+from execution._outcomes.events import outcome_of
 from execution.core.events import FactType
 from execution.core.states import Blocker
 from execution.store._commands.journal import saga_chain
 from execution.views.review_case import build_review_case
 from remit import Secret
-from remit.testing import Harness, OperationRefused
+from remit.testing import Harness, IntakeRefused, OperationRefused
 from server.intents.declared.loader import parse_declared_intent
 from server.intents.provisioning import DECLARATION
+from tests.support.intents.undoing_harness import look_up_review
 
 APPLICATION = {"application_id": "app-1", "application_version": 1}
 ACTIVATED = (["active"], ["active"], 1)
@@ -72,6 +74,10 @@ class Company(FakeProvisioningServices):
 
     async def events(self, command):
         return await self.remit.store.hot(lambda conn: saga_chain(conn, command))
+
+    async def looked_up(self, command):
+        (review,) = (each for each in (await self.remit.saga(command)).reviews if each.closed_at_ms is None)
+        return await look_up_review(self.remit, review)
 
     async def shown_in_review(self, command):
         saga = await self.remit.saga(command)
@@ -243,20 +249,67 @@ async def test_application_is_checked_again_before_each_write(step, change, code
         assert c.data() == (([], [], 0) if step == "record" else CANCELLED)
 
 
-@pytest.mark.parametrize("revoked", [False, True])
-async def test_entitlement_that_lands_before_the_cancellation_stops_it(revoked):
+@pytest.mark.parametrize("verdict", ["continue", "abandon", "present"])
+async def test_entitlement_that_lands_during_the_rollback_is_adopted_and_keeps_its_key(verdict):
     async with running() as c:
         c.slow = True
         command = await failed_cancellation(c)
         c.land_slow_grant()
-        stopped = await c.remit.rule(command, "continue")
-        assert (stopped.error, c.data()) == ("pivot_landed_late", (["active"], ["active"], 0))
-        assert await c.shown_in_review(command) == {"erp": "PRESENT", "entitlements": "PRESENT"}
-        if revoked:
-            c.entitlements.cancel(c.entitlements.rows[0])
-        done = await c.remit.rule(command, "continue" if revoked else "abandon")
-        expected = ("COMPENSATED", "cancelled") if revoked else ("FAILED", "active")
-        assert (done.state, c.erp.rows[0]["status"]) == expected
+        c.slow = False
+        assert (await c.looked_up(command)).warning.startswith("ENTITLE has taken effect after all.")
+        done = await c.remit.rule(command, verdict)
+        assert done.step_outcomes == {"record": "standing", "entitle": "standing", "notify": "not_run"}
+        view = await c.remit.status(command)
+        assert (view.state, view.error_code, view.done) == ("PARTLY_DONE", "pivot_landed_late", True)
+        assert "is only partly done. Done: RECORD, ENTITLE. Not done: NOTIFY." in view.say_to_user
+        assert "administrator" not in view.say_to_user
+        assert outcome_of(view) == "partly_done"
+        with pytest.raises(IntakeRefused, match="already_done"):
+            await c.remit.propose(**APPLICATION, revision=2)
+        assert (c.data(), await c.remit.audit()) == ((["active"], ["active"], 0), [])
+
+
+async def test_revision_that_waited_for_the_rollback_does_not_double_a_late_entitlement():
+    async with running() as c:
+        c.slow = True
+        command = await failed_cancellation(c)
+        revision = await c.remit.propose(**APPLICATION, revision=2)
+        await c.remit.settle(revision, within_s=60)
+        c.land_slow_grant()
+        c.slow = False
+        await c.remit.rule(command, "abandon")
+        await c.remit.settle(revision)
+        refused = await c.remit.approve(revision)
+        assert (refused.state, refused.error) == ("FAILED", "already_done")
+        assert c.data() == (["active"], ["active"], 0)
+
+
+async def unknown_entitlement(c):
+    c.fault(c.entitlements, GRANT, "drop_after")
+    c.after[GRANT] = lambda: c.fault(c.entitlements, "GET", "status_before", left=0)
+    command = (await c.remit.run(**APPLICATION)).command_id
+    c.remit.clock.skip(24 * 3600)
+    assert (await c.remit.settle(command)).reviews == ("OUTCOME_UNKNOWN",)
+    c.repair(c.entitlements)
+    return command
+
+
+async def test_record_that_was_cancelled_during_the_review_is_reported_and_not_made_again():
+    async with running() as c:
+        command = await unknown_entitlement(c)
+        assert (await c.looked_up(command)).warning == ""
+        c.erp.cancel(c.erp.rows[0])
+        case = await c.looked_up(command)
+        assert case.warning.startswith("The effect of RECORD is gone")
+        assert {check.result for check in case.checks} == {"passed"}
+        assert case.checks[0].values["customer"] == "customer-1"
+        assert all(check.checked_at_ms for check in case.checks)
+        assert [record.outcome for record in case.records] == ["gone", "unknown", "waiting"]
+        await c.remit.rule(command, "present")
+        view = await c.remit.status(command)
+        assert view.verified is False
+        assert "is only partly done, because the effect of RECORD is gone." in view.say_to_user
+        assert c.writes == [CREATE, GRANT]
 
 
 @pytest.mark.parametrize(("decided_by", "later_s"), [("remit", 0), ("remit", 1200), ("operator", 1200)])
@@ -270,6 +323,11 @@ async def test_entitlement_that_lands_after_the_cancellation_is_reviewed(decided
         assert (done.reviews, done.error) == (("DUPLICATE",), "exists_after_undoing")
         assert c.data() == (["cancelled"], ["active"], 0)
         assert (await c.remit.rule(done.command_id, "continue")).reviews == ()
+        view = await c.remit.status(done.command_id)
+        assert (view.state, view.verified) == ("PARTLY_DONE", False)
+        assert "Done: ENTITLE. Rolled back: RECORD. Not done: NOTIFY." in view.say_to_user
+        with pytest.raises(IntakeRefused, match="already_done"):
+            await c.remit.propose(**APPLICATION, revision=2)
 
 
 async def test_entitlement_landing_after_the_last_recheck_is_found_by_the_audit():
