@@ -17,6 +17,14 @@ MUST_REACH = {
     "Retry",
     "Abandon",
     "Abandon the rollback",
+    "Give it up and roll back",
+    "Stop here",
+    "PARTLY_DONE",
+    "late pivot",
+    "gone step",
+    "half undo",
+    "loop of steps",
+    "waited for its target",
 }
 
 

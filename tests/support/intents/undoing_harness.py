@@ -58,16 +58,24 @@ class UndoingHarness(Harness):
         """Unlike `cancel`, this lets no time pass."""
         await self._operations.cancel(command_id, operator=_OPERATOR, reason="test")
 
+    async def approve(self, command_id, *, within_s=None):
+        """`within_s` limits the time that passes after the approval."""
+        return await self._within(within_s, super().approve(command_id))
+
     async def rule(self, command_id, verdict, *, within_s=None):
         """`within_s` limits the time that passes after the ruling."""
-        self._limit_s = within_s
-        try:
-            return await super().rule(command_id, verdict)
-        finally:
-            self._limit_s = None
+        return await self._within(within_s, super().rule(command_id, verdict))
 
     async def settle(self, command_id, *, within_s=3_600.0):
-        return await super().settle(command_id, within_s=self._limit_s or within_s)
+        limit_s = within_s if self._limit_s is None else min(within_s, self._limit_s)
+        return await super().settle(command_id, within_s=limit_s)
+
+    async def _within(self, limit_s, work):
+        self._limit_s = limit_s
+        try:
+            return await work
+        finally:
+            self._limit_s = None
 
     def _compile(self, intent):
         return with_undo(super()._compile(intent), intent, self._faults)
