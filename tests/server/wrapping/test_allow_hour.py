@@ -1,9 +1,11 @@
 """What "Allow for an hour" offers, signs and approves, on servers that have no profile."""
 
 import pytest
+import tomlkit
 
 from server._rules.offered_places import may_offer_folder
 from server.configuration.loader import load_config
+from server.exits import CommandFailed
 from tests.server.console.visitor import text
 from tests.support.console.browsing import check_page
 from tests.support.wrapping.hour import allow_hour, hour_dialog, offered_folders, prepare_hour, waiting_calls
@@ -146,6 +148,31 @@ async def test_rules_are_stored_only_with_the_approval(desk, files, visitor):
         await desk.asks("reject", first["command_id"])
         assert (await sign(visitor, prepared)).status_code == 409
     assert (await rules(desk), files.received()) == ([], [])
+
+
+async def test_an_approval_is_not_stored_without_its_rules(desk, files, monkeypatch):
+    def refuse(conn, rule):
+        raise CommandFailed("rule_exists", "The rule cannot be stored.")
+
+    monkeypatch.setattr("server._rules.rules.record_rule", refuse)
+    async with serving_like_up(desk) as agent:
+        first = await propose(agent, write("/srv/app/a.py"))
+        assert (await approve_hour(desk, first)).error == "rule_exists"
+        assert (await agent.settled(first))["state"] == WAITS
+    assert (await rules(desk), files.received()) == ([], [])
+
+
+@pytest.mark.parametrize("is_hidden", [True, False])
+async def test_the_servers_own_file_says_whether_it_hides_the_home(desk, files, is_hidden):
+    file = desk.home / "intents/files.toml"
+    document = tomlkit.parse(file.read_text())
+    if is_hidden and not document["systems"]["files"].get("hide_home"):
+        is_hidden = False  # this system cannot hide a folder
+    document["systems"]["files"]["hide_home"] = is_hidden
+    file.write_text(tomlkit.dumps(document))
+    async with logged_in(desk) as visitor, serving_like_up(desk) as agent:
+        dialog = await hour_dialog(visitor, await propose(agent, write(desk.home.parent / "src/a.py")))
+    assert (str(desk.home.parent) in offered_folders(dialog)) == is_hidden
 
 
 async def test_the_ticked_waiting_calls_are_approved_in_the_order_proposed(desk, files, visitor):
