@@ -6,6 +6,7 @@ import json
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from functools import lru_cache
 from typing import Any, Final
 
 from execution.core._calls.change_context import with_context
@@ -32,7 +33,7 @@ def own_lists(previews: Iterable[PreviewData], diff: str = "") -> list[ChangeLis
     lists = [_list_of_diff(diff) if diff else None]
     for preview in previews:
         if preview.changes_json is not None:
-            listed = with_context(_parse_list(str(preview.changes_json)), preview.change_context_json)
+            listed = _parse_list(str(preview.changes_json), preview.change_context_json)
             lists.append(_with_lost_text(listed, preview))
         elif preview.diff is not None:
             lists.append(_with_lost_text(_list_of_diff(str(preview.diff)), preview))
@@ -82,9 +83,11 @@ def _with_lost_text(listed: ChangeList, preview: PreviewData) -> ChangeList:
     return replace(listed, changes=(replace(first, caution="; ".join(phrases)), *others))
 
 
-def _parse_list(text: str) -> ChangeList:
+@lru_cache(maxsize=16)
+def _parse_list(text: str, context: str | None) -> ChangeList:
+    """One page asks for the same list several times."""
     try:
-        return ChangeList.from_json(text)
+        return with_context(ChangeList.from_json(text), context)
     except ValueError:  # a mask that was applied to the whole result has cut through the JSON
         return UNKNOWN
 
