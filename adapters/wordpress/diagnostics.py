@@ -26,7 +26,8 @@ from execution.ports import Severity, Symptom
 from execution.text._phrases import join_phrases, naming_url_setting
 from execution.views.causes import explain_transport_error
 
-PLUGIN_REVISION: Final = 4
+PLUGIN_REVISION: Final = 5
+_LISTS_PICTURES_REVISION: Final = 4
 _TWO_SEO_PLUGINS_REVISION: Final = 3
 _MUST_USE_REVISION: Final = 2
 UPLOAD_LIMITS_MIB: Final = (1, 2, 8)
@@ -76,7 +77,7 @@ async def diagnose(system: HttpSystem, wrong: tuple[str, ...], key_strategy: str
     found = symptoms_for_codes(wrong, key_strategy)
     if wrong:
         return tuple([await _add_cause_to_symptom(system, symptom) for symptom in found])
-    more = await _check_plugin(system) if key_strategy == "plugin" else []
+    more = await _check_plugin(system)
     more += await check_reads(system)
     more += await _check_methods(system)
     if not any(symptom.severity is Severity.PROBLEM for symptom in more):
@@ -154,16 +155,24 @@ async def _get_json_object(system: HttpSystem, path: str, params: dict[str, str]
 
 async def _check_plugin(system: HttpSystem) -> list[Symptom]:
     about = await _get_json_object(system, "/wp-json/remit/v1/plugin")
-    revision = about.get("revision")
+    found = _check_plugin_revision(about)
     if about.get("public") is False:
         detail = "the whole site is closed to search engines"
         fix = "If it should be found, change Search engine visibility under Settings > Reading in WordPress."
-        return [Symptom(code="site_not_indexed", severity=Severity.WARNING, detail=detail, fix=fix)]
+        found.append(Symptom(code="site_not_indexed", severity=Severity.WARNING, detail=detail, fix=fix))
+    return found
+
+
+def _check_plugin_revision(about: JsonObject) -> list[Symptom]:
+    revision = about.get("revision")
     if not about or (isinstance(revision, int) and revision >= PLUGIN_REVISION):
         return []
+    if revision == _LISTS_PICTURES_REVISION:
+        detail = "the installed Remit plugin lets visitors list the pictures of articles that wait for approval"
+        return [Symptom(code="plugin_outdated", severity=Severity.WARNING, detail=detail, fix=_INSTALL_PLUGIN)]
     if revision == _TWO_SEO_PLUGINS_REVISION:
         lacks = _OUTDATED_BESIDE.get(str(about.get("seo_plugin")))
-        detail = f"the installed Remit plugin {lacks or 'is not the current version'}"
+        detail = f"the installed Remit plugin {lacks or 'lets visitors list waiting pictures'}"
         severity = Severity.WARNING if lacks else Severity.NOTE
         return [Symptom(code="plugin_outdated", severity=severity, detail=detail, fix=_INSTALL_PLUGIN)]
     if revision == _MUST_USE_REVISION:

@@ -28,6 +28,7 @@ from adapters.wordpress.posts import candidate_slugs, digest_parts, error_code, 
 from adapters.wordpress.refusals import DELETE, UPDATE, classify_refusal, classify_upload_refusal
 from adapters.wordpress.rest import API, PER_PAGE, PostNotFound, WordPressReader
 from capabilities.strict_json import JsonValue
+from execution.core._draft_state import UNLISTED
 from execution.core.outcomes import (
     Absent,
     CannotTell,
@@ -81,6 +82,7 @@ class MediaAttachment:
     parent: the post it is attached to, or 0.
     processed: its sizes are known.
     missing: some sizes were not generated.
+    is_unlisted: Remit's plugin keeps it out of what visitors can list.
     """
 
     media_id: int
@@ -96,6 +98,7 @@ class MediaAttachment:
     processed: bool
     missing: bool
     large_url: str = ""
+    is_unlisted: bool = False
 
     @property
     def version(self) -> str:
@@ -116,6 +119,8 @@ class MediaAttachment:
         }
         if self.large_url:
             data["large_url"] = self.large_url
+        if self.is_unlisted:
+            data[UNLISTED] = True
         if difference:
             data["differs"] = ",".join(difference)
         return Receipt(resource_id=str(self.media_id), version=self.version, reference=self.url, data=data)
@@ -318,6 +323,7 @@ def parse_attachment(value: JsonValue) -> MediaAttachment:
         processed=isinstance(details, dict) and bool(details.get("width")),
         missing=bool(value.get("missing_image_sizes")),
         large_url=_media_lookup.large_url(value),
+        is_unlisted=value.get("remit_waiting") is True,
     )
 
 

@@ -1,6 +1,7 @@
 <?php
 /**
  * Hands Remit's descriptions to the SEO plugin when this plugin is deactivated, also on each site of a network.
+ * It also unmarks the waiting pictures, which would otherwise be hidden again after a later activation, even if used.
  *
  * switch_to_blog() does not load another site's plugins. So each site is asked to do it in a request of its own, while
  * this plugin is still active there. That request proves with a token that the deactivation sent it.
@@ -15,10 +16,14 @@ const HAND_OVER_S = 30;
 
 function on_deactivation($is_network_wide) {
     hand_over_descriptions();
+    delete_waiting_marks();
     if (!$is_network_wide) {
         return;
     }
     foreach (get_sites(['fields' => 'ids', 'number' => 0, 'site__not_in' => [get_current_blog_id()]]) as $site_id) {
+        switch_to_blog($site_id);
+        delete_waiting_marks();
+        restore_current_blog();
         if (has_own_descriptions($site_id) && !ask_to_hand_over($site_id)) {
             error_log('Remit could not hand its descriptions over on ' . get_home_url($site_id) . '. To do that, activate '
                 . 'the Remit plugin on that site and deactivate it there.');

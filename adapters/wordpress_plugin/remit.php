@@ -1,8 +1,8 @@
 <?php
 /**
  * Plugin Name: Remit
- * Description: Lets Remit set a post's search appearance and redirect, and prevents duplicate and conflicting writes.
- * Version: 1.4
+ * Description: Lets Remit set search fields and redirects, unlists waiting pictures, and prevents duplicate and conflicting writes.
+ * Version: 1.5
  * Requires at least: 5.7
  * Requires PHP: 7.4
  * License: Apache-2.0
@@ -18,7 +18,8 @@
  *   redirects.php            The REST field remit_redirect.
  *   primary-category.php     The REST field remit_primary_category.
  *   draft-slugs.php          A readable URL for a draft that a person publishes.
- *   deactivation.php         Hands Remit's descriptions to the SEO plugin, on each site of a network.
+ *   waiting-pictures.php     Visitors cannot list an upload until something public uses it.
+ *   deactivation.php         Hands Remit's descriptions to the SEO plugin and unmarks pictures, on each site of a network.
  */
 
 namespace Remit;
@@ -45,6 +46,7 @@ require __DIR__ . '/includes/head.php';
 require __DIR__ . '/includes/redirects.php';
 require __DIR__ . '/includes/primary-category.php';
 require __DIR__ . '/includes/draft-slugs.php';
+require __DIR__ . '/includes/waiting-pictures.php';
 require __DIR__ . '/includes/deactivation.php';
 
 register_deactivation_hook(__FILE__, 'Remit\on_deactivation');
@@ -55,7 +57,7 @@ add_action('rest_api_init', function () {
         'methods' => 'GET',
         'callback' => fn() => [
             'version' => 1,
-            'revision' => 4,
+            'revision' => 5,
             'seo_plugin' => seo_plugin(),
             'seo_plugin_version' => seo_plugin_version(),
             'search_fields' => search_field_names(),

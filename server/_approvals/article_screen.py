@@ -10,6 +10,7 @@ from execution.core._calls.risk_kinds import SIGNED_IN_ARTICLES, Lists, Risk, Ri
 from execution.core._calls.undo import undoes
 from execution.core._decisions.schedules import RENEWS_UNTIL
 from execution.core._editor_changes import SCHEDULE, as_of_the_proposal
+from execution.core.command import parse_receipt
 from execution.text._lost_text import describe_large_loss
 from server._approvals.diff import collapse_whitespace, unified_diff
 from server._approvals.fields import SHOWN_SEPARATELY, field_label, flatten_fields, is_dropped_field
@@ -131,11 +132,26 @@ class ApprovalScreen(RequestScreen):
                 risks.append(Risk(RiskKind.WHITESPACE, f"in {field_label(name)}"))
         if subject.get("removed"):
             risks.append(Risk(RiskKind.REMOVED_HTML, "Remit has removed some of its HTML."))
+        risks += risks_of_kind(RiskKind.NOTE, [self._describe_listed_pictures()])
         if recipients := subject.get("recipients"):
             risks.append(Risk(RiskKind.NOTIFICATION, f"Notifies {', '.join(recipients)}. That cannot be recalled."))
         for webhook in subject.get("webhooks") or ():
             risks.append(Risk(RiskKind.NOTIFICATION, f"Calls the webhook {webhook}. That cannot be recalled."))
         return [replace(risk, text=_collapsed(risk.text)) for risk in risks]
+
+    def _describe_listed_pictures(self) -> str:
+        """Each upload's receipt says whether Remit's plugin has marked it."""
+        from execution.core._draft_state import UNLISTED  # a home without a site does not need it
+
+        uploads = (row for row in self.saga.members if row.command_type.startswith("UPLOAD_") and row.receipt)
+        receipts = [parse_receipt(row.receipt or "").data for row in uploads]
+        count = sum("media_type" in data and not data.get(UNLISTED) for data in receipts)
+        if not count or not self.writes_post:
+            return ""
+        return (
+            f"Visitors can already list {'the new picture' if count == 1 else f'{count} new pictures'} in the site's "
+            "media library. The current version of Remit's WordPress plugin prevents that for later uploads."
+        )
 
     def _signed_risks(self) -> Iterator[Risk]:
         for name, kind in SIGNED_IN_ARTICLES.items():

@@ -1,7 +1,8 @@
 """Steps that upload an image before the draft that uses it, and delete it if the saga is compensated.
 
-Anyone can list and read the media library's files before the article is approved. Each image has its own step and
-marker, and is reconciled separately. If a gate found the image in the library, the step writes and deletes nothing.
+Anyone can read the file before the article is approved, and without Remit's plugin also list it. Each image has its own
+step and marker, and is reconciled separately.
+If a gate found the image in the library, the step writes and deletes nothing.
 """
 
 from __future__ import annotations
