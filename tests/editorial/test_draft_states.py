@@ -11,6 +11,7 @@ import httpx
 import pytest
 
 from server.console.app import console_app
+from server.jobs import _waiting_drafts
 from server.machine import SystemClock
 from tests.e2e.real import fresh_name
 from tests.editorial.steps import swap
@@ -273,6 +274,41 @@ async def test_a_rejected_article_is_not_called_unpublished_once_its_time_has_co
     move_clock(monkeypatch, IN_A_WEEK + timedelta(minutes=1))
     said = (await room.at.status.view(case.command_id)).say_to_user
     assert ("WordPress has published it" in said, "not published" in said) == (True, False)
+
+
+@pytest.mark.parametrize("kind", ["new", "edit"])
+async def test_setting_a_draft_back_closes_its_review(any_room, kind, monkeypatch):
+    office = await Office(any_room).open()
+    left, *cases = [await office.waiting(kind, state) for state in ("future", "future", "publish")]
+    for case in (left, *cases):
+        await office.put_in_state(case)
+        await office.console.does(await office.page(case), "reject", subject=case.command_id)
+        await office.rolled_back(case)
+        assert len(await office.reviews(case)) == 1
+    for case in cases:
+        await office.write(f"posts/{case.draft}", status="draft")
+
+    env = any_room.worker.env
+    monkeypatch.setattr(_waiting_drafts, "EVERY_S", 0.2)
+    monkeypatch.setattr(_waiting_drafts, "DRAFTS_MAX", 1)  # the one that is left must not keep the others waiting
+    watching = asyncio.create_task(_waiting_drafts.watch_waiting_drafts(any_room.at, env.performer.ports, env.pace))
+    try:
+        async with asyncio.timeout(60):
+            for case in cases:
+                while not (await any_room.at.status.saga(case.command_id)).root.is_terminal:
+                    await any_room.at.signals.wait(case.command_id, any_room.at.signals.mark(), 0.25)
+    finally:
+        watching.cancel()
+        await asyncio.wait({watching})
+    for case in cases:
+        status = await office.status_of(case)
+        assert status["state"] == "COMPENSATED"
+        assert not re.search("will still publish|is public at|made public|review", status["say_to_user"]), status
+        assert await office.reviews(case) == []
+        assert await office.draft_status(case) == "draft"
+    assert len(await office.reviews(left)) == 1
+    assert await office.draft_status(left) == "future"
+    assert (await any_room.desk.asks("verify")).code == 0
 
 
 async def test_the_page_of_an_approved_article_names_the_state_of_its_draft(room):
