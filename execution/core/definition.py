@@ -190,6 +190,8 @@ class StepDefinition(Generic[P]):
     condition: Callable[[P, StepContext], Awaitable[bool | CannotTell]] | None = None
 
 
+REMEDY: Final = "remedy"
+"""In a stored finding: the part of its detail that says what a person can do."""
 AGENT_ADVICE: Final = "agent_advice"
 """In a journaled finding, the end of `detail` that only the agent can act on. Older findings lack it."""
 

@@ -34,7 +34,7 @@ from execution.core._decisions.outage import is_unavailable
 from execution.core._decisions.schedules import signed_renewal_ms
 from execution.core._plans.groups import is_group, link_of
 from execution.core.command import Approval, StepContext, plan_hash, receipt_json
-from execution.core.definition import AGENT_ADVICE, ApprovalGate, CheckFinding, CheckGate
+from execution.core.definition import AGENT_ADVICE, REMEDY, ApprovalGate, CheckFinding, CheckGate
 from execution.core.events import FactType, canonical
 from execution.core.follow_up import ADDED_STEPS, is_step_run, step_link_of
 from execution.core.next_action import Next, open_review
@@ -59,7 +59,7 @@ from execution.policy.approvers import approval_problem, approvers_needed, is_wi
 from execution.store._batches.read_ahead import prefetching
 from execution.store._commands import artifacts
 from execution.store.errors import FenceRefusalReason, FenceRefused
-from execution.text._phrases import agent_advice_of
+from execution.text._phrases import agent_advice_of, remedy_of
 
 _LOG: Final = logging.getLogger("remit.approvers")
 FINDINGS_MAX: Final = 50
@@ -164,6 +164,8 @@ def _note_findings(draft: UnitOfWork, command_id: str, findings: tuple[CheckFind
         stored = {"code": finding.code, "where": finding.where, "detail": str(finding.detail)}
         if advice := agent_advice_of(finding.detail):
             stored[AGENT_ADVICE] = advice
+        if remedy := remedy_of(finding.detail):
+            stored[REMEDY] = remedy
         listed.append(stored)
     draft.note(command_id, FactType.FINDINGS, {"findings": listed})
     return listed

@@ -42,6 +42,10 @@ class Remark(str):
     """One of a status's warnings that only informs, so a page does not call it a warning."""
 
 
+class Remedy(str):
+    """What only a person can do about a problem. Everybody is told, and `remit why` names it as the next step."""
+
+
 class OptionName(str):
     """An option of the command line, such as `--until`, for which the console's forms have a field."""
 
@@ -83,8 +87,8 @@ def phrase(template: str, /, **values: object) -> str:
     """Like `template.format(**values)`, and keep the parts of the values. The template must be Remit's own text."""
     texts: list[str] = []
     for part in parts_of(template):
-        if isinstance(part, ForAgent):
-            texts.append(ForAgent(part.format(**values)))
+        if isinstance(part, ForAgent | Remedy):
+            texts.append(type(part)(part.format(**values)))
             continue
         for literal, name, _format, _conversion in Formatter().parse(part):
             value = values[name] if name else ""
@@ -95,6 +99,17 @@ def phrase(template: str, /, **values: object) -> str:
 def with_agent_advice(fact: str, advice: str) -> str:
     """Follow what everybody is told with a sentence that only the agent can act on."""
     return join_phrases((fact, ForAgent(advice)))
+
+
+def with_remedy(fact: str, remedy: str, advice: str = "") -> str:
+    """Follow a fact with what a person can do about it, and then with what the agent can do instead."""
+    return join_phrases((fact, Remedy(remedy), ForAgent(advice)))
+
+
+def remedy_of(*texts: str) -> str:
+    """Return what the texts say that a person can do, or an empty string."""
+    remedies = (part for text in texts for part in parts_of(text) if isinstance(part, Remedy))
+    return " ".join(dict.fromkeys(remedies))
 
 
 def for_people(text: str) -> str:

@@ -16,15 +16,24 @@ from execution.core._calls.undo import UNDOES
 from execution.core._editor_changes import as_of_the_proposal, corrected_fields, corrected_title, latest_revision
 from execution.core._host_obstacles import FIREWALL, HOST_ADVICE, UNSTORABLE
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
-from execution.core.definition import AGENT_ADVICE
+from execution.core.definition import AGENT_ADVICE, REMEDY
 from execution.core.events import FactType
 from execution.core.kinds import DESCRIPTION_DROPPED
 from execution.core.states import IN_DOUBT, CommandKind, EffectClass, Phase, State
 from execution.proposal import IntakeRefused, StatusMessage
 from execution.store._commands import journal
 from execution.store.connection import Connection
-from execution.text._articles.advice import NOT_A_DRAFT, layout_notes
-from execution.text._phrases import ForAgent, Remark, join_phrases, phrase, with_agent_advice, with_review_hint
+from execution.text._articles.advice import INSTALL_PLUGIN, NOT_A_DRAFT, layout_notes
+from execution.text._phrases import (
+    ForAgent,
+    Remark,
+    Remedy,
+    join_phrases,
+    phrase,
+    with_agent_advice,
+    with_remedy,
+    with_review_hint,
+)
 from execution.text._plurals import list_first
 from execution.views._kept_drafts import (
     kept_draft_note,
@@ -46,10 +55,8 @@ _PROBLEMS: Final = {
         "If it is, take over that {post_type} (take_over=true); otherwise use a different slug.",
     ),
     "request_too_large": "The site's upload limit is too small for {subject}. Make it smaller.",
-    FIREWALL: with_agent_advice(
-        f"The site's host blocked {{subject}}. {HOST_ADVICE[FIREWALL]}", "Then propose it again."
-    ),
-    UNSTORABLE: HOST_ADVICE[UNSTORABLE],
+    FIREWALL: with_remedy("The site's host blocked {subject}.", HOST_ADVICE[FIREWALL], "Then propose it again."),
+    UNSTORABLE: Remedy(HOST_ADVICE[UNSTORABLE]),
     "image_unavailable": "An image cannot be used. Choose another one.",
     "image_refused": "The site refused {subject}. Use a smaller file or another image format, or remove it.",
     "nothing_to_take_over": with_agent_advice(
@@ -72,8 +79,9 @@ _PROBLEMS: Final = {
     "link_gone": 'The link "{detail}" in {where} is broken. Correct or remove it.',
     "structured_data_invalid": "structured_data is invalid or incomplete: {detail}.",
     "required_field_missing": "This site requires {where}. Add it.",
-    "not_stored": "The site did not store {where}. Remove it, or ask an administrator to check the WordPress "
-    "account's role.",
+    "not_stored": with_remedy(
+        "The site did not store {where}.", "An administrator can check the WordPress account's role.", "Or remove it."
+    ),
     "live_changed": with_agent_advice(
         "Someone changed the post in WordPress.",
         "To keep their work, read the post (query_command_status with for_edit) and send your change as an edit.",
@@ -121,8 +129,11 @@ _FAILURES: Final = {
         "Someone has changed the post since that command, so nothing was undone.",
         "Undo the later change first, or read the post and propose an edit or a takedown.",
     ),
-    "redirect_needs_plugin": "A redirect needs the current version of Remit's WordPress plugin. Upload "
-    "wordpress/remit.zip from the Remit home under Plugins > Add Plugin, or unpublish without redirect_to.",
+    "redirect_needs_plugin": with_remedy(
+        "A redirect needs the current version of Remit's WordPress plugin.",
+        INSTALL_PLUGIN,
+        "Or unpublish without redirect_to.",
+    ),
     "redirect_target_not_live": with_agent_advice(
         "redirect_to is not the exact URL of another public page of the site.",
         "Read that page, and propose the next version with its URL.",
@@ -131,8 +142,10 @@ _FAILURES: Final = {
         "The post is only scheduled, so it has no public URL.", "Unpublish it without redirect_to."
     ),
     "already_unpublished": "The post is no longer published, so there is nothing to take down.",
-    "markup_stripped": "Saving the post would make WordPress remove markup that should stay or be restored, such as an "
-    "embed. An administrator must give Remit's account the unfiltered_html capability, or make this change by hand.",
+    "markup_stripped": with_remedy(
+        "Saving the post would make WordPress remove markup that should stay or be restored, such as an embed.",
+        "An administrator must give Remit's account the unfiltered_html capability, or make this change by hand.",
+    ),
     "upload_not_stored": "WordPress could not store a picture, although Remit tried several times. The picture is not "
     "the cause. The site's administrator must check that its uploads folder is writable and its disk is not full. Then "
     "propose the article again.",
@@ -327,7 +340,7 @@ def _slug_advice(conn: Connection, saga: SagaState, finding: Mapping[str, str]) 
             check_take_over(conn, saga.root.tenant, {**plan, "take_over": True, "post_type": post_type})
     except IntakeRefused:
         detail = f'The slug "{plan["slug"]}" belongs to an article with another article_id. Use a different slug.'
-        return {**finding, "detail": detail, AGENT_ADVICE: ""}
+        return {**finding, "detail": detail, AGENT_ADVICE: "", REMEDY: ""}
     return finding
 
 
@@ -362,7 +375,9 @@ def _describe_finding(finding: Mapping[str, str], plan: Mapping[str, Any]) -> st
     template, detail = _PROBLEMS.get(finding["code"], ""), finding.get("detail", "")
     if detail and "{detail}" not in template:
         advice = finding.get(AGENT_ADVICE, "")
-        return join_phrases((detail.removesuffix(advice), ForAgent(advice)), "")
+        remedy = finding.get(REMEDY, "")
+        fact = detail.removesuffix(advice).removesuffix(remedy)
+        return join_phrases((fact, Remedy(remedy), ForAgent(advice)), "")
     categories, tags = plan.get("categories", []), plan.get("tags", [])
     return phrase(
         template,

@@ -6,6 +6,11 @@ from typing import Final
 from execution.text._articles.notices import notice_listing
 from execution.text._phrases import ForAgent, with_agent_advice
 
+INSTALL_PLUGIN: Final = (
+    "An administrator can run `remit init --wordpress URL`, and upload wordpress/remit.zip from the Remit home under "
+    "Plugins > Add Plugin in WordPress."
+)
+GIVE_EDITOR_ROLE: Final = "An administrator can give Remit's account the Editor role in WordPress."
 NOT_A_DRAFT: Final = with_agent_advice(
     "This post is not a draft.",
     "Remove `status` to change it, use `unpublish` to take it down, or save the draft under a new article_id and slug.",

@@ -15,7 +15,7 @@ from _remit.error_codes import ErrorCode
 from execution.core._calls.batches import SKIPPED_SOME, STOPPED_EARLY
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core.states import CommandKind
-from execution.text._phrases import for_people, step_label
+from execution.text._phrases import for_people, remedy_of, step_label
 from execution.text.timestamps import format_timestamp
 from server._history.lookup import find_status, saga_of
 from server.cli._access.freeze import format_restrictions
@@ -470,7 +470,7 @@ def next_operator_step(view: CommandView, stops: Sequence[Restriction] = ()) -> 
     if view.state == "PARTLY_DONE":
         return _partly_done_advice(view)
     if view.waiting_for is None:
-        return "No action needed."
+        return remedy_of(view.titled_message, *view.problems) or "No action needed."
     if view.waiting_for.advice:
         return view.waiting_for.advice
     yours = "" if view.waiting_for.needs_person else "No action needed. "

@@ -45,7 +45,7 @@ def test_advice_is_found_by_its_mark_and_never_by_its_words():
 @pytest.mark.parametrize(
     ("arguments", "fact", "advice"),
     [
-        ({"categories": ["Nowhere"]}, '"Nowhere" does not exist', "ask the user"),
+        ({"categories": ["Nowhere"]}, '"Nowhere" does not exist', "remove it from categories"),
         ({"slug": "taken"}, '"taken" belongs to another post', "take_over"),
         ({"author": "Nobody"}, 'No author is named "Nobody"', "query_command_status"),
     ],

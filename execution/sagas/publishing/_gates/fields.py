@@ -42,7 +42,7 @@ from execution.sagas.publishing.params import (
     resolved_site_fields,
     status_of,
 )
-from execution.text._phrases import with_agent_advice
+from execution.text._phrases import with_agent_advice, with_remedy
 from execution.text.timestamps import parse_instant
 
 FIELD_REFUSED: Final = "field_refused"
@@ -74,9 +74,9 @@ class _FieldResolver:
         """WordPress silently ignores a field that the post type does not have."""
         schema, post_type = require_read_result(await self.structure.schema()), self.params.post_type
         if schema is None or schema.post_type != post_type or not {"title", "content"} <= schema.fields:
-            fix = "Ask the user to check its show_in_rest option, and its REST base in the site's post_types."
+            fix = "An administrator can check its show_in_rest option, and its REST base in the site's post_types."
             problem = f'The REST API has no type "{post_type}" with a title and content.'
-            raise FieldRefused("post_type", with_agent_advice(problem, fix))
+            raise FieldRefused("post_type", with_remedy(problem, fix))
         for name in _OPTIONAL:
             given = self.proposed.get(name) or getattr(self.params, name, None)
             if given and _SCHEMA_NAMES.get(name, name) not in schema.fields:
@@ -207,9 +207,10 @@ async def check_draft_language(
     code = str(checked.data["language"]) if checked else ""
     if not code or structure is None or await has_language(structure, context.receipts[DRAFT].reference, code):
         return ()
-    detail = with_agent_advice(
+    detail = with_remedy(
         f'The site did not give the draft the language "{code}".',
-        f'Remove language, or ask the user to enable translations for the type "{params.post_type}" in Polylang.',
+        f'An administrator can enable translations for the type "{params.post_type}" in Polylang.',
+        "Or remove language.",
     )
     return (CheckFinding(code=FIELD_REFUSED, where="language", detail=detail),)
 

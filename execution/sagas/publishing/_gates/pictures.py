@@ -34,7 +34,7 @@ from execution.sagas.publishing._steps.image_uploads import library_of
 from execution.sagas.publishing.params import DRAFT, PublishMode
 from execution.text._articles.notices import quote_excerpt
 from execution.text._images import INLINE_IMAGES_MAX, image_type
-from execution.text._phrases import with_agent_advice
+from execution.text._phrases import with_remedy
 from execution.text._picture_advice import UPLOAD_PATH
 
 UNAVAILABLE: Final = "image_unavailable"
@@ -145,10 +145,10 @@ async def _store_image(ports: Ports, context: StepContext, content: bytes) -> di
 
 
 def _unavailable_findings(picture: Picture, reason: str) -> tuple[CheckFinding, ...]:
-    detail = with_agent_advice(
+    detail = with_remedy(
         f"The image {quote_excerpt(picture.source)} cannot be used: {reason}.",
-        f"Choose one from the media library, POST the file to {UPLOAD_PATH} with your token, or ask the user to "
-        "upload it on the console's Pictures page.",
+        "A person can upload the file for the agent on the console's Pictures page.",
+        f"Or choose one from the media library, or POST the file to {UPLOAD_PATH} with your token.",
     )
     return (
         CheckFinding(

@@ -18,7 +18,7 @@ from execution.sagas.publishing._site.acf_values import (
     refusal,
 )
 from execution.sagas.publishing._site.field_lookup import FieldRefused, custom_values, require_read_result
-from execution.text._phrases import with_agent_advice
+from execution.text._phrases import with_agent_advice, with_remedy
 from execution.text._plurals import list_first
 
 TERMS_MAX: Final = 30
@@ -107,6 +107,6 @@ def _term_id(taxonomy: str, match: TermMatch) -> int:
         raise FieldRefused(
             "custom_fields", f'Several terms of "{taxonomy}" match "{match.name}". Use one of: {choices}.'
         )
-    fix = "Ask the user to create it in WordPress" + (f", or use one of: {choices}" if choices else "")
+    advice = f"Or use one of: {choices}." if choices else ""
     problem = f'The taxonomy "{taxonomy}" has no term "{match.name}".'
-    raise FieldRefused("custom_fields", with_agent_advice(problem, f"{fix}."))
+    raise FieldRefused("custom_fields", with_remedy(problem, "An editor can create the term in WordPress.", advice))

@@ -13,7 +13,8 @@ from execution.core._host_obstacles import USERS_BLOCKED
 from execution.core.outcomes import CannotTell, FailureClass, Unprepared
 from execution.ports._post_fields import META
 from execution.ports._site_structure import PostSchema, SiteEntry, SiteStructure
-from execution.text._phrases import with_agent_advice
+from execution.text._articles.advice import GIVE_EDITOR_ROLE
+from execution.text._phrases import with_agent_advice, with_remedy
 
 T = TypeVar("T")
 CANDIDATES_SHOWN_MAX: Final = 5
@@ -50,9 +51,8 @@ async def find_author(site: SiteStructure, reference: str) -> SiteEntry:
         fix = 'List them with query_command_status (read "authors") and send a full name or an ID.'
         raise FieldRefused("author", with_agent_advice(f'{problem} "{reference}".', fix))
     if not require_read_result(await site.may_assign(found[0].entry_id)):
-        fix = "Remove author, or ask the user to give the account the Editor role."
         problem = "Remit's WordPress account can publish only under its own name."
-        raise FieldRefused("author", with_agent_advice(problem, fix))
+        raise FieldRefused("author", with_remedy(problem, GIVE_EDITOR_ROLE, "Or remove author."))
     return found[0]
 
 
@@ -95,12 +95,10 @@ def custom_values(schema: PostSchema, proposed: Mapping[str, Any]) -> dict[str, 
     values = {}
     for key, value in proposed.items():
         if key not in schema.custom_fields:
-            fix = (
-                'Remove it, or ask the user to register it with show_in_rest ("Show in REST API" in ACF). '
-                'query_command_status lists the fields (read "fields").'
-            )
+            remedy = 'An administrator can register the field with show_in_rest ("Show in REST API" in ACF).'
+            fix = 'Or remove it. query_command_status lists the fields (read "fields").'
             message = f'The REST API has no custom field "{key}" for the type "{schema.post_type}".'
-            raise FieldRefused("custom_fields", with_agent_advice(message, fix))
+            raise FieldRefused("custom_fields", with_remedy(message, remedy, fix))
         try:
             values[META + key] = convert_to_json_type(value, schema.custom_fields[key])
         except (ValueError, OverflowError, RecursionError):

@@ -17,7 +17,8 @@ from execution.ports.wordpress import Article, Rendering
 from execution.sagas.publishing._site.field_lookup import require_read_result
 from execution.sagas.publishing._site.primary_category import listed_primary
 from execution.sagas.publishing.params import PublishParams
-from execution.text._phrases import with_agent_advice
+from execution.text._articles.advice import GIVE_EDITOR_ROLE
+from execution.text._phrases import with_remedy
 
 NEW_CATEGORIES_MAX: Final = 5
 """Each needs a connection of its own, and a host allows few."""
@@ -41,8 +42,7 @@ async def categories_to_create(terms: SiteTerms, params: PublishParams, missing:
         return []
     if not isinstance(terms, ManagesCategories) or not require_read_result(await terms.may_create_categories()):
         problem = f'Category "{missing[0]}" does not exist, and Remit\'s WordPress account may not create categories.'
-        fix = "Remove it, or ask the user to give the account the Editor role."
-        raise CategoryRefused(with_agent_advice(problem, fix))
+        raise CategoryRefused(with_remedy(problem, GIVE_EDITOR_ROLE, "Or remove the category."))
     primary = listed_primary(params)
     found: dict[str, NewCategory] = {}
     for name in missing:

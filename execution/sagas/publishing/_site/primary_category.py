@@ -10,11 +10,13 @@ from execution.ports._categories import PRIMARY_CATEGORY, ManagesCategories, nam
 from execution.ports.terms import SiteTerms
 from execution.sagas.publishing._site.field_lookup import FieldRefused, require_read_result
 from execution.sagas.publishing.params import PublishParams
-from execution.text._phrases import with_agent_advice
+from execution.text._articles.advice import INSTALL_PLUGIN
+from execution.text._phrases import with_agent_advice, with_remedy
 
-_NEEDS_PLUGIN: Final = with_agent_advice(
+_NEEDS_PLUGIN: Final = with_remedy(
     "Choosing primary_category needs the current version of Remit's WordPress plugin.",
-    "Remove primary_category, or ask the user to run `remit init --wordpress URL` and upload wordpress/remit.zip.",
+    INSTALL_PLUGIN,
+    "Or remove primary_category.",
 )
 _CHOSEN_ELSEWHERE: Final = (
     'On this site, the plugin or theme "{}" chooses the category in a post\'s URL, and Remit cannot change its '

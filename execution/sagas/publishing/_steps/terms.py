@@ -53,7 +53,7 @@ from execution.sagas.publishing.params import (
     article_of,
     new_tags,
 )
-from execution.text._phrases import with_agent_advice
+from execution.text._phrases import with_remedy
 
 CANDIDATES_SHOWN_MAX: Final = 5
 EXISTING_CHARS_MAX: Final = 240
@@ -113,9 +113,9 @@ def _category_finding(match: TermMatch, site: str) -> CheckFinding:
         paths = " or ".join(f'"{path}"' for path in match.candidates[:CANDIDATES_SHOWN_MAX])
         detail = f'Site "{site}" has several categories named "{match.name}". Use {paths}.'
         return CheckFinding(code="ambiguous_category", where="categories", detail=detail)
-    fix = "Remove it from categories, or ask the user to create it or to set the site's create_categories."
+    remedy = "An editor can create the category in WordPress, or an administrator can set the site's create_categories."
     problem = f'Category "{match.name}" does not exist on site "{site}".'
-    detail = with_agent_advice(problem, fix + _list_existing_categories(match))
+    detail = with_remedy(problem, remedy, "Or remove it from categories." + _list_existing_categories(match))
     return CheckFinding(code="unknown_category", where="categories", detail=detail)
 
 

@@ -15,15 +15,18 @@ from execution.sagas.publishing._content.content import plain_text
 from execution.sagas.publishing._site.field_lookup import FieldRefused, require_read_result
 from execution.sagas.publishing._site.search.foreign_tags import foreign_values
 from execution.sagas.publishing.params import PublishParams
+from execution.text._articles.advice import INSTALL_PLUGIN
 from execution.text._articles.notices import quote_excerpt
 from execution.text._articles.page_head import PageHead, parse_head
-from execution.text._phrases import with_agent_advice
+from execution.text._phrases import with_remedy
 
 UPDATE_PLUGIN: Final = (
     "Remit's WordPress plugin is outdated. Ask the user to run `remit init --wordpress URL` and upload the new "
     "wordpress/remit.zip under Plugins > Add Plugin."
 )
 CHANGE_IT_THERE: Final = "The user can change it in WordPress."
+"""Approval requests sign this sentence and the one above, so their wording stays."""
+_OUTDATED: Final = f"Remit's WordPress plugin is outdated. {INSTALL_PLUGIN}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,20 +62,20 @@ async def refuse_foreign_values(
     if params.post_id is None or not changes:
         return
     head = await public_head(site, params, settings)
-    advice = UPDATE_PLUGIN if needs_newer_plugin(settings) else CHANGE_IT_THERE
+    remedy = _OUTDATED if needs_newer_plugin(settings) else "An editor can change it in WordPress."
     for name, value in changes.items():
         if name == TITLE and not value and _has_default_title(head, settings):
             continue  # the site ignores Remit's title, so removing it touches nobody else's
         if name in head.foreign and value != head.foreign[name]:
             printed = "noindex" if name == INDEX else quote_excerpt(head.foreign[name])
             problem = f"The page prints {printed}, which comes from a plugin or theme whose fields Remit cannot change."
-            raise FieldRefused(name, with_agent_advice(problem, f"Leave out {name}. {advice}"))
+            raise FieldRefused(name, with_remedy(problem, remedy, f"Leave out {name}."))
     # Beside such a plugin, Remit's description would cover an editor's.
     if head.tags is None and settings.seo_plugin == OTHER_SEO_PLUGIN and settings.stored.get(DESCRIPTION) == "":
         problem = (
             "Remit can read neither the SEO plugin's fields nor a public page, so the post may have a description."
         )
-        raise FieldRefused(DESCRIPTION, with_agent_advice(problem, f"Leave out {DESCRIPTION}. {advice}"))
+        raise FieldRefused(DESCRIPTION, with_remedy(problem, remedy, f"Leave out {DESCRIPTION}."))
 
 
 def _has_default_title(head: PublicHead, settings: SearchSettings) -> bool:

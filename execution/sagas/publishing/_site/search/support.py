@@ -29,8 +29,9 @@ from execution.ports._search import (
 from execution.sagas.publishing._site.field_lookup import FieldRefused, require_read_result
 from execution.sagas.publishing._site.search.public_head import UPDATE_PLUGIN, refuse_foreign_values
 from execution.sagas.publishing.params import PublishParams, proposed_seo
+from execution.text._articles.advice import GIVE_EDITOR_ROLE, INSTALL_PLUGIN
 from execution.text._articles.notices import quote_excerpt
-from execution.text._phrases import with_agent_advice
+from execution.text._phrases import with_agent_advice, with_remedy
 
 _INSTALL: Final = (
     "That needs Remit's WordPress plugin. Ask the user to upload wordpress/remit.zip from the Remit home under "
@@ -79,14 +80,15 @@ async def check_search_fields(site: WordPress, params: PublishParams, *, in_plan
     values = planned_values(params)
     if missing := [name for name in values if name not in settings.stored and _must_be_stored(name, params, in_plan)]:
         problem = f"This site does not let Remit change {', '.join(missing)} of a {params.post_type}."
-        raise FieldRefused(missing[0], with_agent_advice(problem, advice_for_missing_field(settings)))
+        raise FieldRefused(missing[0], _with_way_to_store(problem, settings))
     if params.edit and not _needed_in_read(params, settings) <= params.edit["stamps"].keys():
         raise FieldRefused(
             "base_version", with_agent_advice("The post was read without its `seo` fields.", "Read it again.")
         )
     restricted = [name for name in (CANONICAL, INDEX) if name in values]
     if restricted and isinstance(site, ShowsSearch) and not require_read_result(await site.search.may_set_indexing()):
-        raise FieldRefused(restricted[0], f"Changing {restricted[0]} needs a WordPress account with the Editor role.")
+        problem = f"Changing {restricted[0]} needs a WordPress account with the Editor role."
+        raise FieldRefused(restricted[0], with_remedy(problem, GIVE_EDITOR_ROLE))
     if not params.undoes:
         _check_variables(values, settings.seo_plugin)
     _check_limits_of_plugin(values, params, settings)
@@ -101,6 +103,14 @@ def advice_for_missing_field(settings: SearchSettings) -> str:
     return UPDATE_PLUGIN if settings.plugin_is_outdated else _NO_SUCH_FIELD
 
 
+def _with_way_to_store(problem: str, settings: SearchSettings) -> str:
+    if not settings.through_plugin:
+        return with_remedy(f"{problem} That needs Remit's WordPress plugin.", INSTALL_PLUGIN)
+    if settings.plugin_is_outdated:
+        return with_remedy(f"{problem} Remit's WordPress plugin is outdated.", INSTALL_PLUGIN)
+    return with_agent_advice(f"{problem} It has no SEO plugin with such a field that Remit can reach.", "Leave it out.")
+
+
 def _needed_in_read(params: PublishParams, settings: SearchSettings) -> set[str]:
     """An undo restores what was read. A read has no social fields if none are set."""
     return {name for name in proposed_seo(params.fields) if name != SOCIAL or settings.stored[SOCIAL]}
@@ -109,7 +119,7 @@ def _needed_in_read(params: PublishParams, settings: SearchSettings) -> set[str]
 def _check_limits_of_plugin(values: Mapping[str, Any], params: PublishParams, settings: SearchSettings) -> None:
     if values.get(INDEX) is True and not settings.default_index and not settings.can_force_index:
         problem = f"The SEO plugin gives every {params.post_type} noindex, and lets no single one override that."
-        raise FieldRefused(INDEX, with_agent_advice(problem, "The user can change it in the plugin's settings."))
+        raise FieldRefused(INDEX, with_remedy(problem, "An administrator can change that in the plugin's settings."))
     if params.undoes and values.get(DESCRIPTION) == "" and settings.covered_description:
         problem = f"The undo would erase {quote_excerpt(settings.covered_description)}, which the SEO plugin stores."
         raise FieldRefused(DESCRIPTION, with_agent_advice(problem, "Propose an edit with that description instead."))
