@@ -13,6 +13,7 @@ from adapters._database.mysql.setup.url import parse_owner_url
 from adapters._database.settings import Settings
 from adapters._database.setup.plan import SetupError
 from adapters._database.setup.url import parse_target
+from server.cli._wrap import database_question
 from tests.adapters.database.beds import OWNER_PASSWORD, PASSWORD, MysqlBed
 from tests.adapters.database.portable import for_mysql
 from tests.adapters.database.wrapping import doctors_warnings, rows_as, section, traces, unwrap, wrap, wrapped
@@ -101,7 +102,7 @@ async def test_a_setup_that_fails_halfway_leaves_nothing(my, desk, monkeypatch):
     my.sql(SHOP)
     assert (await failure(desk, my, url=f"{my.url}?login-host=192.0.2.1"))["code"] == "login_refused"
     assert traces(my) == []
-    monkeypatch.setattr("server.cli._wrap.database.confirm_setup", lambda *_, **__: my.sql("DROP TABLE orders"))
+    monkeypatch.setattr(database_question, "confirm_setup", lambda *_, **__: my.sql("DROP TABLE orders"))
     assert "orders" in (await failure(desk, my))["message"]
     assert traces(my) == []
     assert section(desk) is None
