@@ -9,9 +9,11 @@ from typing import Any, Final
 
 from pydantic import BaseModel
 
-from execution.catalog import CatalogEntry
+from execution.catalog import Catalog, CatalogEntry
 from execution.views.titles import shorten_title
 from server._approvals.argument_schemas import schema_alternatives
+from server._approvals.call_screen import CustomApprovalScreen
+from server._approvals.request import RequestScreen
 
 _CHARS_MAX: Final = 200
 _NUMBER: Final = re.compile(r"-?\d+(\.\d+)?")
@@ -31,6 +33,13 @@ def number_descriptions(intent: CatalogEntry | None, arguments: Mapping[str, Any
         return dict(_descriptions(schema, schema, "", arguments, ""))
     except (AttributeError, TypeError):  # a server's malformed schema must not keep a page from opening
         return {}
+
+
+def call_descriptions(catalog: Catalog, shown: RequestScreen) -> dict[str, str]:
+    """Return `number_descriptions` for the request of a single call. Other requests have none."""
+    if not isinstance(shown, CustomApprovalScreen):
+        return {}
+    return number_descriptions(catalog.intents.get(f"propose_{shown.saga.root.command_type.lower()}"), shown.arguments)
 
 
 def note_path(path: str) -> str:

@@ -10,7 +10,7 @@ from execution.core._calls.risk_kinds import Lists, Risk, RiskKind, withheld_fro
 from execution.core.states import Blocker
 from execution.policy.approvers import approvers_needed
 from server._approvals.call_screen import CustomApprovalScreen
-from server._approvals.call_summary import summarize_call
+from server._approvals.call_summary import CallSummary, summarize_call
 from server._approvals.plan_screen import PlanApprovalScreen
 from server._approvals.request import RequestScreen
 from server._approvals.revisions import RevisionComparison
@@ -36,6 +36,7 @@ class Candidate:
     """A request, with what a list has found out about it.
 
     is_low_risk: only a terminal's list asks for that. is_too_long: only the inbox measures its layout.
+    summary: that of a single call, if the list has it already.
     """
 
     shown: RequestScreen
@@ -44,6 +45,7 @@ class Candidate:
     revision: RevisionComparison | None
     is_low_risk: bool = False
     is_too_long: bool = False
+    summary: CallSummary | None = None
 
 
 def why_by_itself(candidate: Candidate, listing: Lists) -> Exclusion | None:
@@ -76,7 +78,7 @@ def _what_list_would_hide(candidate: Candidate, listing: Lists) -> str:
         withheld.sort(key=lambda risk: risk.gravity)
         return " ".join(dict.fromkeys(map(_name_briefly, withheld)))
     if listing is Lists.INBOX and isinstance(shown, CustomApprovalScreen):
-        summary = summarize_call(shown)
+        summary = candidate.summary or summarize_call(shown)
         if summary.has_unshown:
             return f"{summary.counts} This list cannot show them all."
     if shown.hides_content(listing):

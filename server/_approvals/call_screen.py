@@ -5,10 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any, Final
 
 from execution.core._calls.attachments import MEDIA
 from execution.core._calls.call_risks import CHECK_WARNINGS, SignedCall, call_risks
+from execution.core._calls.changes import ChangeList
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.member_order import MEMBER_ORDER
 from execution.core._calls.risk_kinds import Lists, Risk, RiskKind, risks_of_kind
@@ -31,7 +33,7 @@ from server.agent_api.results import format_time
 _LISTED_DIFF_CHARS_MAX: Final = 2_000
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class CustomApprovalScreen(RequestScreen):
     """The request of a custom intent. Values are shown as JSON, so that empty ones and their types are visible."""
 
@@ -62,7 +64,11 @@ class CustomApprovalScreen(RequestScreen):
         return [line for diff in self.signed_diffs() for line in diff.split("\n")]
 
     def _previews(self) -> list[PreviewData]:
-        return [PreviewData.of(result["data"]) for result in self.subject["facts"].values()]
+        return self._signed_call.previews
+
+    def listed_changes(self) -> ChangeList:
+        """Return the signed list of changes, with its context."""
+        return self._signed_call.changes
 
     def signed_diffs(self) -> list[str]:
         """Return each check's unified diff."""
@@ -73,7 +79,12 @@ class CustomApprovalScreen(RequestScreen):
         return [risk.text for risk in self._signed_risks() if risk.kind in CHECK_WARNINGS]
 
     def _signed_risks(self) -> list[Risk]:
-        call = SignedCall(
+        return call_risks(self._signed_call)
+
+    @cached_property
+    def _signed_call(self) -> SignedCall:
+        """A list's row and a page each ask for its parts several times, so it is parsed once."""
+        return SignedCall(
             intent=self.saga.root.command_type,
             arguments=self.subject.get("arguments"),
             results=[result["data"] for result in self.subject["facts"].values()],
@@ -82,7 +93,6 @@ class CustomApprovalScreen(RequestScreen):
             undo=self.undo_outlook.kind if self.undo_outlook else "",
             undo_note=self.undo_outlook.note if self.undo_outlook else "",
         )
-        return call_risks(call)
 
     def can_be_outdated(self) -> bool:
         """Whether it shows a diff that a worker can compare with the present value."""
@@ -120,6 +130,10 @@ class CustomApprovalScreen(RequestScreen):
 
     def missing_diff_note(self) -> str:
         """See `missing_diff_note`."""
+        return self._missing_diff_note
+
+    @cached_property
+    def _missing_diff_note(self) -> str:
         own = [each for each in self._previews() if has_only_own_fields(each.stored())]
         is_described = any(each.context_switch_id is None for each in own) or bool(self.articles_read())
         is_harmless = all(step.get("harmless") for step in self.subject["steps"])
@@ -147,6 +161,10 @@ class CustomApprovalScreen(RequestScreen):
         return fact_rows(self.subject, {*without, "arguments", "facts", "steps", "nested_sagas", MEDIA})
 
     def sections(self) -> dict[str, list[tuple[str, str]]]:
+        return dict(self._sections)
+
+    @cached_property
+    def _sections(self) -> dict[str, list[tuple[str, str]]]:
         found = {"Arguments": list(exact_rows(self.subject["arguments"]))}
         for check, result in self.subject["facts"].items():
             if PreviewData.of(result["data"]).diff is not None or has_only_own_fields(result["data"]):

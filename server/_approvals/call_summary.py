@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from execution.core._calls.changes import Change, ChangeAction
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.signed_changes import is_exception
-from execution.views._results.change_lists import UNKNOWN, count_changes, signed_changes
+from execution.views._results.change_lists import UNKNOWN, count_changes
 from server._approvals.call_screen import CustomApprovalScreen
 from server._approvals.list_highlights import argument_highlights
 from server._approvals.step_text import condition_sentences
@@ -51,7 +51,7 @@ class CallSummary:
 def summarize_call(shown: CustomApprovalScreen) -> CallSummary:
     """Sum up one call."""
     results = [result["data"] for result in shown.subject.get("facts", {}).values()]
-    listed = signed_changes(results)
+    listed = shown.listed_changes()
     changes = listed.changes
     is_single = listed.is_complete and sum(change.count for change in changes) == 1
     is_plain = listed == UNKNOWN or (is_single and not listed.target)  # an agent may have written a connector's title
@@ -70,13 +70,6 @@ def summarize_call(shown: CustomApprovalScreen) -> CallSummary:
             *condition_sentences(shown.subject["steps"], shown.step_conditions),
         ],
     )
-
-
-def counts_if_deleting(shown: CustomApprovalScreen) -> str:
-    """Return the counts of a call that deletes something, because its title may mention only the edits."""
-    listed = signed_changes([result["data"] for result in shown.subject.get("facts", {}).values()])
-    is_deleting = any(change.action is ChangeAction.DELETE for change in listed.changes)
-    return summarize_call(shown).counts if is_deleting else ""
 
 
 def _is_about_bookkeeping(sentence: str, changes: Sequence[Change]) -> bool:

@@ -23,7 +23,7 @@ def row_detail(change: Change, diff: str) -> str:
     fields = [_field(change, name, before, after) for name in names[:_FIELDS_MAX]]
     if len(names) > _FIELDS_MAX:
         fields.append(f"{len(names) - _FIELDS_MAX} more")
-    unnamed = [f"{name} {text}" for name, text in change.context.items() if text and not _is_named(change, text)]
+    unnamed = [f"{name} {text}" for name, text in unnamed_context(change).items()]
     return " · ".join(filter(None, [", ".join(fields), ", ".join(unnamed[:_CONTEXT_MAX])]))
 
 
@@ -32,6 +32,11 @@ def argument_detail(arguments: Mapping[str, Any]) -> str:
     values = flattened(arguments)
     fields = [f"{name}: {shorten_title(field_json(value), _VALUE_CHARS_MAX)}" for name, value in values.items()]
     return list_first(fields, _FIELDS_MAX)
+
+
+def unnamed_context(change: Change) -> dict[str, str]:
+    """Return the unchanged values, without the parents that the object's name has already."""
+    return {name: text for name, text in change.context.items() if text and not _is_named(change, text)}
 
 
 def _is_named(change: Change, text: str) -> bool:

@@ -15,4 +15,4 @@ async def test_the_terminal_lists_a_rejected_call_as_rejected(shop):
         await shop.run("reject", earlier["command_id"])
         await agent.ended(earlier)
         waiting = await agent.propose("shop_sql", CREDIT)
-        assert "ago, rejected" in await shop.run("approve", waiting["command_id"], "--show", as_json=False)
+        assert "ago, rejected" in await shop.run("approve", waiting["command_id"], "--show", "--full", as_json=False)

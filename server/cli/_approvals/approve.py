@@ -260,7 +260,7 @@ def _approve_one(
                 )
             )
             document, screen = await _render_proposal(at, shown, full=full, run_at_ms=run_at_ms)
-            screen += chosen.render(at) if chosen else await render_offer(at, shown)
+            screen += chosen.render(at) if chosen else await render_offer(at, shown, whole=full)
             if show or not as_json:  # with --json, the error must be the only document
                 output.show(document, *screen, *follows)
             if show:
@@ -332,6 +332,7 @@ async def _render_proposal(
     """Return the proposal as a JSON document, and for a terminal."""
     from server._access.freezes import restrictions_blocking
     from server._approvals import approvals
+    from server._approvals.argument_notes import call_descriptions
     from server._approvals.revisions import compare_with_rejected
     from server._approvals.rule_suspension import suspension_warning
     from server.cli._access.freeze import format_restrictions
@@ -351,6 +352,7 @@ async def _render_proposal(
         run_at_ms=run_at_ms,
         work=work,
         hints=preview_hints(at.config, shown),
+        descriptions=call_descriptions(at.catalog, shown),
     )
     screen += format_restrictions(await restrictions_blocking(at, shown.saga))
     document = shown.document() | work_document(work) | ({"revises": revision.document()} if revision else {})

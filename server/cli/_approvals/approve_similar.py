@@ -79,11 +79,13 @@ async def similar_rule(at: Installation, shown: RequestScreen) -> SimilarRule:
         raise
 
 
-async def render_offer(at: Installation, shown: RequestScreen) -> list[RenderableType]:
-    """Offer the rule on the facts of the preview, or else the rules for an hour."""
+async def render_offer(at: Installation, shown: RequestScreen, *, whole: bool) -> list[RenderableType]:
+    """Offer the rule on the facts of the preview, which only `whole` shows, or else the rules for an hour."""
     calls = await similar_calls(at, shown, None)
     if calls is None or not calls.limits:
         return [text_line(_OFFER_OF_HOUR, "dim")] if await hour_offer(at, shown, None) else []
+    if not whole:
+        return []
     offered = await similar_rule(at, shown)
     heading = "This approval covers one call. With --allow-similar, it would also sign this rule:"
     return [text_line(heading, "bold"), text_line(f"{offered.sentence()}\n")]

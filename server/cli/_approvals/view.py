@@ -6,24 +6,25 @@ Every signed field is shown; digests and IDs appear only with `--full`.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from rich.console import RenderableType
-from rich.padding import Padding
-from rich.table import Table
 
 from execution.admission.repeat import describe_proposer
 from execution.api._previews.compare import is_unpredicted
 from execution.core._calls.all_changes import unpack
 from execution.core._calls.attachments import AGENT_REASON, REQUEST_ID
+from execution.core._calls.changes import ChangeList
 from execution.core._calls.risk_kinds import RiskKind
 from execution.core._calls.tools import wrapped_tool_name
+from execution.core._calls.undo import undoes
 from execution.core._person import requester_of
 from execution.core._run_time import run_time_ms
 from execution.text._plurals import list_first
 from execution.text.timestamps import format_age
 from execution.views._plans.work_undo import WorkUndo
+from execution.views._results.change_lists import changes_of
 from execution.views.status import approval_view
 from execution.views.titles import shorten_title
 from server._approvals.all_changes import cut_values_note, fields_of, signed_results
@@ -37,8 +38,8 @@ from server._approvals.plan_summary import NAMED_MAX
 from server._approvals.request import by_heading
 from server._approvals.revisions import RevisionComparison
 from server.agent_api.results import format_time
+from server.cli._approvals import call_view
 from server.cli._approvals.allowing import Allowing
-from server.cli._quoting import DIFF_STYLES
 from server.cli._quoting import quote_untrusted as quote_untrusted
 from server.cli._work_undo import describe_period, render_request
 from server.cli.output import render_fields, text_line
@@ -63,6 +64,7 @@ _ASKS: Final = {
 }
 _IN_WORDS: Final = frozenset({"article_id", "version", "site", "target.mode"})
 """Fields that the heading and the `article` row already show."""
+_AT_ONCE: Final = "as soon as it is approved"
 _SHOWN_ABOVE: Final = (RiskKind.DELETION, RiskKind.UNKNOWN_EFFECT)
 """The counts or the diff of a call show the first, and a note in place of the diff the second."""
 
@@ -77,10 +79,12 @@ def render_approval(
     run_at_ms: int | None = None,
     work: WorkUndo | None = None,
     hints: Iterable[PreviewHint] = (),
+    descriptions: Mapping[str, str] | None = None,
 ) -> list[RenderableType]:
     """Render the request. `held` is the end of a freeze window that would delay it.
 
-    The undo of an agent's `work` lists its single calls only with `whole`.
+    The undo of an agent's `work` lists its single calls only with `whole`. `descriptions` has what a call's
+    tool says about its numbers.
     """
     approval, subject = shown.approval, shown.subject
     does, article = shown.action or "your approval", _article_label(subject)
@@ -111,16 +115,25 @@ def render_approval(
     ]
     if work is not None:
         return list(_render_work_undo(shown, work, facts, whole=whole))
+    heading = f"{describe_proposer(shown.saga.root)} asks {_ASKS.get(does, f'for {does}')}:"
+    hinted = [text_line(f"\n{hint.text}\n  `{hint.command}`\n{hint.remark}", "dim") for hint in hints]
+    is_single_call = isinstance(shown, CustomApprovalScreen) and not isinstance(shown, PlanApprovalScreen)
+    if is_single_call and not whole:
+        assert isinstance(shown, CustomApprovalScreen)
+        parts = _render_call(shown, facts, descriptions or {})
+        rest = _render_revision(revision, whole=False) if revision else ()
+        notes = (text_line(note, "yellow") for note in shown.notes)
+        return [text_line(heading, "bold"), *parts, *hinted, *rest, *_render_call_risks(shown), *notes, text_line("")]
     told = [part for name in shown.changes() for part in _render_changed_field(shown, name, whole=whole)]
     if isinstance(shown, CustomApprovalScreen):
         told += render_custom_intent(shown, now_ms)
         told += _render_all_changes(shown) if whole else ()
     return [
-        text_line(f"{describe_proposer(shown.saga.root)} asks {_ASKS.get(does, f'for {does}')}:\n", "bold"),
+        text_line(f"{heading}\n", "bold"),
         render_fields(facts),
         *_render_reason(subject),
         *told,
-        *(text_line(f"\n{hint.text}\n  `{hint.command}`\n{hint.remark}", "dim") for hint in hints),
+        *hinted,
         *_render_content(shown, whole=whole),
         *(_render_search(search) if search else ()),
         *(_render_revision(revision, whole=whole) if revision else ()),
@@ -130,6 +143,70 @@ def render_approval(
         *(text_line(f"\n{note}", "yellow") for note in shown.notes),
         text_line(""),
     ]
+
+
+def _render_call(
+    shown: CustomApprovalScreen, facts: Sequence[tuple[str, Any]], descriptions: Mapping[str, str]
+) -> Iterator[RenderableType]:
+    """Begin with the change, unless long arguments would scroll it out of view."""
+    summary = summarize_call(shown)
+    blocks, rows = _call_blocks(shown, is_connector=bool(summary.target))
+    arguments = [
+        part for block in blocks for part in call_view.render_block(call_view.with_descriptions(block, descriptions))
+    ]
+    listed = shown.listed_changes()
+    change = list(_render_diff(shown.diff(whole=True), listed, f"on {summary.target}" if summary.target else ""))
+    if summary.highlights:
+        change += [text_line("\nHow they compare:", "bold"), quote_untrusted(summary.highlights, {})]
+    is_long = call_view.line_count(blocks) > call_view.SCREEN_LINES
+    yield from [*arguments, *change] if is_long else [*change, *arguments]
+    yield from _render_content(shown, whole=False)
+    yield from render_added_steps(shown.added_steps())
+    if note := shown.missing_diff_note():
+        yield text_line(f"\n{note}", "yellow")
+
+    is_title_argument = shown.arguments.get("title") == shown.title
+    unremarkable = {"version": "1", "when": _AT_ONCE, "title": shown.title if is_title_argument else None}
+    kept = [(name, value) for name, value in facts if value != unremarkable.get(name)]
+    if summary.target:  # a connector's arguments show which of its tools this is
+        kept = [(name, value) for name, value in kept if name != "tool"]
+    *before_expiry, expiry, content_hash = kept
+    reason = " ".join(shown.subject.get(AGENT_REASON, "").split()) or None
+    request_id = " ".join(shown.subject.get(REQUEST_ID, "").splitlines()) or None
+    own_words = [("The agent's reason:", reason), ("Request ID:", request_id)]
+    yield from (quote_untrusted([f"{name} {text}"], {}) for name, text in own_words if text)
+    yield text_line("")
+    yield render_fields([*before_expiry, *rows, expiry, content_hash])
+
+
+def _call_blocks(
+    shown: CustomApprovalScreen, *, is_connector: bool
+) -> tuple[list[ArgumentBlock], list[tuple[str, str]]]:
+    """Return the blocks of a call, and the row that stands for the step of a tool that has only one."""
+    blocks = call_view.with_joined_statements(shown.blocks(), shown.arguments)
+    steps = next(block for block in blocks if block.heading == "Steps")
+    if len(steps.rows) > 1 or "." not in shown.saga.root.command_type:
+        folded = call_view.without_later_items(steps, shown.subject["steps"])
+        return [folded if block is steps else block for block in blocks], []
+    blocks.remove(steps)
+    if not is_connector:
+        return blocks, [("step", text) for _, text in steps.rows]
+    if undoes(shown.saga.root):
+        return blocks, [("undo", "an undo cannot itself be undone")]
+    is_whole = shown.undo_outlook is not None and shown.can_be_undone and not shown.undo_outlook.note
+    return blocks, [("undo", "can be undone")] if is_whole else []  # otherwise a risk says why not
+
+
+def _render_call_risks(shown: CustomApprovalScreen) -> Iterator[RenderableType]:
+    yield from render_cautions(shown)
+    yield from render_summary(shown, follows_change=True)
+
+
+def _render_diff(diff: Sequence[str], listed: ChangeList, place: str = "") -> Iterator[RenderableType]:
+    if diff:
+        heading = "As it is now" if is_unpredicted(diff[0]) else "Changes to the current value"
+        yield text_line(f"\n{heading}, {place}:" if place else f"\n{heading}:", "bold")
+        yield quote_untrusted(call_view.diff_with_context(diff, listed))
 
 
 def _render_work_undo(
@@ -180,10 +257,10 @@ def render_custom_intent(shown: CustomApprovalScreen, now_ms: int) -> Iterator[R
         yield from _render_plan(shown)
         return
     for block in shown.blocks():
-        yield from _render_block(block)
-    if diff := shown.diff(whole=True):
-        heading = "As it is now" if is_unpredicted(diff[0]) else "Changes to the current value"
-        yield from (text_line(f"\n{heading}:", "bold"), quote_untrusted(diff))
+        yield from call_view.render_block(block)
+    yield from _render_diff(shown.diff(whole=True), shown.listed_changes())
+    if highlights := summarize_call(shown).highlights:
+        yield from (text_line("\nHow they compare:", "bold"), quote_untrusted(highlights, {}))
     if note := shown.missing_diff_note():
         yield text_line(f"\n{note}", "yellow")
     if shown.recent:
@@ -200,12 +277,14 @@ def render_custom_intent(shown: CustomApprovalScreen, now_ms: int) -> Iterator[R
 def _render_plan(shown: PlanApprovalScreen) -> Iterator[RenderableType]:
     edits = shown.post_edits()
     for call in shown.group.calls:
-        for block in shown.call_blocks(call):
-            yield from _render_block(block)
+        introduction, *blocks = shown.call_blocks(call)
+        yield from call_view.render_block(introduction)
         if call.diff:
             heading = "As it is now, for" if is_unpredicted(call.diff) else "Changes by"
             yield text_line(f"\n{heading} call {call.position}:", "bold")
-            yield quote_untrusted(call.diff.split("\n"))
+            yield quote_untrusted(call_view.diff_with_context(call.diff.split("\n"), changes_of(call)))
+        for block in blocks:
+            yield from call_view.render_block(block)
         if (edit := edits.get(call.position)) and edit.search:
             yield from _render_search(edit.search)
 
@@ -227,8 +306,11 @@ def _object_rows(shown: RequestScreen) -> list[tuple[str, str]]:
     return [(kind, name) for kind, name in summary.lines if name not in map(str, shown.arguments.values())]
 
 
-def render_summary(shown: RequestScreen) -> Iterator[RenderableType]:
-    """A terminal shows the end of its output, so the sum comes last, next to the prompt."""
+def render_summary(shown: RequestScreen, *, follows_change: bool = False) -> Iterator[RenderableType]:
+    """A terminal shows the end of its output, so the sum comes last, next to the prompt.
+
+    With `follows_change`, the system was named above, and a single object that stays needs no count.
+    """
     if isinstance(shown, PlanApprovalScreen):
         yield from _render_plan_summary(shown)
         return
@@ -238,6 +320,10 @@ def render_summary(shown: RequestScreen) -> Iterator[RenderableType]:
         return
     summary = summarize_call(shown)
     lines = [summary.counts, summary.target and f"On {summary.target}."]
+    if follows_change:
+        is_single = len(summary.lines) == 1 and not summary.has_unshown and "possibly" not in summary.counts
+        deletes = any(risk.kind is RiskKind.DELETION for risk in risks)
+        lines = [] if is_single and not deletes else [summary.counts]
     lines += [risk.text for risk in risks if risk.kind not in _SHOWN_ABOVE]
     if any(lines):
         yield from (text_line("\nIn sum:", "bold"), quote_untrusted(filter(None, lines), {}))
@@ -264,7 +350,7 @@ def _render_plan_summary(shown: PlanApprovalScreen) -> Iterator[RenderableType]:
     yield text_line(f"\n{summary.sum}", "bold")
     lines = [f"{line.text} ({line.detail})" if line.detail else line.text for line in summary.lines]
     targets = [f"On {target}." for target in summary.targets]
-    if lines := [*targets, *lines, *filter(None, [shown.what_stays()])]:
+    if lines := [*targets, *summary.comparisons, *lines, *filter(None, [shown.what_stays()])]:
         yield quote_untrusted(lines, {})
     if summary.highlights:
         yield text_line("\nLook at these calls:", "bold yellow")
@@ -279,26 +365,11 @@ def _with_amount(position: int, amounts: Mapping[int, str]) -> str:
     return f"call {position} ({amounts[position]})" if position in amounts else f"call {position}"
 
 
-def _render_block(block: ArgumentBlock) -> Iterator[RenderableType]:
-    yield text_line(f"\n{block.heading}:", "bold")
-    if block.lines:
-        yield quote_untrusted(block.lines, DIFF_STYLES if block.is_diff else {})
-    elif block.columns:
-        drawn = Table(box=None, pad_edge=False)
-        for name in block.columns:
-            drawn.add_column(text_line(name), overflow="fold")
-        for row in block.rows:
-            drawn.add_row(*map(text_line, row))
-        yield Padding.indent(drawn, 2)
-    else:
-        yield render_fields((f"  {name}", value) for name, value in block.rows)
-
-
 def _describe_timing(subject: Mapping[str, Any], held: str | None) -> str | None:
     """Say when the change takes effect. A scheduled time has its own row."""
     if held:
         return f"once it is approved, and not before a freeze window ends: {held}"
-    return None if subject.get("publish_at") else "as soon as it is approved"
+    return None if subject.get("publish_at") else _AT_ONCE
 
 
 def _article_label(subject: Mapping[str, Any]) -> str | None:
@@ -319,6 +390,7 @@ def render_decision_commands(
 ) -> list[RenderableType]:
     """Render the approve and reject commands. `options` are appended to both."""
     approval, source = shown.approval, "the HTML and " if shown.proposed else ""
+    options = list(options)
     approve = [f"remit approve {approval.root_id}", f"--hash {approval.content_hash}", *options]
     approve += approval_flags(allowing or Allowing(similar=allow_similar), run_at=run_at)
     heading = "To approve exactly this:"
@@ -326,16 +398,18 @@ def render_decision_commands(
         heading, approve = "To preview it again:", [f"remit approve {approval.root_id} --preview-again", *options]
     elif shown.draft and shown.draft.blocks_approval:
         heading, approve = "It cannot be approved now. To check again:", [f"remit approve {approval.root_id}", *options]
-    reject = [f"remit reject {approval.root_id}", "--because other --reason 'what is wrong'", *options]
-    folded = [" \\\n    ".join(words) for words in (approve, reject)]
+    reject = [f"remit reject {approval.root_id}", "--because other", "--reason 'what is wrong'", *options]
+    folded = [call_view.folded_command(parts) for parts in (approve, reject)]
     is_from_agent = describe_proposer(shown.saga.root).startswith("agent:")
+    hints = ["For a revision, use `remit request-changes`."] if is_from_agent else []
+    if not whole:
+        hints.append(f"--full shows {source}all signed fields.")
     return [
         text_line(heading, "bold"),
         text_line(f"  {folded[0]}"),
         text_line("To reject (`remit reject --help` lists the reasons):", "bold"),
         text_line(f"  {folded[1]}"),
-        *([text_line("To have the agent revise it, use `remit request-changes`.")] if is_from_agent else []),
-        *([] if whole else [text_line(f"Use --full to see {source}all signed fields.", "dim")]),
+        *([text_line(" ".join(hints), "dim")] if hints else []),
     ]
 
 

@@ -13,10 +13,11 @@ from capabilities._passkeys import BATCH_MAX
 from capabilities.keys import APPROVAL_DOMAIN
 from execution.catalog import Catalog
 from execution.core._calls.risk_kinds import Gravity, Lists, Risk, RiskKind
-from execution.core._calls.signed_changes import UNKNOWN, signed_changes
+from execution.core._calls.signed_changes import UNKNOWN
 from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import undoes
 from execution.core._editor_changes import corrected_fields, latest_revision
+from execution.core._plans.selection import SELECTION
 from execution.core.command import Command
 from execution.proposal import ApprovalView, CallView, CommandView
 from execution.store._batches.lockstep import read_each
@@ -25,10 +26,10 @@ from execution.text._phrases import join_phrases
 from execution.views._results.change_lists import changes_of
 from execution.views.status import approval_view
 from server._approvals import approvals
-from server._approvals.all_changes import signed_results
-from server._approvals.argument_notes import number_descriptions
+from server._approvals.argument_notes import call_descriptions, number_descriptions
 from server._approvals.by_itself import Candidate, why_by_itself
 from server._approvals.call_screen import missing_diff_note
+from server._approvals.call_summary import CallSummary, summarize_call
 from server._approvals.notes import is_too_outdated_to_run
 from server._approvals.plan_screen import PlanApprovalScreen
 from server._approvals.revisions import RevisionComparison, read_comparison
@@ -36,6 +37,7 @@ from server.console._approvals.differences import diffs_against_live
 from server.console._approvals.pending import load_attention
 from server.console._approvals.risks import RiskEntry, warning_entries
 from server.console._layout.change import Change, change_of
+from server.console._layout.row_change import PLAN_CALLS_MAX, RowChange, cut_text, row_of_call, row_of_plan
 from server.console._layout.word_diff import DiffPassage
 from server.console._visibility import each_without_hidden_commands, visible_commands
 from server.console.rendering import OperatorRequest
@@ -43,6 +45,9 @@ from server.exits import CommandFailed, ExitCode
 
 SEARCHED_MAX: Final = 1_000
 ARGUMENT_CHARS_MAX: Final = 2_000
+_WARNINGS_MAX: Final = 3
+_WARNING_CHARS_MAX: Final = 240
+_FOLDED_NOTES: Final = (RiskKind.SUMMARY, RiskKind.DETAIL)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,6 +60,10 @@ class QueueItem:
     is_outdated: bool
     change: Change | None = None
     all_risks: Sequence[Risk] = ()
+    excerpt: RowChange | None = None
+    deletions: str = ""
+    """The counts of a call that deletes something, because its title may mention only the edits."""
+    plan_warnings: Sequence[str] = ()
     differences: Mapping[str, list[DiffPassage]] = field(default_factory=dict)
     """How an article differs from the live post, if its row can be opened."""
 
@@ -77,7 +86,23 @@ class QueueItem:
     @property
     def remarks(self) -> list[str]:
         """The notes of its preview, such as that a trigger runs."""
-        return [risk.sentence for risk in self.all_risks if risk.gravity is Gravity.NOTE]
+        notes = (risk for risk in self.all_risks if risk.gravity is Gravity.NOTE)
+        return [risk.sentence for risk in notes if risk.kind not in _FOLDED_NOTES]
+
+    @property
+    def folded_notes(self) -> list[str]:
+        """The notes that ask nothing of the approver, and that the excerpt does not have."""
+        above = self.excerpt.sentences if self.excerpt else ()
+        return [risk.text for risk in self.all_risks if risk.kind in _FOLDED_NOTES and risk.text not in above]
+
+    @property
+    def worst_warnings(self) -> list[str]:
+        """What the row of a call or a plan warns of if it must be opened. Its page has the rest."""
+        texts = list(self.plan_warnings)
+        for entry in self.risks if self.change else ():
+            texts += [f"{entry.heading}: {text}" if entry.heading else text for text in entry.texts]
+        unsaid = [text for text in texts if text not in self.excluded]
+        return [cut_text(text, _WARNING_CHARS_MAX) for text in unsaid[:_WARNINGS_MAX]]
 
     @property
     def is_corrected(self) -> bool:
@@ -135,15 +160,22 @@ def _change_layout(shown: approvals.RequestScreen | None, catalog: Catalog | Non
     arguments = {name: value for name, value in shown.arguments.items() if not linked[1] or (name, value) != linked}
     if arguments.get("title") == shown.title and shown.signed_diffs():  # the heading shows it
         del arguments["title"]
-    change = change_of(arguments, shown.signed_diffs(), signed_changes(signed_results(shown)))
-    intent = catalog.intents.get(f"propose_{shown.saga.root.command_type.lower()}") if catalog else None
-    return replace(change, descriptions=number_descriptions(intent, arguments))
+    change = change_of(arguments, shown.signed_diffs(), shown.listed_changes())
+    return replace(change, descriptions=call_descriptions(catalog, shown)) if catalog else change
 
 
 async def calls_shown(
     shown: approvals.RequestScreen | None, catalog: Catalog | None = None
 ) -> list[tuple[CallView, Change, str]]:
     """Lay out each call of a plan, with a note if its old value is unknown."""
+
+    if not isinstance(shown, PlanApprovalScreen):
+        return []
+    return await asyncio.to_thread(_call_layouts, shown, catalog)
+
+
+def _call_layouts(plan: PlanApprovalScreen, catalog: Catalog | None) -> list[tuple[CallView, Change, str]]:
+    edits = plan.post_edits()
 
     def lay_out(call: CallView) -> tuple[CallView, Change, str]:
         is_described = call.diff or call.undoes or changes_of(call) != UNKNOWN
@@ -154,11 +186,7 @@ async def calls_shown(
         descriptions = number_descriptions(catalog.intents.get(call.intent) if catalog else None, arguments)
         return call, replace(change_of(arguments, [call.diff], call.changes), descriptions=descriptions), note
 
-    if not isinstance(shown, PlanApprovalScreen):
-        return []
-    calls = shown.group.calls
-    edits = shown.post_edits()
-    return await asyncio.to_thread(lambda: list(map(lay_out, calls)))
+    return list(map(lay_out, plan.group.calls))
 
 
 async def queue_items(visit: OperatorRequest, command_ids: Sequence[str]) -> list[QueueItem]:
@@ -193,18 +221,20 @@ def _read_listed(
 def _queue_item(visit: OperatorRequest, request: _ListedRequest) -> QueueItem:
     shown = request.shown
     change = _change_layout(shown, visit.at.catalog)
-    # A plan is always opened, so its many calls are not examined here.
+    # A plan is always opened, so its row has only the risks of its summary.
     risks = [] if isinstance(shown, PlanApprovalScreen) else shown.risks()
+    summary = summarize_call(shown) if change and isinstance(shown, approvals.CustomApprovalScreen) else None
     candidate = Candidate(
         shown=shown,
         risks=risks,
         is_outdated=request.is_outdated,
         revision=request.revision,
         is_too_long=_is_too_long(shown, change),
+        summary=summary,
     )
     exclusion = why_by_itself(candidate, Lists.INBOX)
     excluded = exclusion.text if exclusion else ""
-    return QueueItem(
+    item = QueueItem(
         shown=shown,
         message=base64url.encode(APPROVAL_DOMAIN + approvals.statement_to_sign(shown, visit.operator)),
         excluded=excluded if visit.can_sign_approvals else "Only your passkey can approve it.",
@@ -213,6 +243,34 @@ def _queue_item(visit: OperatorRequest, request: _ListedRequest) -> QueueItem:
         change=change,
         all_risks=risks,
     )
+    if isinstance(shown, PlanApprovalScreen):
+        return _with_plan_excerpt(item, shown, visit.at.catalog)
+    return _with_call_excerpt(item, change, summary) if change and summary else item
+
+
+def _with_call_excerpt(item: QueueItem, change: Change, summary: CallSummary) -> QueueItem:
+    # An undo that has no diff has no arguments either, so only its steps say what it does.
+    is_blank = not (change.parts or change.fields)
+    skipped = ("Arguments",) if is_blank else ("Arguments", "Steps")
+    excerpt = row_of_call(
+        change, summary, {name: rows for name, rows in item.shown.sections().items() if rows and name not in skipped}
+    )
+    deletes = any(risk.kind is RiskKind.DELETION for risk in item.all_risks)
+    return replace(item, excerpt=excerpt, deletions=summary.counts if deletes else "")
+
+
+def _with_plan_excerpt(item: QueueItem, plan: PlanApprovalScreen, catalog: Catalog) -> QueueItem:
+    if SELECTION in plan.subject or not plan.group.complete:  # the undo of an agent's work has a page of its own
+        return item
+    summary = plan.summary()
+    calls = _call_layouts(plan, catalog) if len(plan.group.calls) <= PLAN_CALLS_MAX else []
+    warnings = []
+    for each in summary.highlights:
+        if each.is_risk:
+            others = f" and {len(each.calls) - 1:,} more" if len(each.calls) > 1 else ""
+            warnings.append(f"Call {each.calls[0].position}{others}: {each.reasons} {each.total}".rstrip())
+    excerpt = row_of_plan(summary, [(call, change) for call, change, _ in calls])
+    return replace(item, excerpt=excerpt, plan_warnings=warnings)
 
 
 def _is_too_long(shown: approvals.RequestScreen, change: Change | None) -> bool:

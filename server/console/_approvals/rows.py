@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
-from server._approvals.call_summary import counts_if_deleting
 from server.console._approvals.overlap import earlier_conflicts
 from server.console._approvals.queue import QueueItem
 from server.console.rendering import OperatorRequest
@@ -16,7 +15,6 @@ from server.jobs._reminder_times import expires_soon, home_zone
 def row_values(visit: OperatorRequest, items: Sequence[QueueItem]) -> dict[str, Any]:
     """Return the values that a page must have to include `proposal_row.html` for these items."""
     return {
-        "counts_if_deleting": counts_if_deleting,
         "conflicts": earlier_conflicts([item.shown for item in items if item.change and not item.excluded]),
         "expires_soon": partial(expires_soon, now_ms=visit.now_ms, zone=home_zone(visit.at.config.settings)),
     }

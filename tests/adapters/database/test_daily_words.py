@@ -65,7 +65,7 @@ async def test_the_terminal_says_when_a_summary_is_stale_or_could_not_be_checked
         for words in (("approve", command_id, "--show"), ("preview", "show", command_id)):
             lite.sql("UPDATE customer SET note = NULL")
             shown = await printed(shop, *words)
-            assert ("1 row edited" in shown, "out of date" in shown, "could not check" in shown) == (True, False, False)
+            assert ("+note: " in shown, "out of date" in shown, "could not check" in shown) == (True, False, False)
             lite.sql("UPDATE customer SET note = 'theirs'")
             assert "out of date" in await printed(shop, *words)
     assert "could not check" in await printed(shop, "approve", command_id, "--show")

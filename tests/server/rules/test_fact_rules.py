@@ -165,7 +165,9 @@ async def test_remit_approve_offers_the_rule_and_signs_it_only_with_the_approval
         lossy = await agent.propose("shop_edit", {"facts": first, "irreversible": "Lost."})
         assert (await approve_similar(desk, lossy)).error == "usage"
         waiting = await agent.propose("shop_edit", {"facts": first})
-        shown = " ".join((await desk.asks("approve", waiting["command_id"], "--show", as_json=False)).stdout.split())
+        shown = " ".join(
+            (await desk.asks("approve", waiting["command_id"], "--show", "--full", as_json=False)).stdout.split()
+        )
         assert "--allow-similar" in shown
         assert "rows exactly 1, and replicas exactly 0" in shown
         chosen = await desk.asks("approve", waiting["command_id"], "--show", "--allow-similar", as_json=False)

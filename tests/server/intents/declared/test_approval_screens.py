@@ -44,7 +44,7 @@ async def test_both_screens_show_the_title_lines_tables_diff_and_recent_calls(de
     async with session(desk) as s:
         earlier = await s.call("propose_write", request_id="r0", path="new.ini", content="x")
         proposed = await s.call("propose_write", **CALL, options=OPTIONS)
-        screen = (await desk.asks("approve", proposed["command_id"], "--show", as_json=False)).stdout
+        screen = (await desk.asks("approve", proposed["command_id"], "--show", "--full", as_json=False)).stdout
         visitor = Visitor(console_app(s.at))
         await visitor.logs_in()
         page = (await visitor.get(f"/approvals/{proposed['command_id']}")).text
