@@ -20,16 +20,26 @@ from execution.core._calls.batches import is_amid_batches, runs_in_batches
 from execution.core._decisions.apply import is_aborting, void_approvals, withdraw_approval
 from execution.core._decisions.schedules import request_deadline_ms
 from execution.core._decisions.stale_approvals import OUTDATED, WAIVED, is_untouched
+from execution.core._pause_points import AFTER, clear_pause_point, has_pause_point, set_pause_point
 from execution.core._plans.groups import is_group, is_under_rules, link_of
 from execution.core._reviews.verdicts import assignment_refusal, ruling_refusal
-from execution.core._stop_here import HOLDS_STEPS, KEEP_DONE, STOPPING, can_stop_here, has_steps_to_stop, is_stopping
-from execution.core.command import Approval, DueSaga, Review, SagaState
+from execution.core._stop_here import (
+    HOLDS_STEPS,
+    KEEP_DONE,
+    STOPPING,
+    can_stop_here,
+    has_steps_to_stop,
+    is_own_saga,
+    is_stopping,
+)
+from execution.core.command import Approval, Command, DueSaga, Review, SagaState
 from execution.core.events import FactType
 from execution.core.next_action import open_review, release_held_steps, review_only_context
 from execution.core.states import (
     ApprovalState,
     AttemptCause,
     Blocker,
+    CommandKind,
     EffectClass,
     Phase,
     RejectionReason,
@@ -68,7 +78,7 @@ class OperationRefused(Exception):
     Codes: unknown_command, unknown_review, not_awaiting_approval, not_approved, already_withdrawn, hash_differs,
     approval_expired, already_decided (with who was first), those of `approvers.approval_problem`, too_late (with what
     exists), already_ended, not_held, until_is_past, verdict_not_offered, ruling_under_way, already_taken (with by
-    whom), reason_too_long, would_roll_back, busy.
+    whom), reason_too_long, would_roll_back, no_pause_point, busy.
     """
 
     def __init__(self, code: str, detail: str = "") -> None:
@@ -322,19 +332,39 @@ class Operations:
         # The fence tests the restriction, and the status shows the blocker, so the two must commit together.
         await self._commit_change(root_id, operator, journal_hold, partial(store_hold, hold_scope(root_id)))
 
+    async def hold_after(self, command_id: str, step: str, *, operator: str, reason: str) -> None:
+        """Pause the command once that step has ended (see `execution.core._pause_points`)."""
+        _check_reason(reason)
+
+        def journal_hold(saga: SagaState, draft: UnitOfWork) -> None:
+            if saga.root.is_terminal:
+                raise OperationRefused(ErrorCode.ALREADY_ENDED, describe_progress(saga))
+            later = _steps_after(saga, step)
+            started = next((row for row in later if row.started_at_ms or saga.attempts_of(row.command_id)), None)
+            if started is not None:
+                refusal = OperationRefused(ErrorCode.TOO_LATE, f"{started.command_type} has already started")
+                refusal.advice = "Name a later step, or pause it at once without --after."
+                raise refusal
+            draft.note(saga.root.command_id, FactType.HOLD_REQUESTED, {"by": operator, "reason": reason, AFTER: step})
+            set_pause_point(draft, later)
+
+        await self._commit_change(command_id, operator, journal_hold)
+
     async def resume(self, command_id: str, *, operator: str) -> None:
-        """Lift a hold. Other restrictions still apply at the next fence."""
+        """Lift a hold and a pause point. Other restrictions still apply at the next fence."""
 
         def journal_resume(saga: SagaState, draft: UnitOfWork) -> None:
             draft.note(saga.root.command_id, FactType.RESUME_REQUESTED, {"by": operator})
             draft.unblock(Blocker.HELD)
             release_held_steps(draft)
+            clear_pause_point(draft)
 
         def lift_hold(scope: str, conn: Connection) -> None:
-            if not authority.lift(conn, scope):
+            if not authority.lift(conn, scope) and not has_pause_point(loaded):
                 raise OperationRefused("not_held")
 
-        root_id = await self._root_id_of(command_id)
+        loaded = await self._load_saga(command_id)
+        root_id = loaded.root.command_id
         await self._commit_change(root_id, operator, journal_resume, partial(lift_hold, hold_scope(root_id)))
 
     async def reauthorize(
@@ -604,6 +634,17 @@ def _too_late_to_cancel(saga: SagaState) -> OperationRefused:
             f"and then run {stop}."
         )
     return refusal
+
+
+def _steps_after(saga: SagaState, name: str) -> list[Command]:
+    """Return the steps after the named one. Raises OperationRefused if the command cannot pause there."""
+    steps = [row for row in saga.members if row.kind is CommandKind.STEP]
+    names = [row.command_type.lower() for row in steps[:-1]]
+    if not names or not is_own_saga(saga.root):
+        raise OperationRefused("no_pause_point", "only a command of your own intent with several steps has one")
+    if name.lower() not in names:
+        raise OperationRefused("no_pause_point", f"it can pause after {', '.join(names)}")
+    return steps[names.index(name.lower()) + 1 :]
 
 
 def _may_need_rollback(saga: SagaState) -> bool:

@@ -36,16 +36,18 @@ def is_stopping(root: Command) -> bool:
     return root.ending == STOPPING
 
 
-def has_steps_to_stop(saga: SagaState) -> bool:
-    """Whether an author's own saga is past its pivot, and a step after the pivot has not ended.
+def is_own_saga(root: Command) -> bool:
+    """Whether it runs an author's intent by itself, unlike an article's steps, provisioning, a plan or an undo."""
+    has_intent = "arguments" in parse_params(root.params).get("plan", {})
+    return has_intent and not (link_of(root) or step_link_of(root) or undoes(root))
 
-    Articles and their added steps, provisioning, a plan's calls and undos always go forward.
-    """
+
+def has_steps_to_stop(saga: SagaState) -> bool:
+    """Whether an author's own saga is past its pivot, and a step after the pivot has not ended."""
     root = saga.root
     if root.is_terminal or root.phase is not Phase.POST_PIVOT:
         return False
-    is_authors_own = "arguments" in parse_params(root.params).get("plan", {})
-    if not is_authors_own or link_of(root) or step_link_of(root) or undoes(root):
+    if not is_own_saga(root):
         return False
     steps = [row for row in saga.members if row.kind is CommandKind.STEP]
     return steps[-1].effect_class is not EffectClass.PIVOT and any(not row.is_terminal for row in steps)

@@ -27,6 +27,7 @@ from execution.core._decisions.recheck import recheck_times
 from execution.core._decisions.schedules import request_deadline_ms
 from execution.core._decisions.stale_approvals import STALE, has_stale_approval
 from execution.core._decisions.stale_gates import pivot_done
+from execution.core._pause_points import has_reached_pause_point
 from execution.core._plans.groups import calls_gate, is_group, link_of
 from execution.core._read_scope import reusing_reads
 from execution.core._run import begin_run
@@ -422,7 +423,7 @@ async def _poll_blockers(env: WorkerContext, saga: SagaState) -> bool:
         has_lapsed = False
 
     # Removing a blocker permits no write. It only lets the step reach its fence, which checks everything again.
-    if not is_held:
+    if not is_held and not has_reached_pause_point(saga):
         draft.unblock(Blocker.HELD)
     if not has_lapsed:
         draft.unblock(Blocker.AWAITING_AUTHORIZATION)

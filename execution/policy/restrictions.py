@@ -7,11 +7,13 @@ lifting it needs one.
 
 from __future__ import annotations
 
+import json
 import logging
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from execution.core._pause_points import AFTER
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE
 from execution.core.states import Blocker
@@ -119,10 +121,21 @@ def _may_lift(lift: OperatorAct, imposed: OperatorAct, operators: Approvers) -> 
 def restriction_acts(conn: Connection) -> tuple[OperatorAct, ...]:
     """Return every act that imposed or lifted a restriction.
 
-    Holds on nonexistent commands are skipped: they were refused, but may have been stored.
+    Holds on nonexistent commands are skipped: they were refused, but may have been stored. So are those that only set a
+    pause point, which is no restriction.
     """
-    every = recent_with_verbs(conn, IMPOSING | ENDING)
+    every = (act for act in recent_with_verbs(conn, IMPOSING | ENDING) if not _sets_pause_point(act))
     return tuple(a for a in every if a.verb not in OF_ONE_COMMAND or registry.find(conn, a.subject) is not None)
+
+
+def _sets_pause_point(act: OperatorAct) -> bool:
+    """The text may have been altered, so it need not be valid. Its signature is checked only later."""
+    if act.verb != "hold":
+        return False
+    try:
+        return AFTER in json.loads(act.what)
+    except (TypeError, ValueError):
+        return False
 
 
 def lifted_without_signature(conn: Connection, operators: Approvers) -> tuple[str, ...]:

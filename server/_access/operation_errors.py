@@ -76,6 +76,10 @@ _REFUSALS: Final = {
         "the command is before its point of no return, so a cancellation rolls back its completed steps",
         "To do that, cancel it without --keep-done. To leave it as it is, run `remit hold COMMAND`.",
     ),
+    "no_pause_point": (
+        "the command cannot pause after that step",
+        "Run `remit status COMMAND` to list its steps, or pause it at once without --after.",
+    ),
     "until_is_past": ("the end time is in the past", "Use a future time."),
     "reason_too_long": ("the reason has too many characters", "Shorten it."),
     "busy": ("the command kept changing during the operation", "Try again."),

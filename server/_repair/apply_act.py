@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
+from execution.core._pause_points import AFTER
 from execution.core._stop_here import KEEP_DONE
 from execution.core.states import RejectionReason, Verdict
 from execution.policy._permissions import ruling_action
@@ -64,7 +65,8 @@ async def _apply_by_verb(at: Installation, verb: OperatorVerb, act: OperatorAct,
         case OperatorVerb.CANCEL:
             await operations.cancel(act.subject, operator=by, reason=what["reason"])
         case OperatorVerb.HOLD:
-            await operations.hold(act.subject, operator=by, reason=what["reason"])
+            hold = partial(operations.hold_after, step=what[AFTER]) if AFTER in what else operations.hold
+            await hold(act.subject, operator=by, reason=what["reason"])
         case OperatorVerb.RESUME:
             await operations.resume(act.subject, operator=by)
         case OperatorVerb.REVIEW_TAKE:

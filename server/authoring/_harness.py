@@ -245,13 +245,11 @@ class Harness:
         return await self.settle(command_id)
 
     async def hold(self, command_id: str, *, after: str | None = None) -> None:
-        """Pause the command before its next write, or once it has sent the step that `after` names."""
-        pause = partial(self._operations.hold, command_id, operator=_OPERATOR, reason=_TEST)
+        """Pause the command before its next write, or once the step that `after` names has ended."""
         if after is None:
-            await pause()
-            return
-        self._require_step(after)
-        self._faults.after_write[command_id, after] = pause
+            await self._operations.hold(command_id, operator=_OPERATOR, reason=_TEST)
+        else:
+            await self._operations.hold_after(command_id, after, operator=_OPERATOR, reason=_TEST)
 
     async def resume(self, command_id: str) -> Outcome:
         """End the command's pause and settle it."""
@@ -301,14 +299,11 @@ class Harness:
         return compile_intent(intent, {self._place: Place(settings=self._settings)}, hooks=self._faults)
 
     def _queue_fault_for_step(self, step: str, fault: InjectedFault) -> None:
-        self._require_step(step)
-        self._faults.pending[step].append(fault)
-
-    def _require_step(self, step: str) -> None:
         steps = self._compiled.definition.steps
         names = [name.lower() for each in steps for name in (each.name, each.compensation_type) if name]
         if step not in names:
             raise ValueError(f'There is no step "{step}". Use one of: {", ".join(names)}.')
+        self._faults.pending[step].append(fault)
 
 
 def _outcome_of_saga(saga: SagaState) -> Outcome:
@@ -363,11 +358,9 @@ class _Faults(Hooks):
         self.tracebacks: dict[str, str] = {}
         self.threads = inner.threads
         self.pending = defaultdict[str, deque[InjectedFault]](deque)
-        self.after_write: dict[tuple[str, str], Callable[[], Awaitable[None]]] = {}
-        """What to do once a command has sent a step, by the command's ID and the step's name."""
 
     def write(self, ctx: AnyContext, prepared: Prepared) -> Prepared:
-        return InterceptedRequest(self._inner.write(ctx, prepared), partial(self._send, ctx))
+        return InterceptedRequest(self._inner.write(ctx, prepared), partial(self._send_with_next_fault, ctx.step))
 
     async def lookup(self, ctx: AnyContext, read: Callable[[], Awaitable[LookupResult]]) -> LookupResult:
         return await self._inner.lookup(ctx, read)
@@ -378,13 +371,6 @@ class _Faults(Hooks):
             sys.stderr.write(f'"{ctx.step}" raised an exception:\n{text}')
         self.tracebacks[ctx.step] = text
         self._inner.on_exception(ctx, error)
-
-    async def _send(self, ctx: AnyContext, send: Send, deadline_s: float) -> WriteOutcome:
-        try:
-            return await self._send_with_next_fault(ctx.step, send, deadline_s)
-        finally:
-            if then := self.after_write.pop((ctx.command_id, ctx.step), None):
-                await then()
 
     async def _send_with_next_fault(self, step: str, send: Send, deadline_s: float) -> WriteOutcome:
         if not self.pending[step]:

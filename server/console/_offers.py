@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import Final
 
 from execution.core._calls.batches import is_amid_batches, runs_in_batches
+from execution.core._pause_points import has_reached_pause_point
 from execution.core._principals import PERSON
 from execution.core._stop_here import can_stop_here, is_stopping
 from execution.core.command import Approval, SagaState
@@ -34,7 +35,7 @@ async def command_actions(visit: OperatorRequest, saga: SagaState) -> set[Operat
     is_paused = await visit.at.store.read(
         lambda conn: authority.restricted_scopes(conn, (hold_scope(root.command_id),))
     )
-    possible = {OperatorVerb.RESUME if is_paused else OperatorVerb.HOLD}
+    possible = {OperatorVerb.RESUME if is_paused or has_reached_pause_point(saga) else OperatorVerb.HOLD}
     if root.ending is None and (root.phase is Phase.PRE_PIVOT or runs_in_batches(saga)):
         possible.add(OperatorVerb.CANCEL)
     allowed: set[OperatorVerb] = set()

@@ -32,6 +32,7 @@ from execution.core._decisions.run_later import wait_for_run_time
 from execution.core._decisions.schedules import request_deadline_ms
 from execution.core._decisions.stale_gates import is_overtaken, pivot_done, reconcile_pivot_first, skip_overtaken_gate
 from execution.core._decisions.stopping import has_outrun_stop
+from execution.core._pause_points import is_marked
 from execution.core._plans import groups
 from execution.core._stop_here import awaits_ruling_on_withdrawal
 from execution.core.command import Command, SagaState
@@ -363,6 +364,9 @@ def _wait_before_dispatch(
     """
     open_reviews = [review for review in draft.saga.reviews if review.closed_at_ms is None]
     if any(review.command_id == row.command_id and review.kind is ReviewKind.STUCK for review in open_reviews):
+        return Wait(until_ms=None)
+    if is_marked(row):
+        draft.block(Blocker.HELD)
         return Wait(until_ms=None)
     if awaits_ruling_on_withdrawal(draft.saga):
         draft.end_outage(row.command_id)

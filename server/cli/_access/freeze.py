@@ -52,8 +52,17 @@ def hold(
     operator: OperatorOption = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    after: Annotated[
+        str | None,
+        typer.Option("--after", metavar="STEP", help="For your own intent: pause only once this step has ended."),
+    ] = None,
 ) -> None:
     """Pause a command before its next write. Status checks continue."""
+
+    async def run_hold_after(at: Installation) -> None:
+        await sign_and_apply(acting_operator(at, operator, OperatorVerb.HOLD), command, reason=reason, after=after)
+        text = f"{command} will pause after {after}. To let it go on, run `remit resume {command}`."
+        Output(as_json).show({"command_id": command, "held": False, "after": after}, text_line(advice_with_home(text)))
 
     async def run_hold(at: Installation) -> None:
         from execution.policy.fence import hold_scope
@@ -64,7 +73,7 @@ def hold(
         text = f"{command} is on hold. To continue, run `remit resume {command}`.{before}"
         Output(as_json).show({"command_id": command, "held": True}, text_line(advice_with_home(text)))
 
-    with_installation(home, run_hold, urgent=True)
+    with_installation(home, run_hold if after is None else run_hold_after, urgent=True)
 
 
 def resume(

@@ -23,7 +23,7 @@ def short_waits(monkeypatch):
 
 async def halfway(harness, node="a", after="drain_1", **arguments):
     command_id = await harness.propose(release=node, nodes=[node], **arguments)
-    await harness.hold(command_id, after=after)
+    harness._client.after_write[after] = harness.hold
     await harness.approve(command_id)
     return command_id
 

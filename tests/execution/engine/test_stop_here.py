@@ -14,8 +14,9 @@ BY = {"operator": "operator:tester", "reason": "test"}
 
 
 async def paused_after(harness, name):
+    """Pause the command while that step is in flight."""
     command_id = await harness.propose(nodes=NODES)
-    await harness.hold(command_id, after=name)
+    harness._client.after_write[name] = harness.hold
     await harness.approve(command_id)
     return command_id
 
@@ -210,3 +211,40 @@ async def test_an_undo_cannot_be_stopped():
         await harness.approve(undo_id)
         with pytest.raises(OperationRefused, match="too_late"):
             await harness.cancel(undo_id, keep_done=True)
+
+
+@pytest.mark.parametrize("stops", [True, False])
+async def test_a_pause_point_lets_its_step_finish_and_holds_the_next(stops):
+    cluster = Cluster()
+    async with Harness(rolling_upgrade(), client=cluster) as harness:
+        harness.lose_request("restore_2")
+        command_id = await harness.propose(nodes=NODES)
+        await harness.hold(command_id, after="restore_2")
+        await harness.approve(command_id)
+        await harness.hold(command_id, after="restore_4")  # the earlier pause point stays
+        await harness.settle(command_id)
+        assert (await harness.status(command_id)).state == "HELD"
+        assert cluster.writes == writes_for("ab")
+        await (harness.cancel(command_id, keep_done=True) if stops else harness.resume(command_id))
+        assert (await harness.status(command_id)).state == ("PARTLY_DONE" if stops else "SUCCESS")
+    assert cluster.writes == writes_for("ab" if stops else NODES)
+
+
+async def test_a_saga_at_a_pause_point_before_its_pivot_can_be_rolled_back():
+    cluster = Cluster()
+    async with Harness(upgrade_intent(step("reserve", undo=True), step("pay")), client=cluster) as harness:
+        command_id = await harness.propose()
+        await harness.hold(command_id, after="reserve")
+        await harness.approve(command_id)
+        assert (await harness.cancel(command_id)).state == "COMPENSATED"
+    assert cluster.writes == ["reserve", "undo_reserve"]
+
+
+@pytest.mark.parametrize(
+    ("name", "code"), [("drain_1", "too_late"), ("restore_5", "no_pause_point"), ("reboot", "no_pause_point")]
+)
+async def test_a_pause_point_that_cannot_be_reached_is_refused(name, code):
+    async with Harness(rolling_upgrade(), client=Cluster(pending={"upgrade a"})) as harness:
+        command_id = (await harness.run(nodes=NODES)).command_id
+        with pytest.raises(OperationRefused, match=code):
+            await harness.hold(command_id, after=name)

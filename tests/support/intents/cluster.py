@@ -21,6 +21,8 @@ class Cluster:
         self.keys = set()
         self.refused = set(refused)
         self.pending = set(pending)
+        self.after_write = {}
+        """By step name, what happens once, while that step is in flight. It takes the command's ID."""
         self.before_lookup = {}
         """By label, what happens once, when that step is next looked up. It takes the command's ID."""
 
@@ -35,6 +37,8 @@ async def write(ctx):
         raise remit.Rejected("refused")
     cluster.writes.append(label(ctx))
     cluster.keys.add(ctx.key)
+    if ctx.step in cluster.after_write:
+        await cluster.after_write.pop(ctx.step)(ctx.command_id)
     return remit.Result(label(ctx))
 
 

@@ -5,6 +5,7 @@ import json
 import pytest
 import typer
 
+from execution.policy.restrictions import restriction_acts
 from server.cli._approvals import cancel
 from server.console.app import console_app
 from tests.server.console.visitor import Visitor, forms, text
@@ -89,3 +90,20 @@ async def test_a_review_offers_to_stop_here_and_names_the_half_done_node(rollout
     page = await olivia.get(f"/commands/{command_id}")
     assert "Drain 1 done" in text(page)
     assert not any(form.fields.get("keep_done") for form in forms(page))
+
+
+async def test_a_pause_point_is_set_before_the_approval_and_is_no_restriction(rollouts):
+    command_id = (await rollouts.call()).command_id
+    await rollouts.run(command_id)
+    await rollouts.remit(f"hold {command_id} --after restore_2")
+    assert await rollouts.at.store.read(restriction_acts) == ()
+    assert (await rollouts.approve(command_id)).state == "HELD"
+    assert f"remit resume {command_id}" in (await rollouts.desk.asks("why", command_id, as_json=False)).stdout
+    olivia = Visitor(console_app(rollouts.at))
+    await olivia.logs_in()
+    offered = [form.fields.get("verb") for form in forms(await olivia.get(f"/commands/{command_id}"))]
+    assert {"resume", "cancel"} <= set(offered)
+
+    await rollouts.remit(f"cancel {command_id} --keep-done")
+    assert (await rollouts.run(command_id)).state == "PARTLY_DONE"
+    assert applied(rollouts.api) == TWO_NODES
