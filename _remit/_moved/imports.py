@@ -102,6 +102,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.doctor.report:LookupReport",
         "remit._compat.signatures:check_connectors",
     ),
+    "server.doctor.journal": ("execution.store._access:authority",),
     "server.doctor.outages": (
         "execution.text.timestamps:format_timestamp",
         "execution.views.outages:describe_outage",
