@@ -205,7 +205,7 @@ def _draw_preparation(rng, names, depth):
     if depth < 2 and rng.random() < 0.2:
         name = next(names).replace("step", "part")
         parts = [_draw_preparation(rng, names, depth + 1) for _ in range(rng.randint(1, 2))]
-        return _with_condition(rng, NestedShape(name, parts, rng.choice(("fail", "continue", "ask"))))
+        return _with_condition(rng, NestedShape(name, parts, rng.choice(("fail", "continue", "continue", "ask"))))
     if rng.random() < 0.07:
         return _draw_loop(rng, names, has_compensation=True)
     is_harmless = depth == 0 and rng.random() < 0.1
@@ -255,7 +255,7 @@ def _draw_faults(rng, shape):
     elif shape.pivot.lookup and not shape.pivot.is_bounded and rng.random() < 0.5:
         faults.append(Fault("lose_request", shape.pivot.name))
         shape.pivot_lands = "ended"
-    if nested_writes and rng.random() < 0.4:
+    if nested_writes and rng.random() < 0.7:
         faults.append(Fault("refuse", rng.choice(nested_writes), times=100))
     return faults + [_draw_fault(rng, writes) for _ in range(rng.choice((0, 1, 2, 2, 2)))]
 

@@ -23,6 +23,7 @@ MUST_REACH = {
     "late pivot",
     "gone step",
     "half undo",
+    "nested failure",
     "loop of steps",
     "waited for its target",
 }
