@@ -12,9 +12,9 @@ from enum import StrEnum
 from typing import Final
 
 from execution.core import nested
+from execution.core._attempt_evidence import REBASED, is_refusal_unconfirmed, landed_receipt
 from execution.core._calls.losses import GONE, is_gone_step, is_lost_step
 from execution.core._calls.tools import has_tool_error
-from execution.core._decisions.apply import REBASED, is_refusal_unconfirmed, landed_receipt
 from execution.core._left_unknown import is_rollback_left_unknown, steps_left_unknown
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.next_action import WAITING

@@ -7,6 +7,9 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.core import nested
+from execution.core._attempt_evidence import REBASED as REBASED
+from execution.core._attempt_evidence import is_refusal_unconfirmed as is_refusal_unconfirmed
+from execution.core._attempt_evidence import landed_receipt as landed_receipt
 from execution.core._calls.attachments import AttachmentKind
 from execution.core._calls.batches import BATCH, is_batch, reported_progress, runs_in_batches
 from execution.core._calls.late_pivots import has_pivot_landed_late
@@ -16,7 +19,7 @@ from execution.core._decisions.outage import attempts_lost_to_outage, outage_s
 from execution.core._left_unknown import is_pivot_left_unknown
 from execution.core._run_time import run_time_ms
 from execution.core._stop_here import is_stopping
-from execution.core.command import Approval, Attempt, Command, SagaState, parse_params, parse_receipt, receipt_json
+from execution.core.command import Approval, Attempt, Command, SagaState, parse_params, receipt_json
 from execution.core.definition import Action, ApprovalGate, CheckGate, OnRefused, P, SagaDefinition, StepDefinition
 from execution.core.events import FactType, canonical
 from execution.core.follow_up import step_link_of
@@ -58,8 +61,6 @@ from execution.core.unit_of_work import UnitOfWork
 
 RULED_ABSENT: Final = ErrorCode.RULED_ABSENT
 """The code of an attempt that an operator ruled to have had no effect."""
-REBASED: Final = ErrorCode.REBASED
-"""The code of an attempt that was settled by a `rebase` ruling."""
 _PROVES_ABSENCE: Final = frozenset({Trigger.NOT_APPLIED, Trigger.REFUSED, Trigger.FOUND_ABSENT, Trigger.ABANDONED})
 
 
@@ -101,18 +102,6 @@ def throttle_name(definition: SagaDefinition[Any], saga: SagaState, row: Command
     name = gate.guards if isinstance(gate, ApprovalGate) else gate.reads if isinstance(gate, CheckGate) else ""
     step = definition.part(name) if name else None
     return step.action.throttled_as(row.site) if isinstance(step, StepDefinition) else None
-
-
-def landed_receipt(saga: SagaState, row: Command) -> Receipt | None:
-    """Return the step's receipt, from its row or from an attempt that a late result settled."""
-    if row.receipt:
-        return parse_receipt(row.receipt)
-    for attempt in saga.attempts:
-        if attempt.code == BATCH:
-            continue
-        if attempt.command_id == row.command_id and attempt.settlement is AttemptSettlement.LANDED and attempt.receipt:
-            return parse_receipt(attempt.receipt)
-    return None
 
 
 def is_aborting(saga: SagaState) -> bool:
@@ -210,13 +199,6 @@ def _recorded_refusal(saga: SagaState, row: Command) -> Refused | None:
     if attempt is None:
         return None
     return Refused(failure=FailureClass(row.error_class or FailureClass.UNKNOWN), code=attempt.code or "")
-
-
-def is_refusal_unconfirmed(saga: SagaState, row: Command) -> bool:
-    """Whether the step's last write got an error response and no lookup has confirmed yet that it had no effect."""
-    in_review = row.state is State.NEEDS_REVIEW and row.error_class == FailureClass.UNKNOWN
-    retrying = row.state in (State.RETRY_PENDING, State.DISPATCHING) and row.error_class == FailureClass.TRANSIENT
-    return (in_review or retrying) and saga.refused_attempt(row.command_id) is not None
 
 
 def record_receipt(draft: UnitOfWork, command_id: str, receipt: Receipt, *, verified: bool) -> None:
