@@ -1,4 +1,4 @@
-"""The one change of a site that a rule may approve: saving a new draft that has no other effect.
+"""The one change of a site that a rule may approve: saving a new draft, with no effect beyond the rule's terms.
 
 This judges the frozen plan and the receipts, from which the request is built. It runs when the rule approves, and again
 before the write.
@@ -38,8 +38,17 @@ def saves_draft(root: Command) -> bool:
     return root.command_type == _DEFINITION and parse_params(root.params)["plan"].get("status") == "draft"
 
 
-def draft_mismatch(saga: SagaState) -> str | None:
-    """Return why a rule for drafts does not cover the command, or None if it does."""
+def describe_draft_terms(*, pictures: bool, new_tags: bool) -> str:
+    """Return the condition of a rule for drafts with these terms."""
+    if not pictures and not new_tags:
+        return DRAFTS_ONLY
+    uploads = "may upload pictures" if pictures else "uploads no picture"
+    terms = "may create tags but no category" if new_tags else "creates no term"
+    return f"it saves a new draft, {uploads}, {terms} and notifies nobody"
+
+
+def draft_mismatch(saga: SagaState, *, pictures: bool = False, new_tags: bool = False) -> str | None:
+    """Return why a rule for drafts with these terms does not cover the command, or None if it does."""
     plan = parse_params(saga.root.params)["plan"]
     receipts = {row.command_type: parse_receipt(row.receipt).data for row in saga.members if row.receipt}
     overrides_status = any("status" in json.loads(str(data.get("site_fields", "{}"))) for data in receipts.values())
@@ -56,11 +65,11 @@ def draft_mismatch(saga: SagaState) -> str | None:
         return "it does not cover changes of an existing post"
     if plan["recipients"] or plan["webhook"]:
         return "it does not cover notifications"
-    if any(_is_uploaded(picture, receipts) for picture in plan.get("pictures", ())):
-        return "it does not cover uploading a picture"
+    if not pictures and any(_is_uploaded(picture, receipts) for picture in plan.get("pictures", ())):
+        return "it does not cover uploading a picture (--pictures)"
     terms = receipts.get("CHECK_TERMS")
-    if plan["tags"] and (terms is None or terms["new_tags"]):
-        return "it does not cover creating a tag"
+    if plan["tags"] and (terms is None or (terms["new_tags"] and not new_tags)):
+        return "it does not cover creating a tag (--new-tags)"
     if plan.get("create_categories") and (terms is None or "new_categories" in terms):
         return "it does not cover creating a category"
     return None

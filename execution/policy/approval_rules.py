@@ -52,6 +52,8 @@ _OPTIONAL_TERMS: Final = (
     "tools",
     "preview",
     "drafts",
+    "pictures",
+    "new_tags",
     "plans",
     "on_site",
 )
@@ -102,6 +104,7 @@ class RuleTerms:
     tools: for several tools of a server, the terms that differ for each. They share one budget.
     preview: the signed `FactLimit`s on the facts of a connector's preview. Without any, the facts are not tested.
     drafts: it approves new drafts on a site. No other rule approves anything there.
+    pictures, new_tags: such a draft may upload pictures, or create tags.
     plans: whether it also approves the calls of a plan, each at its turn. Such a plan is never rolled back.
     on_site: the site of the URL in each of these fields. A request needs at least one of them, and may lack the others.
     """
@@ -131,6 +134,8 @@ class RuleTerms:
     drafts: bool = False
     plans: bool = False
     on_site: Mapping[str, str] = field(default_factory=dict)
+    pictures: bool = False
+    new_tags: bool = False
 
     def __post_init__(self) -> None:
         parse_limits(self.preview)
@@ -310,7 +315,10 @@ class ApprovalRule:
 
 def _site_mismatch(terms: RuleTerms, saga: SagaState, subject: Mapping[str, Any]) -> str | None:
     if terms.drafts:
-        return draft_mismatch(saga) or draft_needs_person(saga, subject)
+        if terms.pictures and subject.get("picture_notes"):
+            return "a picture gives away a location"
+        mismatch = draft_mismatch(saga, pictures=terms.pictures, new_tags=terms.new_tags)
+        return mismatch or draft_needs_person(saga, subject)
     is_on_site = saga.root.object_kind == ARTICLE or rule_subject(saga.root) == PUBLISH
     return "it does not cover articles" if is_on_site else None
 

@@ -19,8 +19,8 @@ def draft_terms(at: Installation, intent_name: str, places: Sequence[str], limit
     if intent_name != PUBLISH:
         raise CommandFailed(
             ErrorCode.USAGE,
-            "--drafts is for WordPress sites.",
-            "Use it with --intent publish, and --place for a site.",
+            "--drafts, --pictures and --new-tags are for WordPress sites.",
+            "Use them with --intent publish, and --place for a site.",
             ExitCode.USAGE,
         )
     if not limits.get("drafts"):
@@ -49,6 +49,19 @@ def draft_terms(at: Installation, intent_name: str, places: Sequence[str], limit
         places={site: _site_policy(at, site) for site in places or at.config.settings.site},
         **limits,
     )
+
+
+def public_effects(terms: RuleTerms) -> list[str]:
+    """Say what becomes public without a person under these terms."""
+    effects = []
+    if terms.pictures:
+        effects.append(
+            "A draft's pictures stay public by their URLs, although nobody has seen them. Without the current version "
+            "of Remit's WordPress plugin, visitors can also list them with their alt texts."
+        )
+    if terms.new_tags:
+        effects.append("The names of new tags are public at once, although nobody has seen them. No undo removes them.")
+    return effects
 
 
 def are_sites_unchanged(at: Installation, terms: RuleTerms) -> bool:

@@ -14,7 +14,7 @@ from capabilities.identifiers import is_segment
 from capabilities.issuer import RiskClass
 from execution.catalog import CatalogEntry
 from execution.core._principals import PERSON
-from execution.policy._draft_rules import DRAFTS_ONLY, PUBLISH
+from execution.policy._draft_rules import PUBLISH, describe_draft_terms
 from execution.policy.approval_rules import (
     REASONS,
     ApprovalRule,
@@ -31,7 +31,7 @@ from server._access.loosening import record_rule
 from server._access.signing import ActingOperator
 from server._approvals.rule_suspension import read_suspensions, suspension_notices
 from server._permissions.operators import approvers_of, may_approve
-from server._rules.drafts import are_sites_unchanged, draft_terms
+from server._rules.drafts import are_sites_unchanged, draft_terms, public_effects
 from server._rules.facts import describe_limits, fact_warnings
 from server._rules.fields import _usage_error, currency_warnings
 from server._rules.scope import (
@@ -80,6 +80,8 @@ class RuleView:
             "places": sorted(terms.places),
             **{name: getattr(terms, name) for name in shown},
             "drafts": terms.drafts,
+            "pictures": terms.pictures,
+            "new_tags": terms.new_tags,
             "request_ids": terms.request_ids,
             "plans": terms.plans,
             "facts": [asdict(limit) for limit in terms.fact_limits],
@@ -139,7 +141,7 @@ def describe_conditions(tools: Sequence[RuleTerms]) -> list[str]:
     """Return a clause for each condition of a rule, given its terms for each tool."""
     shared = tools[0]
     if shared.drafts:
-        return [DRAFTS_ONLY]
+        return [describe_draft_terms(pictures=shared.pictures, new_tags=shared.new_tags)]
     folders = (each for own in tools for each in own.under.items())
     values = (each for own in tools for each in own.where.items())
     return [
@@ -210,6 +212,7 @@ def _rule_view(
     ]
     if changed := [name for name in covered if name not in current]:
         warnings.append(f"It no longer covers {', '.join(changed)}, because of a change after it was signed.")
+    warnings += public_effects(rule.terms)
     shown = tuple(dict.fromkeys(warnings)) if state is RuleState.ACTIVE else ()
     usage, is_behind = rule._usage_from_totals(conn, at.clock.now_ms())
     if is_behind and behind is not None:
@@ -249,7 +252,7 @@ async def add_rule(who: ActingOperator, intent_name: str, places: Sequence[str],
 
 def build_terms(at: Installation, intent_name: str, places: Sequence[str], **limits: Any) -> tuple[str, RuleTerms]:
     """Return a rule's subject and terms. `intent_name` can name a server or patterns of tools. Raises CommandFailed."""
-    if intent_name == PUBLISH or limits.get("drafts"):
+    if intent_name == PUBLISH or any(limits.get(name) for name in ("drafts", "pictures", "new_tags")):
         for_drafts = draft_terms(at, intent_name, places, limits)
         _check_terms(for_drafts)
         return PUBLISH, for_drafts

@@ -2,9 +2,12 @@
 
 import base64
 
+import pytest
+
 from execution.engine import gates, rule_approval
+from execution.sagas.publishing._gates import picture_notes
 from tests.editorial.steps import edit, new_article, stored
-from tests.support.pictures import png
+from tests.support.pictures import data_url, png
 from tests.support.wordpress.editing import Site
 
 RULE = "rule add drafts --intent publish --drafts"
@@ -43,6 +46,35 @@ async def test_everything_else_needs_a_person(room):
     assert [each.get("state") for each in results] == ["AWAITING_APPROVAL"] * len(results)
 
 
+@pytest.mark.parametrize("options", ["", "--pictures", "--new-tags", "--pictures --new-tags"])
+async def test_pictures_and_new_tags_are_each_allowed_by_their_own_term(room, options):
+    await room.token("--site blog --allow-rules")
+    signed = await room.desk.asks(*f"{RULE} --count 20 {options}".split(), as_json=False)
+    said = " ".join(signed.stdout.split())
+    has_pictures, has_tags = "--pictures" in options, "--new-tags" in options
+    assert ("public by their URLs" in said) is has_pictures
+    assert ("new tags are public" in said) is has_tags
+
+    async def is_saved(**arguments):
+        return (await room.propose(**new_article(status="draft") | arguments))["state"] == "SUCCESS"
+
+    assert await is_saved(featured_image=data_url(png(1))) is has_pictures
+    assert await is_saved(content=f"![A plum]({data_url(png(2))})") is has_pictures
+    assert await is_saved(tags=["plums"]) is has_tags
+    assert await is_saved(tags=["pears"], featured_image=data_url(png(3))) is (has_pictures and has_tags)
+    assert not await is_saved(status="publish", featured_image=data_url(png(4)))
+    assert len((await room.person.get("tags")).json()) == has_tags + (has_pictures and has_tags)
+    assert (await room.person.get("posts")).json() == []
+
+
+async def test_a_photo_with_a_position_needs_a_person(room, monkeypatch):
+    monkeypatch.setattr(picture_notes, "has_position", lambda content: True)
+    await room.token("--site blog --allow-rules")
+    await room.remit(f"{RULE} --count 20 --pictures")
+    proposed = await room.propose(**new_article(status="draft", featured_image=data_url(png(1))))
+    assert proposed["state"] == "AWAITING_APPROVAL"
+
+
 async def test_the_fence_refuses_a_publication_that_the_journal_shows_as_approved_by_the_rule(room, monkeypatch):
     def any_rule_once(leased, request, approvers, began_ms, conn):
         return [] if leased.saga.approvals else rule_approval._rules_covering(conn, "publish"), []
@@ -64,6 +96,8 @@ async def test_rules_that_would_mean_something_else_are_refused(room):
         "--intent publish --drafts --count 5 --where status=publish",
         "--intent publish --drafts --count 5 --place nowhere",
         "--intent refund --drafts --count 5",
+        "--intent refund --pictures --count 5",
+        "--intent publish --new-tags --count 5",
     ):
         assert (await room.desk.asks("rule", "add", "drafts", *options.split())).error == "usage", options
     unknown = await room.desk.asks("rule", "add", "refunds", "--intent", "refund", "--count", "5")

@@ -55,7 +55,8 @@ _AnyOption = Annotated[
 rules = new_command_group("Manage rules that approve within limits.")
 _ADD_SECTIONS: Final = {
     "Which proposals it approves": (
-        "--system --place --agent --where --under --fact --any --drafts --repeats --request-ids --plans"
+        "--system --place --agent --where --under --fact --any --drafts --pictures --new-tags "
+        "--repeats --request-ids --plans"
     ),
     "Its budget": "--count --amount --each --total --per --for",
 }
@@ -127,6 +128,12 @@ def add(
             "rolled back.",
         ),
     ] = False,
+    pictures: Annotated[
+        bool, typer.Option("--pictures", help="With --drafts: a draft may upload pictures, whose URLs are public.")
+    ] = False,
+    new_tags: Annotated[
+        bool, typer.Option("--new-tags", help="With --drafts: a draft may create tags, whose names are public.")
+    ] = False,
 ) -> None:
     """Sign a rule that approves matching proposals within a budget.
 
@@ -161,6 +168,8 @@ def add(
             repeats=repeats,
             request_ids=request_ids,
             drafts=drafts,
+            pictures=pictures,
+            new_tags=new_tags,
             plans=plans,
         )
         is_short = any(map(view.rule.is_short_for, view.rule.terms.agents))
