@@ -13,6 +13,7 @@ from execution.ports._site_parts import MEDIA
 from server._approvals.approvals import RequestScreen
 from server._approvals.diff import collapse_whitespace
 from server._approvals.plan_screen import PlanApprovalScreen
+from server.console._layout.formatted_diff import FormattedPassage, formatted_diff
 from server.console._layout.word_diff import DiffPassage
 from server.console.rendering import OperatorRequest
 from server.exits import CommandFailed
@@ -39,12 +40,14 @@ class ArticleLayout:
 
     has_frame: the request has a text to read. A library picture has only an alt text.
     changes_first: the differences from the live post stand above the article.
+    content_changes: the content's differences from the live post.
     on_site: how many pictures Remit has no copy of, but the approver can load from the site.
     replaced_url: where the site shows the featured image that the post has now, if only its ID is known.
     """
 
     has_frame: bool
     changes_first: bool
+    content_changes: Sequence[FormattedPassage]
     on_site: int
     shows_site_pictures: bool
     replaced_url: str
@@ -88,6 +91,7 @@ def article_layout(
     return ArticleLayout(
         has_frame=bool(shown.proposed) and shown.subject.get("post_type") != MEDIA,
         changes_first=size <= SHORT_DIFF_CHARS_MAX or ("edits" in shown.subject and not shown.makes_public),
+        content_changes=formatted_diff(changes.get("content", ())),
         on_site=len(with_site) - len(copies),
         shows_site_pictures=SITE_PICTURES in visit.request.query_params,
         replaced_url=replaced_picture_url(visit, shown),

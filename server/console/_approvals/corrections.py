@@ -12,6 +12,7 @@ from execution.engine.gates import approval_subject
 from server._approvals.fields import field_label
 from server._approvals.request import RequestScreen
 from server.console._layout.content_diff import content_diffs, correction_diff
+from server.console._layout.formatted_diff import FormattedPassage, formatted_excerpts
 from server.console._layout.word_diff import DiffPassage, word_diff
 from server.console.rendering import OperatorRequest
 
@@ -36,6 +37,12 @@ class Correction:
     label: str
     passages: Sequence[DiffPassage] = ()
     pictures: Sequence[ComparedPicture] = ()
+    is_article_text: bool = False
+
+    @property
+    def excerpts(self) -> list[FormattedPassage]:
+        """The changes alone, because the whole corrected article follows them."""
+        return formatted_excerpts(self.passages)
 
 
 async def read_corrections(visit: OperatorRequest, shown: RequestScreen) -> list[Correction]:
@@ -56,7 +63,7 @@ async def read_corrections(visit: OperatorRequest, shown: RequestScreen) -> list
             found.append(Correction(label=field_label(name), passages=word_diff(before, after)))
     if notes := await visit.at.store.read(lambda conn: read_footnote_change(conn, shown.saga)):
         passages = await asyncio.to_thread(correction_diff, notes.before, notes.after)
-        found.append(Correction(label="footnotes", passages=passages))
+        found.append(Correction(label="footnotes", passages=passages, is_article_text=True))
     return [each for each in found if each.passages or each.pictures]
 
 
@@ -81,7 +88,7 @@ def _content_corrections(shown: RequestScreen, before: str, after: str) -> list[
     for name, source in readable_change(before, after).pictures.items():
         pictures.append(ComparedPicture(caption=name, sha256=copies.get(_SIZE.sub("", source)), url=source))
     diffs = content_diffs(before, after, is_corrected=True)
-    content = Correction(label="content", passages=diffs.pop("content"), pictures=pictures)
+    content = Correction(label="content", passages=diffs.pop("content"), pictures=pictures, is_article_text=True)
     return [content, *(Correction(label=label, passages=passages) for label, passages in diffs.items())]
 
 

@@ -15,7 +15,7 @@ from server.machine import SystemClock
 from server.transport.http_server import bind, serve
 from tests.e2e.real import fresh_name
 from tests.editorial.steps import paragraph, swap
-from tests.support.console.browsing import BROWSER_MARKS, SIZES, check_page
+from tests.support.console.browsing import BROWSER_MARKS, SIZES, TITLE, check_page
 from tests.support.operators import key_of
 from tests.support.pictures import png
 from tests.support.wechat_copies import add_to_library
@@ -36,6 +36,8 @@ ARTICLE = (
     "![Jars](media:{picture})\n\n| Plums |\n|--:|\n| 3 |"
 )
 CHANGED_WORDS = "return [...document.querySelectorAll('#corrections :is(del, ins)')].map((each) => each.textContent)"
+IS_WORD_VISIBLE = """const word = document.querySelector('#corrections ins'), box = word.getBoundingClientRect();
+return scrollY === 0 && document.elementFromPoint(box.left + 2, box.bottom - 2) === word"""
 
 
 @pytest.fixture
@@ -150,6 +152,23 @@ async def test_a_scheduled_article_is_corrected_approved_once_and_goes_everywher
     (copy,) = chain.account.published
     assert (copy["title"], "You receive the plums" in copy["content"]) == ("Plum jam", True)
     assert [each["title"] for each in announced(chain)] == ["Plum jam"]
+
+
+async def test_a_word_that_was_corrected_deep_in_an_article_is_on_the_first_screen(chain, window):
+    prose = "Plums ripen in **late summer**, and [the old kinds](https://example.org/plums) make the best jam. " * 6
+    content = f"{prose}\n\n## Boiling\n\n{prose}You recieve the jars in May. {prose}\n\n| Plums |\n|--:|\n| 3 |"
+    proposed = await chain.article(fresh_name(), title=TITLE, content=content)
+    post = await chain.draft(proposed)
+    await chain.write(f"posts/{post}", content=(await chain.stored(post))["content"].replace("recieve", "receive"))
+
+    async with console(chain, window, "erin") as url:
+        await window.open(f"{url}/approvals/{proposed['command_id']}")
+        await window.find("#corrections")
+        assert not set("[*#|") & set(await window.text("#corrections"))
+        for width, height in SIZES:
+            await window.resize(width, height)
+            await check_page(window, "corrected-word", "#corrections ins")
+            assert await window.run(IS_WORD_VISIBLE), width
 
 
 async def test_an_edit_of_a_live_post_is_corrected_and_approved_by_two(chain, window):
