@@ -35,7 +35,8 @@ DISTANCE_TESTS := \
 ALL_POSTGRESQL_TESTS := tests/adapters/database tests/recovery tests/execution/store tests/cluster/test_operations.py \
   tests/conformance/test_postgresql_races.py $(filter tests/server/% tests/conformance/%,$(POSTGRESQL_TESTS))
 # Each release's editor saves other markup.
-WORDPRESS_TESTS := tests/server/console/test_correcting_browser.py
+WORDPRESS_TESTS := tests/server/console/test_correcting_browser.py tests/server/console/test_inert_drafts_browser.py \
+  tests/editorial/test_waiting_pictures.py
 MYPY_CACHE ?= .mypy_cache
 BENCH ?=
 REFUSALS ?=

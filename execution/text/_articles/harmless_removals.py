@@ -41,7 +41,7 @@ _ATTRIBUTES: Final = {
     "color": _DARK_GREY,
     "bgcolor": _LIGHT_GREY,
     "target": r"_?blank|_self",
-    "rel": r"(?:(?:noopener|noreferrer) ?)++",
+    "rel": r"(?>(?:noopener|noreferrer) ?)++",
     "sizes|nowrap|markdown": r".*",
 }
 _PROPERTIES: Final = {

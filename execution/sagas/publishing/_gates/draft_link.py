@@ -1,21 +1,24 @@
 """Decide whether the approval page may link to the staged draft, which the approver opens while signed in.
 
 A script there would act with the approver's rights. An embed, a shortcode, a bare URL, a custom field or content that a
-plugin adds therefore removes the link.
+plugin adds therefore removes the link to the theme's preview. The editor shows no rendering, so it allows more.
 """
 
 from __future__ import annotations
 
+import re
+from html import unescape
 from typing import Any, Final
 
 from execution.ports import Article
 from execution.ports._categories import PRIMARY_CATEGORY
 from execution.ports._custom_fields import TERMS
-from execution.ports._post_fields import FOOTNOTES, SETTINGS, parse_footnotes
+from execution.ports._post_fields import CUSTOM, FOOTNOTES, SETTINGS, parse_footnotes
 from execution.ports._search import SEO
 from execution.ports.wordpress import Rendering
 
 _SET_BY_WORDPRESS: Final = frozenset({*SETTINGS, "categories", "tags", PRIMARY_CATEGORY})
+_ADDRESS: Final = re.compile(r"//|\b(?:javascript|data):\S", re.IGNORECASE)
 
 
 def allowed_links(article: Article, saved: Article, rendering: Rendering, draft_url: str) -> dict[str, bool]:
@@ -24,8 +27,8 @@ def allowed_links(article: Article, saved: Article, rendering: Rendering, draft_
     The preview runs the text that the draft has (`saved`). The editor runs no shortcode, so the brackets that it has
     decoded in untouched blocks do not count there.
     """
-    is_editable = is_harmless_draft(article, rendering, draft_url)
-    is_harmless = is_editable if saved is article else is_harmless_draft(saved, rendering, draft_url)
+    is_harmless = is_harmless_draft(saved, rendering, draft_url)
+    is_editable = (is_harmless and saved is article) or is_inert_in_editor(article, draft_url)
     if is_editable == is_harmless:
         return {"harmless": is_harmless}
     return {"harmless": is_harmless, "editable": is_editable}
@@ -51,6 +54,37 @@ def is_harmless_draft(article: Article, rendering: Rendering, draft_url: str) ->
     if not all(is_harmless_source(html, origins) for html in (article.title, article.excerpt, article.content, *notes)):
         return False
     return all(is_harmless_rendering(html, origins) for html in (rendering.title, rendering.excerpt, rendering.content))
+
+
+def is_inert_in_editor(article: Article, draft_url: str) -> bool:
+    """Whether everything that the proposal puts into WordPress's editor runs no script there."""
+    from execution.text._articles.reading.harmless import is_harmless_source
+    from execution.text._articles.reading.inert_in_editor import is_inert_content, is_inert_line
+    from execution.text._articles.reading.markup import origins_of
+
+    origins = origins_of(draft_url)
+    if not origins:
+        return False
+    for name, value in article.fields.items():
+        is_inert = name.startswith(CUSTOM) and _is_inert_value(value)
+        if not (name == FOOTNOTES or is_inert or _is_harmless_field(name, value)):
+            return False
+    if not all(is_harmless_source(note["content"], origins) for note in parse_footnotes(article.fields.get(FOOTNOTES))):
+        return False
+    if not all(map(_is_plain, (article.meta_description, *article.tags))):
+        return False
+    is_heading_inert = is_inert_line(article.title, origins) and is_inert_line(article.excerpt, origins)
+    return is_heading_inert and is_inert_content(article.content, origins)
+
+
+def _is_inert_value(value: object) -> bool:
+    """A field's type is not known here. ACF shows the markup of some types, and embeds the URL of others."""
+    if isinstance(value, dict):
+        return all(map(_is_inert_value, (*value, *value.values())))
+    if isinstance(value, list | tuple):
+        return all(map(_is_inert_value, value))
+    text = unescape(str(value))
+    return _is_plain(text) and not _ADDRESS.search(text)
 
 
 def _is_harmless_field(name: str, value: Any) -> bool:

@@ -25,7 +25,7 @@ _COMMENTS: Final = frozenset({"<!--more-->", "<!--nextpage-->"})
 _FOOTNOTES: Final = "<!-- wp:footnotes /-->"
 """This block lists the post's own notes, which the rendering has."""
 _PLAIN_COMMENT: Final = re.compile(r"<!--[\w .:/-]*-->")
-_PLAIN_TAG: Final = re.compile(r"""</?[a-zA-Z0-9]++(?> ++[\w-]++(?>="[^"<>\[\n]*+"|='[^'"<>\[\n]*+')?+)*+ *+/?>""")
+PLAIN_TAG: Final = re.compile(r"""</?[a-zA-Z0-9]++(?> ++[\w-]++(?>="[^"<>\[\n]*+"|='[^'"<>\[\n]*+')?+)*+ *+/?>""")
 """WordPress finds tags, shortcodes and URLs with regular expressions, and would read any other tag unlike a browser."""
 _DATA_SCRIPT: Final = re.compile(rf"{re.escape(START_TAG)}([^<]*+)</script>")
 _JSON_STRING: Final = re.compile(r'"(?>[^"\\]|\\.)*+"')
@@ -97,7 +97,7 @@ def _is_harmless_comment(source: str, *, is_source: bool) -> bool:
 
 
 def _is_harmless_tag(tag: HtmlTag, source: str, origins: Sequence[str], *, is_source: bool) -> bool:
-    if tag.name not in KNOWN_ELEMENTS or not _PLAIN_TAG.fullmatch(source):
+    if tag.name not in KNOWN_ELEMENTS or not PLAIN_TAG.fullmatch(source):
         return False
     attributes = dict(tag.attributes)
     if len(attributes) != len(tag.attributes):
