@@ -625,7 +625,7 @@ def _preview_problem(preview: object, secrets: Collection[str]) -> str:
 
 
 def _finding_problem(finding: Finding) -> str:
-    if not (isinstance(finding.kind, RiskKind) and finding.kind in OF_FINDINGS):
+    if not any(finding.kind is kind for kind in OF_FINDINGS):  # a plain text equals its kind, but is none
         return f"The kind of a finding must be one of {', '.join(sorted(kind.name for kind in OF_FINDINGS))}."
     if not finding.text.strip() or type(finding.count) is not int or finding.count < 0:
         return "A finding needs a text, and its count must be a whole number from 0."

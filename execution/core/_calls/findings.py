@@ -5,9 +5,12 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable
 from dataclasses import dataclass
+from typing import Final
 
 from execution.core._calls.risk_kinds import OF_FINDINGS, OF_PREVIEW_WARNINGS, RiskKind
 from execution.core.events import canonical
+
+_KINDS: Final = {kind.value: kind for kind in OF_FINDINGS}
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +45,7 @@ def findings_from_json(text: str | None) -> list[Finding]:
         stored = json.loads(text or "[]")
     except ValueError:  # a mask has cut through the JSON
         return []
-    return [Finding(RiskKind(kind), text, count) for kind, text, count in stored if kind in OF_FINDINGS]
+    return [Finding(_KINDS[code], text, count) for code, text, count in stored if code in _KINDS]
 
 
 def warning_without(warning: str, findings: Iterable[Finding]) -> str:

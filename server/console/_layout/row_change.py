@@ -207,7 +207,7 @@ def _without_middle(text: str) -> str:
 
 def _arguments(change: Change) -> list[RowValue]:
     """Arguments that fit on one line are never cut, because their row has no folded part."""
-    values = []
+    values: list[RowValue] = []
     room = _ARGUMENT_CHARS_MAX
     for name, text, quote in _argument_texts(change):
         if room < 0:
