@@ -10,8 +10,8 @@ from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.signed_changes import is_exception
 from execution.views._results.change_lists import UNKNOWN, count_changes
 from server._approvals.call_screen import CustomApprovalScreen
-from server._approvals.list_highlights import argument_highlights
 from server._approvals.step_text import condition_sentences
+from server._approvals.summaries.list_highlights import argument_highlights
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -18,9 +18,9 @@ from server._approvals.argument_layout import ArgumentBlock, argument_blocks, ch
 from server._approvals.call_screen import CustomApprovalScreen
 from server._approvals.fields import exact_rows
 from server._approvals.pictures import ShownPicture, picture_of_call
-from server._approvals.plan_highlights import risks_in_plan
-from server._approvals.plan_summary import PlanSummary, summarize_plan
 from server._approvals.request import by_heading
+from server._approvals.summaries.plan_highlights import risks_in_plan
+from server._approvals.summaries.plan_summary import PlanSummary, summarize_plan
 from server._approvals.unknown_outcomes import unknown_outcome_risks
 
 if TYPE_CHECKING:

@@ -64,9 +64,11 @@ def with_context(listed: ChangeList, text: str | None) -> ChangeList:
     changes = list(listed.changes)
     for index, entry in enumerate(document["changes"][: len(changes)]):
         known = {name: entry[name] for name in CONTEXT_ATTRIBUTES if name in entry}
-        values = {name: tuple(value) if isinstance(value, list) else value for name, value in known.items()}
+        values: dict[str, Any] = {
+            name: tuple(value) if isinstance(value, list) else value for name, value in known.items()
+        }
         if values:
-            changes[index] = replace(changes[index], **values)  # type: ignore[arg-type]
+            changes[index] = replace(changes[index], **values)
     return replace(listed, changes=tuple(changes), highlights=tuple(document["highlights"]))
 
 

@@ -16,7 +16,7 @@ from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.text.invisible_chars import escape_invisible
 from server._approvals.argument_layout import ArgumentBlock
 from server._approvals.argument_notes import note_path
-from server._approvals.row_details import unnamed_context
+from server._approvals.summaries.row_details import unnamed_context
 from server.cli._quoting import DIFF_STYLES, quote_untrusted
 from server.cli.output import render_fields, text_line
 

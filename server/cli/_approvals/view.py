@@ -34,9 +34,9 @@ from server._approvals.call_summary import summarize_call
 from server._approvals.diff import truncate_diff
 from server._approvals.html_text import readable_lines
 from server._approvals.plan_screen import PlanApprovalScreen
-from server._approvals.plan_summary import NAMED_MAX
 from server._approvals.request import by_heading
 from server._approvals.revisions import RevisionComparison
+from server._approvals.summaries.plan_summary import NAMED_MAX
 from server.agent_api.results import format_time
 from server.cli._approvals import call_view
 from server.cli._approvals.allowing import Allowing

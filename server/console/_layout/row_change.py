@@ -15,8 +15,8 @@ from execution.proposal import CallView
 from execution.views._results.change_lists import changes_of
 from server._approvals.argument_layout import ArgumentBlock
 from server._approvals.call_summary import CallSummary
-from server._approvals.plan_summary import PlanSummary
-from server._approvals.row_details import unnamed_context
+from server._approvals.summaries.plan_summary import PlanSummary
+from server._approvals.summaries.row_details import unnamed_context
 from server.console._layout.change import SUMMARY_CHARS_MAX, Change, Diff, DiffLine
 from server.console._layout.field_tables import Cell, FieldTable, ObjectDiff
 from server.console._layout.word_diff import DiffSpan

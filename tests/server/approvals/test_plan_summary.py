@@ -11,7 +11,7 @@ from execution.core._calls.shown_values import ON_REQUEST
 from execution.proposal import CallView
 from execution.text._lost_text import describe_loss
 from execution.views._results.change_lists import plan_sum, signed_changes
-from server._approvals.plan_summary import summarize_plan
+from server._approvals.summaries.plan_summary import summarize_plan
 
 
 def plan(*calls):

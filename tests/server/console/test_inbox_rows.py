@@ -79,7 +79,9 @@ async def test_several_rows_say_how_they_differ(desk):
 async def test_a_row_that_must_be_opened_has_its_change_and_its_warning(desk):
     async with connected(desk) as agent:
         waiting = await agent.propose("shop_sql", sql("UPDATE customer SET options = '<b>{' WHERE id = 1"))
-    assert_in_order(await row_of(desk, waiting), "Ann Lee", '"<b>{"', "breaks JSON", "Open it to decide")
+    row = await row_of(desk, waiting)
+    assert row.endswith("Open it to decide.")
+    assert_in_order(row, "Ann Lee", '"<b>{"', "breaks JSON")
 
 
 async def test_a_plan_has_its_edits_its_outlier_and_its_deletions(desk):

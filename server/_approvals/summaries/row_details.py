@@ -8,8 +8,8 @@ from typing import Any, Final
 from execution.core._calls.changes import Change, ChangeAction, field_json
 from execution.text._plurals import list_first
 from execution.views.titles import shorten_title
-from server._approvals.list_highlights import assigned_values, flattened
-from server._approvals.unusual_calls import changed_lines
+from server._approvals.summaries.list_highlights import assigned_values, flattened
+from server._approvals.summaries.unusual_calls import changed_lines
 
 _VALUE_CHARS_MAX: Final = 50
 _FIELDS_MAX: Final = 6

@@ -13,7 +13,7 @@ from execution.core._calls.list_summary import Item, is_irregularity, odd_choice
 from execution.proposal import CallView
 from execution.views._results.change_lists import changes_of
 from execution.views.titles import shorten_title
-from server._approvals.unusual_calls import changed_lines
+from server._approvals.summaries.unusual_calls import changed_lines
 
 _SENTENCES_MAX: Final = 6
 _NAME_CHARS_MAX: Final = 70

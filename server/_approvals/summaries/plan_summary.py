@@ -20,10 +20,10 @@ from execution.proposal import CallView
 from execution.views._results.change_lists import PAST, changes_of, count_changes, describe_reversibility, is_undo
 from execution.views.titles import shorten_title
 from server._approvals.html_text import readable_lines
-from server._approvals.list_highlights import compare_calls
-from server._approvals.plan_highlights import Highlight, plan_highlights
-from server._approvals.row_details import argument_detail, row_detail
-from server._approvals.unusual_calls import changed_lines, is_path
+from server._approvals.summaries.list_highlights import compare_calls
+from server._approvals.summaries.plan_highlights import Highlight, plan_highlights
+from server._approvals.summaries.row_details import argument_detail, row_detail
+from server._approvals.summaries.unusual_calls import changed_lines, is_path
 
 NAMED_MAX: Final = 3
 """How many calls or objects one line names."""

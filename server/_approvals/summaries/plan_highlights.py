@@ -13,7 +13,7 @@ from execution.proposal import CallView
 from execution.text._plurals import plural
 from execution.views._results.change_lists import is_undo
 from server._approvals.call_screen import argument_risks
-from server._approvals.unusual_calls import unusual_calls
+from server._approvals.summaries.unusual_calls import unusual_calls
 
 _BRIEFLY: Final = {
     RiskKind.REPEAT: "Repeats an earlier call.",
