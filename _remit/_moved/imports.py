@@ -258,6 +258,8 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "unicodedata:",
     ),
     "execution.views.status": (
+        "execution.views._results.connector_status:with_connector_status",
+        "execution.views._waits.turns:with_turn",
         "execution.views._stops.withdrawn:with_withdrawal",
         "execution.admission.history:load_object_state",
         "execution.views._stops.change_requests:with_change_request",

@@ -23,6 +23,7 @@ from execution.core._calls.attachments import is_erased, unsealed_saga
 from execution.core._calls.batches import has_skipped_some, has_stopped_early, runs_in_batches
 from execution.core._calls.late_pivots import has_pivot_landed_late
 from execution.core._calls.losses import DIVERGED
+from execution.core._calls.order import held_after, outdated_by
 from execution.core._calls.requests import reason_of, request_id_of
 from execution.core._decisions.outage import is_outage
 from execution.core._editor_changes import corrected_fields, corrected_title, latest_revision
@@ -65,11 +66,11 @@ from execution.store.connection import Connection
 from execution.store.incarnation import clock_high_ms, installation_of
 from execution.store.writer import Store
 from execution.tracing import trace_id
-from execution.views._results.connector_status import is_connector_call, with_connector_status
 from execution.views._results.losses import with_loss
 from execution.views._results.read_back import with_notices, with_possible_losses, with_read_back
 from execution.views._results.responses import step_results, system_messages
 from execution.views._results.tool_calls import (
+    is_connector_call,
     with_media_apart,
     with_refused_question,
     with_tool_error,
@@ -79,7 +80,6 @@ from execution.views._results.tool_calls import (
 from execution.views._results.undone import puts_back_shown_values, with_finished_undo, with_undo_status
 from execution.views._results.verification import Verification, verification_of
 from execution.views._waits.same_object import with_later_write
-from execution.views._waits.turns import with_turn
 from execution.views.follow_ups import follow_ups
 from execution.views.messages import (
     MessageFacts,
@@ -316,7 +316,10 @@ class StatusReader:
         view = with_read_back(view, saga)
         view = with_possible_losses(view, saga)
         view = self._with_condition(conn, view, saga)
-        view = with_turn(conn, view, saga, self._catalog)
+        if view.state == Blocker.AWAITING_TURN or held_after(saga) or outdated_by(saga):
+            from execution.views._waits.turns import with_turn
+
+            view = with_turn(conn, view, saga, self._catalog)
         if is_erased(saga):
             view = replace(view, warnings=(*view.warnings, "The command's arguments were erased or archived."))
         if view.approval.state == ApprovalState.PENDING:
@@ -346,7 +349,10 @@ class StatusReader:
         view = with_undo_status(conn, view, saga, self._catalog)
         view = _with_withdrawal(view, saga)
         view = with_later_write(conn, view, saga)
-        view = with_connector_status(view, saga, self._catalog)
+        if is_connector_call(saga, self._catalog):
+            from execution.views._results.connector_status import with_connector_status
+
+            view = with_connector_status(view, saga, self._catalog)
         view = self._with_lasting_outage(view, saga)
         if runs_in_batches(saga) or has_stopped_early(saga.root) or has_skipped_some(saga.root):
             from execution.views._results.batches import with_batch_status, with_partial_undos, with_shortfall

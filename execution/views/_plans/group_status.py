@@ -34,9 +34,9 @@ from execution.text._phrases import OffPage, join_phrases, with_review_hint
 from execution.text._plurals import plural
 from execution.views._plans.groups import CallState, load_group
 from execution.views._results.change_lists import plan_sum
-from execution.views._results.connector_status import is_connector_call
 from execution.views._results.read_back import notices_of
 from execution.views._results.responses import step_results
+from execution.views._results.tool_calls import is_connector_call
 from execution.views._results.verification import Verification
 from execution.views.messages import WORKING
 from execution.views.outages import describe_outage

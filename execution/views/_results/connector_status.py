@@ -9,12 +9,10 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.catalog import Catalog, UndoOutlook
-from execution.core._calls.attachments import full_receipt
 from execution.core._calls.changes import ChangeList
-from execution.core._calls.check_fields import APPROVED_FIELD, PreviewData
+from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
 from execution.core._calls.refusals import READ_AGAIN
-from execution.core._calls.tools import wrapped_tool_name
 from execution.core._calls.undo import undoes
 from execution.core._plans.groups import Outcome, outcome_of
 from execution.core.command import SagaState, parse_receipt
@@ -22,6 +20,7 @@ from execution.core.states import ApprovalState, CommandKind
 from execution.proposal import CommandView
 from execution.text._phrases import OffPage, phrase
 from execution.views._results.change_lists import count_changes, signed_changes
+from execution.views._results.tool_calls import is_connector_call
 from execution.views.messages import WORKING
 
 _PREVIEWING: Final = "Remit is preparing the preview, and has changed nothing."
@@ -30,17 +29,6 @@ _CORRECT: Final = "Correct the call as the system's message says, and propose it
 _READ_AGAIN: Final = "Read the current state. If the change is still right, propose it again for a new approval."
 _STORED: Final = "is completed, and the system has stored the approved change"
 _NOT_UNDONE: Final = "Tell the user why it was not undone. Do not write the old values back unless they ask for that."
-
-
-def is_connector_call(saga: SagaState, catalog: Catalog) -> bool:
-    """Whether the command is a write of a connector, or the undo of one."""
-    server = catalog.servers.get(saga.root.object_kind)
-    if server is not None:
-        return bool(server.targets)
-    # Its system was removed. Only a connector's preview has a state for its write.
-    checks = (row.receipt for row in saga.members if row.kind is CommandKind.GATE and row.receipt)
-    is_tool = bool(wrapped_tool_name(saga.root.command_type))
-    return is_tool and any(APPROVED_FIELD in full_receipt(saga, parse_receipt(each)).data for each in checks)
 
 
 def with_connector_status(view: CommandView, saga: SagaState, catalog: Catalog) -> CommandView:

@@ -37,7 +37,7 @@ from execution.store._commands import registry
 from execution.store._objects.undone import undone_by
 from execution.store.connection import Connection
 from execution.views._results.change_lists import signed_changes
-from execution.views._results.connector_status import is_connector_call
+from execution.views._results.tool_calls import is_connector_call
 
 _POLL_S: Final = 5.0
 _PHRASES: Final = {

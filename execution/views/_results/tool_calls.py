@@ -9,11 +9,13 @@ from typing import Final
 from _remit.error_codes import ErrorCode
 from execution.admission._undeclared import undeclared_arguments
 from execution.catalog import Catalog
+from execution.core._calls.attachments import full_receipt
+from execution.core._calls.check_fields import APPROVED_FIELD
 from execution.core._calls.media import Block, split_media
 from execution.core._calls.read_back import NOT_PREDICTED, was_accepted
 from execution.core._calls.tools import ELICITATION, REFUSED_REQUESTS, TOOL_ERROR, has_tool_error, wrapped_tool_name
-from execution.core.command import SagaState
-from execution.core.states import State
+from execution.core.command import SagaState, parse_receipt
+from execution.core.states import CommandKind, State
 from execution.proposal import CommandView, StatusMessage
 from execution.views._results.read_back import ACCEPTED, notices_of, step_fields
 from execution.views.titles import undeclared_warning
@@ -30,6 +32,17 @@ _UNSUPPORTED: Final = re.compile(
     re.IGNORECASE,
 )
 _SEARCHED_CHARS: Final = 2_000
+
+
+def is_connector_call(saga: SagaState, catalog: Catalog) -> bool:
+    """Whether the command is a write of a connector, or the undo of one."""
+    server = catalog.servers.get(saga.root.object_kind)
+    if server is not None:
+        return bool(server.targets)
+    # Its system was removed. Only a connector's preview has a state for its write.
+    checks = (row.receipt for row in saga.members if row.kind is CommandKind.GATE and row.receipt)
+    is_tool = bool(wrapped_tool_name(saga.root.command_type))
+    return is_tool and any(APPROVED_FIELD in full_receipt(saga, parse_receipt(each)).data for each in checks)
 
 
 def with_tool_result(view: CommandView, saga: SagaState) -> CommandView:
