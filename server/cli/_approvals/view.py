@@ -175,7 +175,6 @@ def _render_call(
     request_id = " ".join(shown.subject.get(REQUEST_ID, "").splitlines()) or None
     own_words = [("The agent's reason:", reason), ("Request ID:", request_id)]
     yield from (quote_untrusted([f"{name} {text}"], {}) for name, text in own_words if text)
-    yield text_line("")
     yield render_fields([*before_expiry, *rows, expiry, content_hash])
 
 
@@ -205,7 +204,7 @@ def _render_call_risks(shown: CustomApprovalScreen) -> Iterator[RenderableType]:
 def _render_diff(diff: Sequence[str], listed: ChangeList, place: str = "") -> Iterator[RenderableType]:
     if diff:
         heading = "As it is now" if is_unpredicted(diff[0]) else "Changes to the current value"
-        yield text_line(f"\n{heading}, {place}:" if place else f"\n{heading}:", "bold")
+        yield text_line(f"{heading}, {place}:" if place else f"\n{heading}:", "bold")
         yield quote_untrusted(call_view.diff_with_context(diff, listed))
 
 
