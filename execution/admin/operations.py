@@ -20,10 +20,11 @@ from execution.core._calls.batches import is_amid_batches, runs_in_batches
 from execution.core._decisions.apply import is_aborting, void_approvals, withdraw_approval
 from execution.core._decisions.schedules import request_deadline_ms
 from execution.core._decisions.stale_approvals import OUTDATED, WAIVED, is_untouched
-from execution.core._pause_points import AFTER, clear_pause_point, has_pause_point, set_pause_point
+from execution.core._pause_points import clear_pause_point, has_pause_point, set_pause_point
 from execution.core._plans.groups import is_group, is_under_rules, link_of
 from execution.core._reviews.verdicts import assignment_refusal, ruling_refusal
 from execution.core._stop_here import (
+    AFTER,
     HOLDS_STEPS,
     KEEP_DONE,
     STOPPING,

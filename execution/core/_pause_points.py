@@ -13,8 +13,6 @@ from execution.core.command import Command, SagaState
 from execution.core.states import CommandKind
 from execution.core.unit_of_work import UnitOfWork
 
-AFTER: Final = "after"
-"""The key under which a signed hold and its event name the step."""
 _MARK: Final = "PAUSE_POINT"
 
 

@@ -24,6 +24,8 @@ STOPPING: Final = "stopping"
 """The root's `ending` from the request to stop until every sent write is settled."""
 KEEP_DONE: Final = "keep_done"
 """Marks a signed cancellation, and its event, as a request to stop without a rollback."""
+AFTER: Final = "after"
+"""The key under which a signed hold and its event name the step after which the saga pauses (`_pause_points`)."""
 HOLDS_STEPS: Final = "holds_remaining_steps"
 """Marks the facts of a review of a withdrawn approval, if the steps after the pivot wait for its ruling."""
 _STANDSTILLS: Final = frozenset(

@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from execution.core._pause_points import AFTER
+from execution.core._stop_here import AFTER
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE
 from execution.core.states import Blocker

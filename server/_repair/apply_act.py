@@ -11,8 +11,7 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.core._pause_points import AFTER
-from execution.core._stop_here import KEEP_DONE
+from execution.core._stop_here import AFTER, KEEP_DONE
 from execution.core.states import RejectionReason, Verdict
 from execution.policy._permissions import ruling_action
 from execution.proposal import AcceptedProposal

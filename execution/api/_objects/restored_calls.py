@@ -17,7 +17,6 @@ from execution.core._decisions.restored_steps import STATE_CHANGED, STATE_NOT_RE
 from execution.core.command import StepContext
 from execution.core.outcomes import Absent, CannotTell, LookupResult, Present, Receipt, Unprepared
 from execution.ports import Ports
-from execution.store._commands.proposed_state import after_writes, load_proposed_state
 from execution.store._commands.saved_values import writes_while_waiting
 from execution.store.connection import Connection
 
@@ -66,6 +65,8 @@ async def find_restored_write(
 
 def _earlier_states(root_id: str, conn: Connection) -> list[Readings]:
     """Return the state at the approval request, and what the agent's earlier calls made of it since."""
+    from execution.store._commands.proposed_state import after_writes, load_proposed_state  # only after a restore
+
     proposed = load_proposed_state(conn, root_id)
     if proposed is None or not _is_readable(proposed):
         return []

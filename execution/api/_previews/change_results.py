@@ -15,7 +15,6 @@ from execution.api.model import Context, Result
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.catalog import UndoOutlook
 from execution.core._calls.all_changes import pack
-from execution.core._calls.change_context import context_json
 from execution.core._calls.changes import CONTEXT_ATTRIBUTES, Change, ChangeAction, ChangeList, ChangeValue, field_json
 from execution.core.events import canonical
 from execution.text._line_diff import fit_diff, mark_tabs_and_crlf, unified_diff
@@ -39,6 +38,7 @@ def show_changes(ctx: Context[Any, Any], changes: ChangeList, *, fields: Mapping
         fields: More fields for the result's `data`.
     """
     from execution.api._previews.lossy_writes import lost_text_fields_of  # only workers get here
+    from execution.core._calls.change_context import context_json  # only a worker's preview needs it
 
     secrets = secrets_of(ctx.settings)
     diff = diff_of_changes(changes, secrets)

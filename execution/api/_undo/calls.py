@@ -19,7 +19,6 @@ from execution.api.calls import AnyContext, BoundIntent, _failed_lookup, _seal_i
 from execution.api.model import Check, Compensation, Result, Step
 from execution.api.redaction import mask_secrets, secrets_of
 from execution.core._calls.check_fields import PreviewData, WarningKind
-from execution.core._calls.findings import Finding, findings_to_json
 from execution.core._calls.read_back import NOT_SHOWN_YET, was_accepted
 from execution.core._calls.readings import (
     CURRENT,
@@ -162,6 +161,8 @@ class UndoBinding(BoundIntent):
         state = hashlib.sha256(canonical([to_document(ctx.before), context.params.get(CALLS)]).encode()).hexdigest()
         preview = PreviewData.of({**undo_fields(ctx, self.inverse), **shown.data})
         if not self.guard(ports, earlier).notices_edits():
+            from execution.core._calls.findings import Finding, findings_to_json  # only a worker's preview needs it
+
             preview = replace(preview, findings_json=findings_to_json([Finding(RiskKind.UNGUARDED, _UNGUARDED)]))
         return own_result(ctx, replace(preview, state_digest=state).stored()).receipt()
 
