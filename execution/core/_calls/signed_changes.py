@@ -9,7 +9,6 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import Any, Final
 
-from execution.core._calls.change_context import with_context
 from execution.core._calls.changes import Change, ChangeAction, ChangeList
 from execution.core._calls.check_fields import PreviewData
 from execution.text._lost_text import describe_lost_lines
@@ -86,6 +85,8 @@ def _with_lost_text(listed: ChangeList, preview: PreviewData) -> ChangeList:
 @lru_cache(maxsize=16)
 def _parse_list(text: str, context: str | None) -> ChangeList:
     """One page asks for the same list several times."""
+    from execution.core._calls.change_context import with_context  # most commands parse no list
+
     try:
         return with_context(ChangeList.from_json(text), context)
     except ValueError:  # a mask that was applied to the whole result has cut through the JSON
