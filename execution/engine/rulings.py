@@ -17,6 +17,7 @@ from execution.core._calls.losses import GONE
 from execution.core._decisions.apply import (
     REBASED,
     RULED_ABSENT,
+    is_aborting,
     is_refusal_unconfirmed,
     landed_receipt,
     lookup_event_body,
@@ -98,7 +99,7 @@ async def apply_ruling(drive: LeasedSaga, review_id: str) -> Next:
         )
         if refusal is None and is_pivot_pending:
             refusal = "still_pending"
-        if refusal is None and has_lost_step and _sends_more(known, row, sighting):
+        if refusal is None and has_lost_step and _sends_more(known, row, sighting) and not is_aborting(draft.saga):
             refusal = GONE  # only once, so that the operator decides with that knowledge
         if refusal == NOT_QUIESCENT and quiet and not _ruled_before_quiescence(draft, known):
             return  # quiescent by the clock, but not yet by this worker's timer: apply the ruling later

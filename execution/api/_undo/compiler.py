@@ -28,6 +28,7 @@ from execution.core._calls.attachments import full_receipt, is_erased, unsealed_
 from execution.core._calls.batches import has_left_some_for_later, has_stopped_early, runs_in_batches
 from execution.core._calls.check_fields import PreviewData
 from execution.core._calls.existing import steps_found_existing, was_already_there
+from execution.core._calls.losses import is_lost_step
 from execution.core._calls.readings import Readings, from_document, is_same_state
 from execution.core._calls.shown_values import is_on_request
 from execution.core._calls.tools import has_tool_error
@@ -43,12 +44,13 @@ from execution.core._calls.undo import (
     UNDOES,
     undo_object_id,
 )
+from execution.core._saga_outcome import StepOutcome, command_outcome
 from execution.core._stop_here import was_stopped_here
 from execution.core.command import Command, SagaState, StepContext, parse_receipt
 from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, Receipt
 from execution.core.request import Prepared
-from execution.core.states import AttemptSettlement, CompensationState, State
+from execution.core.states import AttemptSettlement, State
 from execution.ports import Ports
 from execution.proposal import IntakeRefused, Proposal
 from execution.store._commands.registry import load_saga
@@ -494,6 +496,9 @@ def _warning_of_final_call(saga: SagaState) -> str:
 def _steps_to_reverse(binding: UndoBinding, saga: SagaState) -> Sequence[str]:
     harmless = [step.name for step in binding.original.intent.all_steps if step.harmless]
     planned = set(unsealed_plan(saga)["steps"]).difference(steps_found_existing(saga), harmless)
-    stand = (row for row in saga.members if row.compensation_state is not CompensationState.DONE and not row.is_skipped)
-    done = [row.command_type.lower() for row in stand if row.state is State.SUCCESS and row.compensates is None]
+    # A step that is gone, or whose rollback may have happened, would be reversed a second time.
+    stand = [
+        row for row, outcome in command_outcome(saga).steps if outcome is StepOutcome.STANDING or is_lost_step(row)
+    ]
+    done = [row.command_type.lower() for row in stand]
     return [f"undo_{name}" for name in reversed(done) if name in planned]

@@ -61,9 +61,8 @@ def _with_undo(conn: Connection, view: CommandView, saga: SagaState, catalog: Ca
     is_as_shown = is_undone_as_shown(conn, catalog, progress_of(saga).commands if is_group(root) else [root.command_id])
     reversal = f"Remit later put back {AS_SHOWN}" if is_as_shown else "was undone later"
     calls = _calls_of(conn, registry.load_saga(conn, undo_id))
-    if partial := [
-        call for call in calls if call.root.state is State.SUCCESS and command_outcome(call).incomplete_steps
-    ]:
+    partial = [call for call in calls if call.root.state is State.SUCCESS and command_outcome(call).incomplete_steps]
+    if partial or command_outcome(saga).steps_that_are(StepOutcome.UNKNOWN):
         view = view.with_outcome("was carried out, and was only partly undone later", *_describe_rest(saga, partial))
         return replace(view, undone_by=undo_id, is_partly_undone=True, live=False)
     if any(map(is_only_accepted, calls)):
@@ -90,7 +89,9 @@ def _with_unfinished_undo(view: CommandView, original: SagaState, undos: Sequenc
 
 def _describe_rest(original: SagaState, undos: Sequence[SagaState]) -> list[str]:
     """Name the steps that are not undone. A declared inverse call belongs to no one step, so it keeps its own name."""
-    left, unconfirmed = [], []
+    left = []
+    # No undo includes a step of which it is unknown whether it stands.
+    unconfirmed = [row.command_type for row in command_outcome(original).steps_that_are(StepOutcome.UNKNOWN)]
     for undo in undos:
         for row, outcome in command_outcome(undo).steps:
             reversed_step = original.find_part(row.command_type.removeprefix("UNDO_"))

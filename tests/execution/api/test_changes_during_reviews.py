@@ -51,6 +51,23 @@ async def test_a_lost_compensation_is_not_sent_again_once_the_pivot_has_landed()
     assert writes.count("undo_seat") == 1
 
 
+async def test_an_undo_does_not_repeat_a_rollback_that_was_left_unknown():
+    writes = []
+    seat = replace(RECORD, name="seat", compensation=remit.Compensation(write))
+    pay = replace(RECORD, name="pay", action=decline)
+    async with Harness(order(seat, pay), client=writes) as harness:
+        harness.lose_response("undo_seat")
+        command = (await harness.run()).command_id
+        writes.append("pay")
+        await harness.rule(command, "abandon")
+        undo = await harness.propose_undo(command)
+        await harness.settle(undo)
+        await harness.approve(undo)
+        said = (await harness.status(command)).say_to_user
+    assert writes == ["seat", "undo_seat", "pay", "undo_pay"]
+    assert "only partly undone later. Not confirmed as undone: SEAT." in said
+
+
 async def test_no_ruling_ends_the_rollback_while_the_pivot_is_still_being_worked_on():
     async def follow(ctx):
         return remit.Pending() if "working" in ctx.client else await find(ctx)

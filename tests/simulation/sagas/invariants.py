@@ -70,8 +70,10 @@ def step_outcomes(view):
     return {step.name.lower(): step.outcome for step in view.steps if step.kind == "STEP"}
 
 
-def _missing(shape, system):
-    return {step.name for step in shape.planned} - system.standing
+def _missing(shape, system, view):
+    """A step that the command never reached is missing, even if its condition would have been false."""
+    unreached = {name for name, outcome in step_outcomes(view).items() if outcome == "not_run"}
+    return ({step.name for step in shape.planned} | unreached) - system.standing
 
 
 def _lasting(shape, system):
@@ -82,7 +84,7 @@ def _lasting(shape, system):
 def check_status(shape, system, view):
     said, outcomes = view.say_to_user, step_outcomes(view)
     check_outcomes(shape, system, outcomes, "the status", has_ended=view.done)
-    missing, named = _missing(shape, system), steps_named(said)
+    missing, named = _missing(shape, system, view), steps_named(said)
     claims_all = view.verified or " is completed" in said or view.extent == "whole" or view.ending == "completed"
     require("a claim of success is true", not (claims_all and missing), f"{missing}: {said}")
     if view.answers.executed == "yes":
@@ -115,7 +117,7 @@ def check_event(shape, system, view, event):
     outcome, is_certain = event["outcome"], "unknown" not in step_outcomes(view).values()
     require("the webhook agrees with the status", (event["extent"], event["verified"]) == (view.extent, view.verified))
     if outcome == "succeeded" or is_certain:
-        require("the webhook is true", (outcome == "succeeded") == (not _missing(shape, system)), event)
+        require("the webhook is true", (outcome == "succeeded") == (not _missing(shape, system, view)), event)
     if outcome not in ("succeeded", "partly_done") and event["executed"] != "unknown":
         require("the webhook is true", shape.pivot.name not in system.standing, event)
     if outcome == "partly_done":
@@ -150,8 +152,10 @@ def check_undone(shape, system, view, badge, *, has_begun):
         require("an undo that has begun is reported", "undone" in said, said)
 
 
-def check_undo(shape, system, view):
-    left = {name for name in system.standing if shape.step_of(name).has_compensation}
+def check_undo(shape, system, view, original):
+    """A step whose outcome the original has left unknown is not part of its undo. `check_undone` requires its name."""
+    included = [name for name in system.standing if step_outcomes(original)[name] != "unknown"]
+    left = {name for name in included if shape.step_of(name).has_compensation}
     claims_all = view.verified or (view.state == "SUCCESS" and view.ending == "completed")
     require("a finished undo leaves nothing", not (claims_all and left), f"{left}: {view.say_to_user}")
 

@@ -97,6 +97,8 @@ class _Run:
             await self._check_other_views(view)
             if not self.system.standing or view.ending == "completed":
                 findings = await harness.audit()
+                if "gone" in invariants.step_outcomes(view).values():
+                    findings = [code for code in findings if code != "effect_vanished"]  # that finding is true
                 is_kept = any(step.compensation_state == "FAILED" for step in view.steps)
                 require("the audit finds nothing in a clean run", is_kept or not findings, findings)
             if self._rival_id is not None:
@@ -217,8 +219,8 @@ class _Run:
     async def _checked_status(self):
         view = await self._harness.status(self._command_id)
         if self._is_undoing:
-            invariants.check_undo(self.shape, self.system, view)
             original = await self._harness.status(self._original_id)
+            invariants.check_undo(self.shape, self.system, view, original)
             has_begun = len(self.system.applied) > self._writes_before_undo
             invariants.check_undone(self.shape, self.system, original, views.badge_of(original), has_begun=has_begun)
             if original.is_partly_undone:
