@@ -25,11 +25,11 @@ def _announce_left_out_columns(effect: Effect) -> None:
     if names := [name for name in assigned if table.columns[name].is_masked]:
         listed = ", ".join(f"{table.label}.{name}" for name in names)
         text = f"This sets {listed}, which is masked. The agent has not seen the old value."
-        effect.findings.add(RiskKind.HIDDEN_VALUE, text)
+        effect.findings.add(RiskKind.LEFT_OUT_VALUE, text)
     if names := [name for name in assigned if not table.columns[name].is_masked]:
         listed = ", ".join(f"{table.label}.{name}" for name in names)
         effect.findings.add(
-            RiskKind.HIDDEN_VALUE,
+            RiskKind.LEFT_OUT_VALUE,
             f"This sets {listed}, which agents cannot read. The agent chose the new value, and no old value is shown.",
         )
 

@@ -120,7 +120,7 @@ class RiskKind(StrEnum):
 
     # What a connector's preview can find, besides a general warning or a possible loss
     BROKEN_VALUE = "broken_value", _DESTRUCTIVE, _NONE, _DESTROYS, WARNING_HEADING
-    HIDDEN_VALUE = "hidden_value", _UNUSUAL, _NONE, _DESTROYS, WARNING_HEADING  # the agent has not seen what it sets
+    LEFT_OUT_VALUE = "left_out_value", _UNUSUAL, _NONE, _DESTROYS, WARNING_HEADING  # the agent has not seen it
     UNLISTED_CHANGES = "unlisted_changes", _UNUSUAL, _NONE, _DESTROYS, WARNING_HEADING
     SAMPLE_ONLY = "sample_only", _UNUSUAL, _NONE, _DESTROYS, WARNING_HEADING
     UNNOTICED_EDITS = "unnoticed_edits", _UNUSUAL, _NONE, _DESTROYS, WARNING_HEADING

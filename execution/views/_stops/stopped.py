@@ -29,7 +29,7 @@ def with_stop(view: CommandView, saga: SagaState) -> CommandView:
         return view.with_failures("A person has stopped it. It ends once the outcome of each sent step is known.")
     view = view.with_failures("A person stopped it, and nothing was rolled back.", _half_done_items(saga))
     return replace(
-        view.with_notes(ForAgent("Do not propose it again, because the steps that are done would run a second time.")),
+        view.with_notes(ForAgent("Do not ask for a repeat, because the steps that are done would run a second time.")),
         state=PARTLY_DONE if view.done else view.state,
         live=False,
         answers=replace(view.answers, executed="partly", direction="none"),
