@@ -14,7 +14,7 @@ from typing import Final
 from _remit.collector import end_start_up
 from execution.settings import EngineSettings, TenantQuotas
 from execution.store._access import changes
-from execution.store.errors import StoreUnusable
+from execution.store.errors import StoreUnavailable, StoreUnusable
 from execution.store.incarnation import (
     JournalIdentity,
     attach_home,
@@ -136,13 +136,22 @@ async def _open_installation(
 
 async def _without_removed_people(config: Config, store: Store) -> Config:
     """Apply the removals that the journal records. A home whose access has never changed loads nothing for that."""
-    if not await store.hot(changes.count):
+    if not await _has_access_changes(store):
         _removed_people.remember(config.home, _removed_people.RemovedPeople())
         return config
     from server.jobs._removal_watch import read_removals
 
     await read_removals(config, store)
     return replace(config, settings=_removed_people.without_removed(config.settings, config.home))
+
+
+async def _has_access_changes(store: Store) -> bool:
+    try:
+        return bool(await store.hot(changes.count))
+    except StoreUnavailable:
+        if await store.hot(changes.has_table):
+            raise
+        return False  # a move marked an older journal as current, which `remit migrate` corrects
 
 
 async def _establish_identity(config: Config, store: Store, clock: SystemClock, ids: UlidGenerator) -> JournalIdentity:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from typing import Final
 
-from sqlalchemy import Connection, delete, func, insert, select
+from sqlalchemy import Connection, delete, func, insert, inspect, select
 
 from execution.store._sql.statements import CompiledQuery
 from execution.store.schema import ACCESS_CHANGES, KNOWN_ACCESS, REMOVED_PEOPLE
@@ -46,6 +46,11 @@ def count(conn: Connection) -> int:
     """Return a number that rises with every change, and with a removal from before the audit trail. 0 means none."""
     row = _COUNT.first(conn)
     return 0 if row is None else int(row[0])
+
+
+def has_table(conn: Connection) -> bool:
+    """Return whether the journal has an audit trail."""
+    return inspect(conn).has_table(ACCESS_CHANGES.name)
 
 
 def is_recorded(conn: Connection, change_id: str) -> bool:
