@@ -59,7 +59,19 @@ def test_the_same_paragraph_is_joined_only_in_a_wrapped_document():
     assert "It rained. We stayed in." in html(f"{LONG}\n\n{paragraph}", assume_wrapped=True)
 
 
-@pytest.mark.parametrize("lines", [f"{LONG}\n{LONG}\n{LONG}", textwrap.fill(LONG, 50), f"{LONG[:-1]},\nif it is open."])
+@pytest.mark.parametrize(
+    "lines",
+    [
+        "Water the beans\nevery day.",
+        f"{LONG}\n{LONG}\n{LONG}",
+        textwrap.fill(LONG, 50),
+        f"{LONG[:-1]},\nif it is open.",
+    ],
+)
 def test_prose_is_joined_among_lines_that_are_kept(lines):
     verse = "\n".join(["Rain on the roof,"] * 12)
     assert html(f"{verse}\n\n{lines}").count("<br>") == 11
+
+
+def test_a_sentence_goes_on_beside_breaks_that_its_author_has_forced():
+    assert "so wait... until it is warm.<br>Then sow." in html("Cold, so wait...\nuntil it is warm.\\\nThen sow.")

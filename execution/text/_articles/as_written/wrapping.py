@@ -36,7 +36,7 @@ SLACK_CHARS: Final = 12
 _FORCED_BREAK: Final = ("  ", "\\")
 _WORD_END: Final = re.compile(r"[\w`][*_]*\Z|\]\([^()]*+\)\Z|\]\Z")
 _INNER_SENTENCE_END: Final = re.compile(r"[^\W\d_]{2}[.!?][\"'\u2019\u201d)*_]* +[^\W\d_]")
-_LAST_WORD: Final = re.compile(r"\w++\.")
+_FOOTNOTE_MARK: Final = re.compile(r"\[\^[\w-]{1,40}+\]")
 _OWN_LINE: Final = re.compile(r"(?:[a-zA-Z]|[ivx]{2,4})\. |<?https?://\S++\Z")
 _MARKUP_ONLY: Final = re.compile(r"(?><(?!https?:)[^<>]*+>\s*+|\[?!\[[^\[\]]*+\]\([^()]*+\)(?:\]\([^()]*+\))?\s*+)++")
 
@@ -68,7 +68,7 @@ def unwrapped_breaks_to_keep(source_lines: Sequence[str]) -> list[bool]:
     kept = []
     for (line, following), is_kept in zip(pairwise(lines), kept_anyway, strict=True):
         goes_on = is_prose and _sentence_goes_on(line, following)
-        if has_forced_breaks and line[-1:].islower() and following[:1].islower():
+        if has_forced_breaks and following[:1].islower() and not _starts_own_line(following):
             goes_on = True  # its author marks the breaks that are meant
         kept.append(is_kept or not (goes_on or _is_cjk_or_markup(line, following)))
     return kept
@@ -110,11 +110,20 @@ def _is_wrapped_paragraph(lines: list[str]) -> bool:
     """A quotation or a licence may be pasted with its line ends."""
     if is_one_wrapped_sentence(lines) and not starts_item(lines[0]):
         return ends_sentence(lines[1]) or len(lines[1]) < WRAPPED_CHARS_MIN
-    if len(lines) == 2 and lines[0].rpartition(" ")[2].islower() and _LAST_WORD.fullmatch(lines[1]):
-        return lines[0][-1].isalpha()
+    if len(lines) == 2 and _is_one_short_sentence(*lines):
+        return True
     if len(lines) < STANZA_LINES_MIN and ends_in_open_phrase(lines[0]) and ends_sentence(lines[-1]):
         return not any(line[:1].isupper() or _starts_own_line(line) for line in lines[1:])
     return _is_filled(lines, SLACK_CHARS) and is_wrapped([lines])
+
+
+def _is_one_short_sentence(line: str, following: str) -> bool:
+    """Whether a sentence stops after an ordinary word, and ends on the next line."""
+    last_word = line.rpartition(" ")[2]
+    if not (line[:1].isupper() and last_word.isalpha() and last_word.islower()) or _starts_own_line(following):
+        return False
+    rest = _FOOTNOTE_MARK.sub("", following)
+    return ends_sentence(rest) and (rest[:1].islower() or " " not in rest)
 
 
 def _has_one_sentence_on_each_line(lines: list[str]) -> bool:
