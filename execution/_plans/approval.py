@@ -55,17 +55,17 @@ from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound, FenceRefusalReason, FenceRefused
 from execution.store.incarnation import expiry_clock_ms
 
-_DIFFERS: Final = "it differs from what the approver of the plan saw"
+DIFFERS: Final = "it differs from what the approver of the plan saw"
 _READ_DIFFERS: Final = "a check has read something else than the approver of the plan saw"
 _NOT_FORESEEN: Final = "its effect depends on earlier calls, and is not what the plan's page could show"
 _OWN_CHANGE: Final = "another command has changed the same values since"
-_STOPPED: Final = "the plan was stopped"
+PLAN_STOPPED: Final = "the plan was stopped"
 _DERIVED: Final = ("object_id", "title", "key_label")
 """The parameters that follow from the arguments and are never sent."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Evidence:
+class CallEvidence:
     """What the journal offers as proof that a command is covered.
 
     approval: the group's, with the signatures that started it.
@@ -86,29 +86,29 @@ async def approve_by_group(
 ) -> Next:
     """Approve the command if its group's approval covers it. Otherwise ask a person, and record why."""
 
-    def read_journal(conn: Connection) -> tuple[_Evidence | None, str | None]:
-        found = _load_evidence(conn, drive.env.catalog, drive.saga)
-        return found, _lapse_reason(conn, found, drive.env.clock.now_ms()) if found else _DIFFERS
+    def read_journal(conn: Connection) -> tuple[CallEvidence | None, str | None]:
+        found = load_evidence(conn, drive.env.catalog, drive.saga)
+        return found, _lapse_reason(conn, found, drive.env.clock.now_ms()) if found else DIFFERS
 
     evidence, why = await drive.env.store.hot(read_journal)
-    if why == _STOPPED:
-        return await drive.commit(partial(_end_call, "cancelled", None))
-    if evidence is not None and _has_lost_switch(drive, evidence):
-        return await drive.commit(partial(_end_call, "failed", CONTEXT_SWITCHED))
+    if why == PLAN_STOPPED:
+        return await drive.commit(partial(end_call, "cancelled", None))
+    if evidence is not None and has_lost_switch(drive, evidence):
+        return await drive.commit(partial(end_call, "failed", CONTEXT_SWITCHED))
     if evidence is not None and why is None:
         why = _why_asked_again(drive.saga) or _coverage_problem(drive, evidence, request)
         if why is None:
             return await drive.commit(partial(_approve, evidence, request, record))
-        if why == CHANGED and await _follows_own_change(drive, evidence):
+        if why == CHANGED and await follows_own_change(drive, evidence):
             why = _OWN_CHANGE
         if why == CHANGED:
-            return await drive.commit(partial(_end_changed_call, request.command_id))
+            return await drive.commit(partial(end_changed_call, request.command_id))
     request = await offer_renewal(drive, request)
     reason = f"The plan's approval does not cover this call: {why}."
     return await drive.commit(lambda draft: record(draft, replace(request, reason=reason)))
 
 
-def _has_lost_switch(leased: LeasedSaga, evidence: _Evidence) -> bool:
+def has_lost_switch(leased: LeasedSaga, evidence: CallEvidence) -> bool:
     link = evidence.link
     return not link.rollback and has_lost_planned_switch(leased.env.catalog, evidence.group, link.position, leased.saga)
 
@@ -121,7 +121,7 @@ def _why_asked_again(saga: SagaState) -> str | None:
     return None
 
 
-async def _follows_own_change(leased: LeasedSaga, evidence: _Evidence) -> bool:
+async def follows_own_change(leased: LeasedSaga, evidence: CallEvidence) -> bool:
     """Whether other commands are what has changed the call's objects since the plan's preview."""
     previewed = previewed_write(leased.saga)
     if previewed is None or evidence.link.rollback:
@@ -137,29 +137,29 @@ async def verify_group_approval(drive: LeasedSaga) -> tuple[str | None, Guard | 
     approval = next(iter(drive.saga.approvals), None)
     if approval is None or not approval.approval_id.endswith(APPROVAL_SUFFIX) or not matches_shown_text(approval):
         return None, None
-    evidence = await drive.env.store.read_for_fence(lambda conn: _load_evidence(conn, drive.env.catalog, drive.saga))
+    evidence = await drive.env.store.read_for_fence(lambda conn: load_evidence(conn, drive.env.catalog, drive.saga))
     if evidence is None or approval.given != evidence.approval.given or _coverage_problem(drive, evidence, approval):
         return None, None
     return approval.approval_id, partial(_recheck_before_sending, drive, evidence, approval)
 
 
-def _end_call(ending: str, code: str | None, draft: UnitOfWork) -> None:
+def end_call(ending: str, code: str | None, draft: UnitOfWork) -> None:
     if draft.root.ending is None:
         draft.note(draft.root.command_id, FactType.CANCEL_REQUESTED, {"code": code or ending, "by": "plan"})
         draft.set(draft.root.command_id, ending=ending, error_code=code)
 
 
-def _end_changed_call(gate_id: str, draft: UnitOfWork) -> None:
+def end_changed_call(gate_id: str, draft: UnitOfWork) -> None:
     """Pass on what a connector says has changed since the plan's preview."""
     for row in draft.saga.members:
         data = full_receipt(draft.saga, parse_receipt(row.receipt)).data if row.receipt else {}
         if difference := PreviewData.of(data).difference:
             record_message(draft, gate_id, CannotTell(code=CHANGED, message=difference), of_write=True)
-    _end_call("failed", CHANGED, draft)
+    end_call("failed", CHANGED, draft)
 
 
 def _approve(
-    evidence: _Evidence, request: Approval, record: Callable[[UnitOfWork, Approval], None], draft: UnitOfWork
+    evidence: CallEvidence, request: Approval, record: Callable[[UnitOfWork, Approval], None], draft: UnitOfWork
 ) -> None:
     signed = evidence.approval
     approval = replace(
@@ -194,7 +194,7 @@ def planned_results(conn: Connection, root_id: str) -> Mapping[str, Receipt]:
     return Preview.of(preview).receipts if preview else {}
 
 
-def _load_evidence(conn: Connection, catalog: Catalog, saga: SagaState) -> _Evidence | None:
+def load_evidence(conn: Connection, catalog: Catalog, saga: SagaState) -> CallEvidence | None:
     """Return None unless the group lists this command as the one whose turn it is."""
     link = link_of(saga.root)
     assert link is not None
@@ -213,7 +213,7 @@ def _load_evidence(conn: Connection, catalog: Catalog, saga: SagaState) -> _Evid
     is_turn = link.rollback or (link.position == len(progress.calls) and not progress.undos)
     if not (is_group(group.root) and index >= 0 and listed == saga.root.command_id and is_turn and call and preview):
         return None
-    found = _Evidence(link=link, group=group, approval=signed, call=StoredCall.of(call), preview=Preview.of(preview))
+    found = CallEvidence(link=link, group=group, approval=signed, call=StoredCall.of(call), preview=Preview.of(preview))
     if original is None:
         return found
     return replace(found, original=original, expected=_expected_undo(conn, catalog, found.call, original, saga))
@@ -238,7 +238,7 @@ def _expected_undo(
     return planned if intent.definition.name == undo.root.command_type else None
 
 
-def _coverage_problem(drive: LeasedSaga, evidence: _Evidence, request: Approval) -> str | None:
+def _coverage_problem(drive: LeasedSaga, evidence: CallEvidence, request: Approval) -> str | None:
     """Return why the group's signatures do not cover the command, or None."""
     saga, signed, approvers = drive.saga, evidence.approval, drive.env.approvers
     if approval_problem(signed, evidence.group, approvers) is not None:
@@ -256,24 +256,24 @@ def _coverage_problem(drive: LeasedSaga, evidence: _Evidence, request: Approval)
     if intent is None or intent.policy(evidence.call.params) != evidence.call.policy_hash:
         return "the configuration has changed since the plan was proposed"
     if evidence.original is None:
-        why = _call_problem(drive.env.catalog, evidence, saga)
+        why = call_problem(drive.env.catalog, evidence, saga)
     else:
         is_expected = evidence.expected is not None and has_same_values(frozen_values(saga), evidence.expected)
         is_undoable = evidence.preview.undo == Reversibility.UNDOABLE
-        is_signed = _call_problem(drive.env.catalog, evidence, evidence.original) is None
-        why = None if is_expected and is_undoable and is_signed else _DIFFERS
+        is_signed = call_problem(drive.env.catalog, evidence, evidence.original) is None
+        why = None if is_expected and is_undoable and is_signed else DIFFERS
     support = drive.env.catalog.intents[drive.definition.intent].in_group
     return why or (support.needs_person(json.loads(request.subject)) if support else None)
 
 
-def _call_problem(catalog: Catalog, evidence: _Evidence, saga: SagaState) -> str | None:
+def call_problem(catalog: Catalog, evidence: CallEvidence, saga: SagaState) -> str | None:
     """Compare a command with the signed call: its definition, its frozen plan and what its checks have read."""
     call, root = evidence.call, saga.root
     intent = catalog.intents.get(call.proposal.intent)
     if intent is None or (root.command_type, root.site) != (intent.definition.name, call.proposal.site):
-        return _DIFFERS
+        return DIFFERS
     if root.definition_version != call.params.get("definition", root.definition_version):
-        return _DIFFERS
+        return DIFFERS
     ours = frozen_values(saga)
     signed = dict(call.params)
     if call.uses:
@@ -284,7 +284,7 @@ def _call_problem(catalog: Catalog, evidence: _Evidence, saga: SagaState) -> str
         for each in (ours, signed):
             each |= dict.fromkeys(intent.in_group.settled_at_turn)
     if not has_same_values(ours, signed):
-        return _DIFFERS
+        return DIFFERS
     gates = (row for row in saga.members if row.kind is CommandKind.GATE and row.receipt)
     read = {row.command_type: full_receipt(saga, parse_receipt(row.receipt or "")) for row in gates}
     is_high_risk = catalog.risk_minimum(root).risk == "high"
@@ -310,17 +310,17 @@ def has_same_values(first: Mapping[str, Any], second: Mapping[str, Any]) -> bool
     return canonical(first) == canonical(second)
 
 
-def _lapse_reason(conn: Connection, evidence: _Evidence, now_ms: int) -> str | None:
+def _lapse_reason(conn: Connection, evidence: CallEvidence, now_ms: int) -> str | None:
     """Return why the group may start no further call. Like a compensation, an undo outlives the approval."""
     if evidence.link.rollback:
         return None
     group = evidence.group
     if group.root.ending is not None or group.root.is_terminal:
-        return _STOPPED
-    return _start_lapse_reason(conn, group, evidence.approval.approval_id, now_ms)
+        return PLAN_STOPPED
+    return start_lapse_reason(conn, group, evidence.approval.approval_id, now_ms)
 
 
-def _start_lapse_reason(conn: Connection, group: SagaState, approval_id: str, now_ms: int) -> str | None:
+def start_lapse_reason(conn: Connection, group: SagaState, approval_id: str, now_ms: int) -> str | None:
     """Return why the approval that started the group is no longer in force."""
     approval = group.approval_pending_or_given()
     if approval is None or approval.approval_id != approval_id or is_withdrawn(conn, approval):
@@ -329,7 +329,7 @@ def _start_lapse_reason(conn: Connection, group: SagaState, approval_id: str, no
 
 
 def _recheck_before_sending(
-    drive: LeasedSaga, evidence: _Evidence, approval: Approval, conn: Connection, unit: CommitUnit
+    drive: LeasedSaga, evidence: CallEvidence, approval: Approval, conn: Connection, unit: CommitUnit
 ) -> None:
     if unit.fence is not None and unit.fence.approval_id != approval.approval_id:
         return  # compensations, steps after the call's pivot and steps that a person approved outlive the group's

@@ -257,7 +257,7 @@ def _expected_queries(leased: LeasedSaga, began_ms: Callable[[], int], conn: Con
     fetch_each(conn, [grant_query, *lifetime_queries])
     if rule_ids:
         object_history.was_another_stopped(conn, root, 0)
-        _retry_needs_person(conn, root, began_ms())
+        retry_needs_person(conn, root, began_ms())
 
 
 def _matching_rules(
@@ -282,7 +282,7 @@ def _matching_rules(
         or _risk_needs_person(leased, request)
         or _history_needs_person(conn, leased.saga)
         or _order_needs_person(conn, leased)
-        or _retry_needs_person(conn, leased.saga.root, began_ms(), is_next_run(leased))
+        or retry_needs_person(conn, leased.saga.root, began_ms(), is_next_run(leased))
         or _other_object_needs_person(conn, leased.saga, request)
         or _continuation_needs_person(leased.saga.root)
         or _correction_needs_person(conn, leased.saga.root)
@@ -431,7 +431,7 @@ def _history_needs_person(conn: Connection, saga: SagaState) -> str | None:
     return None
 
 
-def _retry_needs_person(conn: Connection, root: Command, now_ms: int, is_new_run: bool = False) -> str | None:
+def retry_needs_person(conn: Connection, root: Command, now_ms: int, is_new_run: bool = False) -> str | None:
     """Return a reason if the call may repeat one that was rejected or may have taken effect.
 
     Without a business key, a reworded retry is a new command. Only a person can recognize it.

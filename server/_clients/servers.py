@@ -38,7 +38,7 @@ from server._clients.files import (
 from server._clients.profiles import PROFILES, guess_client
 from server.exits import CommandFailed
 
-_TOML_HEADER: Final = re.compile(r"^[ \t]*\[.*\][ \t]*(#.*)?$", re.MULTILINE)
+TOML_HEADER: Final = re.compile(r"^[ \t]*\[.*\][ \t]*(#.*)?$", re.MULTILINE)
 SCANNED_BYTES_MAX: Final = 64 * 1024 * 1024
 SECRET_CHARS_MIN: Final = 8
 """A shorter value would be found by chance, and so would a path that was saved as a secret."""
@@ -140,7 +140,7 @@ class ClientFile:
         """Return the text of a new entry, for `put`."""
         if self.is_toml:
             return tomlkit.dumps({table[0]: {name: values}})
-        unit = _indent_unit(self.text)
+        unit = indent_unit(self.text)
         value = json.dumps(values, indent=unit, ensure_ascii=False).replace("\n", "\n" + unit * (len(table) + 1))
         return f"{json.dumps(name)}: {value}"
 
@@ -220,11 +220,11 @@ def files_with_secrets(file: Path, secrets: Collection[str]) -> Iterator[Path]:
                 yield path
 
 
-def _indent_unit(text: str) -> str:
+def indent_unit(text: str) -> str:
     return found[1] if (found := re.search(r'\n([ \t]+)"', text)) else "  "
 
 
-def _members(text: str, table: Table) -> tuple[int, list[tuple[str, int, int]]]:
+def object_members(text: str, table: Table) -> tuple[int, list[tuple[str, int, int]]]:
     """Return where a JSON object opens, and each member's name, start and end."""
     strict = _to_strict_json(text)
     brace = strict.index("{")
@@ -237,7 +237,7 @@ def _members(text: str, table: Table) -> tuple[int, list[tuple[str, int, int]]]:
     return brace, members
 
 
-def _comma_after(text: str, position: int) -> int | None:
+def comma_after(text: str, position: int) -> int | None:
     found = re.compile(r"(?>\s|//[^\r\n]*+|/\*.*?\*/)*+,", re.DOTALL).match(text, position)
     return found.end() - 1 if found else None
 
@@ -245,12 +245,12 @@ def _comma_after(text: str, position: int) -> int | None:
 def _without_member(text: str, table: Table, name: str) -> tuple[str, str]:
     """Remove every member with that name. Clients use the last one, so its text is returned."""
     written = ""
-    while name in (names := [member[0] for member in _members(text, table)[1]]):
-        members, index = _members(text, table)[1], names.index(name)
+    while name in (names := [member[0] for member in object_members(text, table)[1]]):
+        members, index = object_members(text, table)[1], names.index(name)
         _, start, end = members[index]
-        written, comma = text[start:end], _comma_after(text, end)
+        written, comma = text[start:end], comma_after(text, end)
         head, tail = text[:start], text[end:] if comma is None else text[end:comma] + text[comma + 1 :]
-        if comma is None and index and (earlier := _comma_after(text, members[index - 1][2])) is not None:
+        if comma is None and index and (earlier := comma_after(text, members[index - 1][2])) is not None:
             head = head[:earlier] + head[earlier + 1 :]
         is_alone_on_line = re.match(r"[ \t]*\n", tail)
         text = (re.sub(r"\n[ \t]*\Z", "", head) if is_alone_on_line else head) + tail
@@ -261,10 +261,10 @@ def _with_written_member(text: str, table: Table, written: str, before: Sequence
     if not _to_strict_json(text).strip():
         text += "\n" * bool(text) + "{}\n"
     for depth, key in enumerate(table):
-        brace, members = _members(text, table[:depth])
+        brace, members = object_members(text, table[:depth])
         if key not in (member[0] for member in members):
             text = _with_member(text, _to_strict_json(text), brace, key, {}, depth + 1)
-    (brace, members), unit = _members(text, table), _indent_unit(text)
+    (brace, members), unit = object_members(text, table), indent_unit(text)
     line, starts = "\n" + unit * (len(table) + 1), {name: start for name, start, _ in members}
     if (start := next((starts[name] for name in before if name in starts), None)) is not None:
         return f"{text[:start]}{written},{line}{text[start:]}"
@@ -272,7 +272,7 @@ def _with_written_member(text: str, table: Table, written: str, before: Sequence
         closing = "\n" + unit * len(table) if text[brace + 1] == "}" else ""
         return f"{text[: brace + 1]}{line}{written}{closing}{text[brace + 1 :]}"
     end = members[-1][2]
-    if (comma := _comma_after(text, end)) is not None:
+    if (comma := comma_after(text, end)) is not None:
         return f"{text[: comma + 1]}{line}{written},{text[comma + 1 :]}"
     comment = found[0] if (found := re.match(r"[ \t]*//[^\r\n]*", text[end:])) else ""
     return f"{text[:end]},{comment}{line}{written}{text[end + len(comment) :]}"
@@ -281,7 +281,7 @@ def _with_written_member(text: str, table: Table, written: str, before: Sequence
 def _toml_tables(text: str, keys: Table) -> Iterator[tuple[int, int]]:
     """Yield where each table at or below `keys` starts and ends. Comments above the next table belong to that one."""
     headers = []
-    for found in _TOML_HEADER.finditer(text):
+    for found in TOML_HEADER.finditer(text):
         with suppress(ValueError):  # a line of an array
             headers.append((found.start(), tomllib.loads(found[0].strip())))
     for (start, header), (end, _) in zip(headers, [*headers[1:], (len(text), {})], strict=False):

@@ -15,7 +15,7 @@ import tomlkit
 
 from server._clients.documents import Table
 from server._clients.files import _member_spans, _to_strict_json
-from server._clients.servers import _TOML_HEADER, _comma_after, _indent_unit, _members
+from server._clients.servers import TOML_HEADER, comma_after, indent_unit, object_members
 
 _EMPTY_OBJECT: Final = "{}\n"
 
@@ -35,8 +35,8 @@ def without_empty_object(text: str) -> str:
 
 def with_member(text: str, table: Table, name: str, value: Any) -> str:
     """Add the last member of a JSON object. In opencode, the last matching rule wins."""
-    brace, members = _members(text, table)
-    unit = _indent_unit(text)
+    brace, members = object_members(text, table)
+    unit = indent_unit(text)
     closing_line = "\n" + unit * len(table)
     separator = closing_line + unit
     written = json.dumps(value, indent=unit, ensure_ascii=False).replace("\n", separator)
@@ -47,7 +47,7 @@ def with_member(text: str, table: Table, name: str, value: Any) -> str:
         separator = " "
         written = json.dumps(value, ensure_ascii=False)
     addition = f"{separator}{json.dumps(name)}: {written}"
-    if (comma := _comma_after(text, end)) is not None:
+    if (comma := comma_after(text, end)) is not None:
         return f"{text[: comma + 1]}{addition},{text[comma + 1 :]}"
     comment = re.match(r"[ \t]*//[^\r\n]*", text[end:])
     if comment and separator != " ":
@@ -57,11 +57,11 @@ def with_member(text: str, table: Table, name: str, value: Any) -> str:
 
 def without_member(text: str, table: Table, name: str) -> str:
     """Remove a member of a JSON object, with the space and the comma that `with_member` adds."""
-    members = _members(text, table)[1]
+    members = object_members(text, table)[1]
     index = max(position for position, member in enumerate(members) if member[0] == name)
     _, start, end = members[index]
     head = re.sub(r"(\n[ \t]*| )\Z", "", text[:start])
-    if (comma := _comma_after(text, end)) is not None:
+    if (comma := comma_after(text, end)) is not None:
         return head + text[end:comma] + text[comma + 1 :]
     if index == 0:
         indent = text[len(head) + 1 : start]
@@ -87,7 +87,7 @@ def without_item(text: str, keys: Table, item: str) -> str:
     index = [value for value, _, _ in items].index(item)
     _, start, end = items[index]
     head = re.sub(r"\n[ \t]*\Z", "", text[:start])
-    if (comma := _comma_after(text, end)) is not None:
+    if (comma := comma_after(text, end)) is not None:
         return head + text[end:comma] + text[comma + 1 :].removeprefix(" ")
     if index > 0:
         earlier = _to_strict_json(text).index(",", items[index - 1][2])
@@ -98,7 +98,7 @@ def without_item(text: str, keys: Table, item: str) -> str:
 def _items(text: str, keys: Table) -> tuple[int, list[tuple[Any, int, int]]]:
     """Return where a JSON list opens, and each item's value, start and end."""
     strict = _to_strict_json(text)
-    bracket = _member_spans(strict, _members(text, keys[:-1])[0])[keys[-1]][0]
+    bracket = _member_spans(strict, object_members(text, keys[:-1])[0])[keys[-1]][0]
     items = []
     end = bracket + 1
     before_item = re.compile(r"[\s,]*+(?!\])")
@@ -122,7 +122,7 @@ def with_table(text: str, keys: Table, value: Any) -> str:
 
 def without_header(text: str, keys: Table) -> str:
     """Remove the header of an empty TOML table. Comments below it stay."""
-    for found in _TOML_HEADER.finditer(text):
+    for found in TOML_HEADER.finditer(text):
         with suppress(ValueError):  # a line of an array
             if tomllib.loads(found[0].strip()) == nested(keys, {}):
                 return text[: found.start()].removesuffix("\n") + text[found.end() :].removeprefix("\n")

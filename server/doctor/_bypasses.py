@@ -225,7 +225,7 @@ def _client_files(recorded: Sequence[tuple[Path, McpHost]], *places: Path | str)
         with suppress(CommandFailed, RuntimeError):  # an account without a home directory has no such files
             users[config_file_of(client)] = client
     files = list(_read_files(users))
-    projects = {folder / name: client for folder, client in _projects(files) for name in project_files(client)}
+    projects = {folder / name: client for folder, client in client_projects(files) for name in project_files(client)}
     files += _read_files({path: client for path, client in (projects | dict(recorded)).items() if path not in users})
     connected = [file for file in files if any(each.is_enabled and _leads_to(each, *places) for each in file.entries())]
     for file in files:
@@ -233,7 +233,7 @@ def _client_files(recorded: Sequence[tuple[Path, McpHost]], *places: Path | str)
         yield file, any(path == file.path or path in users or file.path in users for path in same_client)
 
 
-def _projects(user_files: Sequence[ClientFile]) -> Iterator[tuple[Path, McpHost]]:
+def client_projects(user_files: Sequence[ClientFile]) -> Iterator[tuple[Path, McpHost]]:
     """Yield the current folder and those above it, and the projects that a client's own file lists."""
     with suppress(OSError):  # the current folder was deleted
         yield from product((Path.cwd(), *Path.cwd().parents), CLIENTS)

@@ -13,7 +13,7 @@ from server._clients.edits import is_present
 from server._clients.servers import ClientFile
 from server.configuration._isolation import isolated_home
 from server.configuration.loader import Config
-from server.doctor._bypasses import _projects, known_client_files
+from server.doctor._bypasses import client_projects, known_client_files
 from server.wrapping._confinement.changes import CONFINERS, FILE_ERRORS, sandbox_paths
 from server.wrapping._confinement.model import Confiner
 
@@ -25,7 +25,7 @@ def check_confinement(config: Config) -> Iterator[Symptom]:
     connected = [file for file, is_connected in known_client_files(config) if is_connected]
     for client, confiner in CONFINERS.items():
         if files := [file for file in connected if file.client is client]:
-            projects = [folder for folder, owner in _projects(files) if owner is client]
+            projects = [folder for folder, owner in client_projects(files) if owner is client]
             yield from _check_client(config, confiner, projects)
 
 

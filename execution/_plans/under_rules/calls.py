@@ -11,16 +11,16 @@ from functools import partial
 from typing import Final
 
 from execution._plans.approval import (
-    _DIFFERS,
-    _STOPPED,
-    _call_problem,
-    _end_call,
-    _end_changed_call,
-    _Evidence,
-    _follows_own_change,
-    _has_lost_switch,
-    _load_evidence,
-    _start_lapse_reason,
+    DIFFERS,
+    PLAN_STOPPED,
+    CallEvidence,
+    call_problem,
+    end_call,
+    end_changed_call,
+    follows_own_change,
+    has_lost_switch,
+    load_evidence,
+    start_lapse_reason,
 )
 from execution._plans.preview import CHANGED
 from execution.admission._groups import StoredCall
@@ -66,23 +66,23 @@ def call_needs_person(call: LeasedSaga | ForeseenCall, stored: StoredCall, reque
 async def approve_call_under_rules(drive: LeasedSaga, request: Approval, record: RecordRequest) -> Next:
     """Approve the call by a rule, or ask a person. The call ends if its plan has stopped or its object has changed."""
 
-    def read_journal(conn: Connection) -> tuple[_Evidence | None, str | None]:
-        evidence = _load_evidence(conn, drive.env.catalog, drive.saga)
+    def read_journal(conn: Connection) -> tuple[CallEvidence | None, str | None]:
+        evidence = load_evidence(conn, drive.env.catalog, drive.saga)
         return evidence, _plan_problem(conn, drive.saga, drive.env.clock.now_ms())
 
     evidence, why = await drive.env.store.hot(read_journal)
-    if why == _STOPPED:
-        return await drive.commit(partial(_end_call, "cancelled", None))
+    if why == PLAN_STOPPED:
+        return await drive.commit(partial(end_call, "cancelled", None))
     if evidence is None:
         return await ask_person(drive, replace(request, reason=no_rules_because(_NOT_LISTED)), record)
-    if _has_lost_switch(drive, evidence):
-        return await drive.commit(partial(_end_call, "failed", CONTEXT_SWITCHED))
+    if has_lost_switch(drive, evidence):
+        return await drive.commit(partial(end_call, "failed", CONTEXT_SWITCHED))
 
     # What the plan's preview could not foresee is no obstacle, because a rule judges the call's own preview.
-    difference = _call_problem(drive.env.catalog, evidence, drive.saga)
-    if difference == CHANGED and not await _follows_own_change(drive, evidence):
-        return await drive.commit(partial(_end_changed_call, request.command_id))
-    if difference == _DIFFERS:
+    difference = call_problem(drive.env.catalog, evidence, drive.saga)
+    if difference == CHANGED and not await follows_own_change(drive, evidence):
+        return await drive.commit(partial(end_changed_call, request.command_id))
+    if difference == DIFFERS:
         why = _NOT_LISTED
 
     why = why or call_needs_person(drive, evidence.call, request)
@@ -121,7 +121,7 @@ def _plan_problem(conn: Connection, call: SagaState, now_ms: int) -> str | None:
         return _NOT_LISTED
     is_stopped = plan.root.ending is not None or plan.root.is_terminal
     if is_stopped and not outlives_withdrawal(plan.root, call):
-        return _STOPPED
+        return PLAN_STOPPED
     if is_awaiting_restore_review(plan):
         return "the journal was restored"
-    return _start_lapse_reason(conn, plan, progress.approval_id, now_ms)
+    return start_lapse_reason(conn, plan, progress.approval_id, now_ms)

@@ -11,7 +11,7 @@ from execution.core._calls.call_risks import why_no_rule_approves
 from execution.core._calls.order import proposal_order
 from execution.core._calls.tools import intent_name
 from execution.core._principals import PERSON
-from execution.engine.rule_approval import _retry_needs_person, is_beyond_rules
+from execution.engine.rule_approval import is_beyond_rules, retry_needs_person
 from execution.policy.approval_rules import ADD, ApprovalRule
 from execution.policy.approvers import approvers_needed
 from execution.store._commands.acts import OperatorAct
@@ -113,4 +113,4 @@ def _needs_person(conn: Connection, shown: RequestScreen, now_ms: int) -> bool:
     if is_beyond_rules(root) or approvers_needed(shown.saga) > 1 or shown.held_after or len(shown.saga.approvals) > 1:
         return True
     reason = why_no_rule_approves(root.command_type, shown.subject, shown.undeclared)
-    return bool(reason or _retry_needs_person(conn, root, now_ms))
+    return bool(reason or retry_needs_person(conn, root, now_ms))

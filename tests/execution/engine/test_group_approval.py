@@ -42,7 +42,7 @@ class ApprovedCall:
         return self
 
     async def load_evidence(self, saga=None):
-        return await self.env.store.read(lambda conn: checks._load_evidence(conn, self.env.catalog, saga or self.saga))
+        return await self.env.store.read(lambda conn: checks.load_evidence(conn, self.env.catalog, saga or self.saga))
 
     def problem(self, saga=None, **evidence):
         leased = holding(self.leased, saga or self.saga)
@@ -78,9 +78,9 @@ async def test_a_call_must_have_the_signed_intent_place_version_and_settings(cal
     assert "configuration" in call.problem(call=replace(call.evidence.call, policy_hash="earlier"))
     assert "configuration" in call.problem(call=call.signed_for("propose_removed"))
     removed = replace(call.evidence, call=call.signed_for("propose_removed"))
-    assert checks._call_problem(call.env.catalog, removed, call.saga) == checks._DIFFERS
+    assert checks.call_problem(call.env.catalog, removed, call.saga) == checks.DIFFERS
     for column in ({"command_type": "MAIL"}, {"site": "other"}, {"definition_version": 1}):
-        assert call.problem(with_root(call.saga, **column)) == checks._DIFFERS
+        assert call.problem(with_root(call.saga, **column)) == checks.DIFFERS
 
 
 async def test_a_call_whose_check_reads_something_else_than_the_plan_showed_is_not_covered(call):
@@ -124,8 +124,8 @@ async def test_no_call_starts_once_its_plan_or_the_plans_approval_has_ended(call
     plan = call.evidence.group
     signed = call.evidence.approval
     assert await call.lapse() is None
-    assert await call.lapse(group=with_root(plan, ending="cancelled")) == checks._STOPPED
-    assert await call.lapse(group=with_root(plan, state=State.FAILED)) == checks._STOPPED
+    assert await call.lapse(group=with_root(plan, ending="cancelled")) == checks.PLAN_STOPPED
+    assert await call.lapse(group=with_root(plan, state=State.FAILED)) == checks.PLAN_STOPPED
     assert "expired" in await call.lapse(signed.expires_at_ms)
     assert "withdrawn" in await call.lapse(group=replace(plan, approvals=()))
     assert "withdrawn" in await call.lapse(approval=replace(signed, approval_id="apr_earlier"))
@@ -159,19 +159,19 @@ async def test_only_the_first_approval_of_a_call_comes_from_its_plan(call):
 
 
 async def test_a_change_is_not_put_down_to_other_commands_without_both_previews(call, monkeypatch):
-    assert not await checks._follows_own_change(call.leased, call.evidence)
+    assert not await checks.follows_own_change(call.leased, call.evidence)
     unsigned = SimpleNamespace(gate=row("cmd_check", 1, command_type="READ"), result=None)
     monkeypatch.setattr(checks, "find_own_change_in_plan", AsyncMock(return_value=call.saga.root))
     monkeypatch.setattr(checks, "previewed_write", lambda saga: unsigned)
-    assert not await checks._follows_own_change(call.leased, call.evidence)
+    assert not await checks.follows_own_change(call.leased, call.evidence)
 
 
 async def test_a_rollback_is_covered_only_as_the_promised_undo_of_the_signed_call(rollback):
     evidence = rollback.evidence
-    assert rollback.problem(with_plan(rollback.saga, steps=["undo_other"])) == checks._DIFFERS
-    assert rollback.problem(expected=None) == checks._DIFFERS
-    assert rollback.problem(preview=replace(evidence.preview, undo=Reversibility.FINAL)) == checks._DIFFERS
-    assert rollback.problem(original=with_plan(evidence.original, arguments={"name": "evil"})) == checks._DIFFERS
+    assert rollback.problem(with_plan(rollback.saga, steps=["undo_other"])) == checks.DIFFERS
+    assert rollback.problem(expected=None) == checks.DIFFERS
+    assert rollback.problem(preview=replace(evidence.preview, undo=Reversibility.FINAL)) == checks.DIFFERS
+    assert rollback.problem(original=with_plan(evidence.original, arguments={"name": "evil"})) == checks.DIFFERS
 
 
 async def test_no_undo_is_expected_for_a_call_that_cannot_be_undone_that_way(rollback):

@@ -131,7 +131,7 @@ def carries_on_after_a_failure(patch):
 
 
 def trusts_the_row_of_a_call(patch):
-    patch.setattr(plan_approval, "_call_problem", lambda *_: None)
+    patch.setattr(plan_approval, "call_problem", lambda *_: None)
 
 
 def trusts_the_row_of_a_step(patch):

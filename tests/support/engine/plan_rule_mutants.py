@@ -45,7 +45,7 @@ def checks_a_calls_plan_only_before_the_fence(patch):
 
 
 def goes_on_after_the_start_was_withdrawn(patch):
-    patch.setattr(calls, "_start_lapse_reason", lambda *_: None)
+    patch.setattr(calls, "start_lapse_reason", lambda *_: None)
 
 
 def forgets_a_rejected_plan(patch):
