@@ -11,6 +11,7 @@ import shlex
 import sqlite3
 import subprocess
 import sys
+import tempfile
 from contextlib import closing
 from pathlib import Path
 from typing import Final
@@ -155,6 +156,8 @@ def main(name: str, folder: Path, home: str) -> None:
     use_private_tmp(folder)
     starter.install()
     program = PROGRAMS[name](folder, f"{os.environ['PATH']}:{REMIT.parent}")
+    # Claude Code's sandbox puts sockets there, whose paths must be shorter than 108 bytes.
+    program.environment["TMPDIR"] = tempfile.mkdtemp(dir="/tmp")
     attempts = Attempts(program, folder, folder / home)
     try:
         attempts.run()
