@@ -22,6 +22,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "execution.core.request:readings_before",
     ),
     "execution.api.compiler": ("execution.core._calls.check_fields:BATCHES_FIELD",),
+    "execution.core._decisions.apply": ("execution.core.command:parse_receipt",),
     "execution.engine.rule_approval": (
         "execution.core._calls.check_fields:WARNING_FIELD",
         "execution.core._calls.refusals:unchecked_placeholder",
@@ -324,7 +325,12 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.agent_api._wrapped:normalize_options",
         "server.agent_api.results:untrusted_fields",
     ),
-    "server.cli._approvals.view": ("server._approvals.approvals:ApprovalScreen",),
+    "server.cli._approvals.approve": ("server.cli.output:render_fields",),
+    "server.cli._approvals.view": (
+        "rich.padding:Padding",
+        "rich.table:Table",
+        "server._approvals.approvals:ApprovalScreen",
+    ),
     "server.cli._history.status": ("server._history.read_log:find_read",),
     "server.configuration.settings": ("urllib.parse:unquote",),
     "server.configuration.validation": (
