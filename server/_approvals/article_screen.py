@@ -132,14 +132,13 @@ class ApprovalScreen(RequestScreen):
                 risks.append(Risk(RiskKind.WHITESPACE, f"in {field_label(name)}"))
         if subject.get("removed"):
             risks.append(Risk(RiskKind.REMOVED_HTML, "Remit has removed some of its HTML."))
-        risks += risks_of_kind(RiskKind.NOTE, [self._describe_listed_pictures()])
         if recipients := subject.get("recipients"):
             risks.append(Risk(RiskKind.NOTIFICATION, f"Notifies {', '.join(recipients)}. That cannot be recalled."))
         for webhook in subject.get("webhooks") or ():
             risks.append(Risk(RiskKind.NOTIFICATION, f"Calls the webhook {webhook}. That cannot be recalled."))
         return [replace(risk, text=_collapsed(risk.text)) for risk in risks]
 
-    def _describe_listed_pictures(self) -> str:
+    def describe_listed_pictures(self) -> str:
         """Each upload's receipt says whether Remit's plugin has marked it."""
         from execution.core._draft_state import UNLISTED  # a home without a site does not need it
 

@@ -54,7 +54,8 @@ def work_document(work: WorkUndo | None) -> dict[str, Any]:
     if work is None:
         return {}
     rest = rest_command(work.rest) if work.rest else None
-    return {"agent_undo": {**asdict(work), "rest": rest}}
+    risks = [{"text": each.text, "command_ids": each.command_ids, "details": each.details} for each in work.risks]
+    return {"agent_undo": {**asdict(work), "risks": risks, "rest": rest}}
 
 
 def render_request(work: WorkUndo) -> Iterator[RenderableType]:
