@@ -69,6 +69,7 @@ from server._approvals.search_cautions import search_cautions
 from server._approvals.undo_outlook import with_undo_outlook
 from server._permissions.operators import _check_key_approves, approvers_of, check_role
 from server.agent_api.results import format_time
+from server.configuration._removed_people import remembered
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
@@ -338,6 +339,8 @@ async def approve(
     settings = load_config(at.config.home).settings
     if name not in settings.operator:
         fix = f"Add [operator.{name}] with the public key to remit.toml, or use a configured operator's key."
+        if name in remembered(at.config.home).by_name:
+            fix = f"{name} was removed, whatever remit.toml says. An administrator can invite them again."
         raise CommandFailed("unknown_operator", f"No operator {name} is configured.", fix, ExitCode.AUTH)
     check_role(settings, name, OperatorVerb.APPROVE)
     emergency_reason, bare_signature = split_signature(signature)

@@ -83,6 +83,8 @@ async def test_a_removed_key_file_works_only_if_an_administrator_keeps_it(team):
         await team.run("people", "remove", "ben")
     assert (await Operator(console_app(team.at), URL).logs_in("ben")).status_code == 403
     assert await team.approve("ben", status) == "unknown_operator"
+    signed = ("--hash", status["approval"]["content_hash"], "--operator-key", str(team.desk.home / "operators/ben.pem"))
+    assert "was removed" in (await team.desk.asks("approve", status["command_id"], *signed)).stdout
     await team.run("people", "confirm-restore", "--keep-key", "ben")
     assert await team.approve("ben", status) is None
     assert (await agent.ended(status))["state"] == "SUCCESS"
