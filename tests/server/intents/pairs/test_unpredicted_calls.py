@@ -13,8 +13,8 @@ pytestmark = pytest.mark.slow
 FIRST = {"filename": "a.docx", "which": 0}
 
 
-async def propose_edits_and_deletion(agent):
-    edits = [{"tool": "propose_office_replace_paragraph", "arguments": FIRST | {"wording": each}} for each in "AB"]
+async def propose_edits_and_deletion(agent, wordings="AB"):
+    edits = [{"tool": "propose_office_replace_paragraph", "arguments": FIRST | {"wording": each}} for each in wordings]
     calls = [*edits, {"tool": "propose_office_delete_paragraph", "arguments": FIRST}]
     return await agent.settled(await agent.send("propose_plan", {"title": "Tidy", "calls": calls}))
 
@@ -26,8 +26,8 @@ async def terminal_status(desk, status):
 
 async def test_a_plan_counts_each_tool_and_shows_no_internal_label(desk, raw_office):
     async with serving(desk) as agent:
-        page = await terminal_page(desk, await propose_edits_and_deletion(agent))
-    assert ("2 calls of office_replace_paragraph" in page, "(name)" in page, "`value`" in page) == (True, False, False)
+        page = await terminal_page(desk, await propose_edits_and_deletion(agent, "ABCDEFGHI"))  # eight are listed
+    assert ("9 calls of office_replace_paragraph" in page, "(name)" in page, "`value`" in page) == (True, False, False)
     assert "| Delete paragraph: a.docx" in page
 
 
