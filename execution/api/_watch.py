@@ -112,9 +112,13 @@ class WatchedIntent(Intent):
 
 @dataclass(frozen=True, kw_only=True)
 class UndoContext(Context[Any, Any]):
-    """The context of the original command, with the values that it replaced. `calls` are those of this undo."""
+    """The context of the original command, with the values that it replaced. `calls` are those of this undo.
+
+    after: the digests of what the original command has left.
+    """
 
     before: Readings
+    after: Readings
     calls: tuple[int, ...]
 
 

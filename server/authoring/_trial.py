@@ -174,7 +174,8 @@ class _Trial:
         plan = intent.inverse.plan(ctx.args, before)
         calls = () if plan.refusal else plan.calls
         for index in calls:
-            name, values = intent.inverse.describe(index, UndoContext(**vars(ctx), before=before, calls=calls))
+            undo = UndoContext(**vars(ctx), before=before, after={}, calls=calls)
+            name, values = intent.inverse.describe(index, undo)
             self._report.undo_calls.append(self._masked(f"{name} {_as_json(values)}"))
 
     def _add_problem(self, what: str, code: str, detail: str = "") -> None:

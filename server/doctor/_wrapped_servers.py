@@ -13,6 +13,7 @@ from server.intents._profile_files import is_described, known_profiles
 from server.intents._profiles import ServerOrigin, matching_profile
 from server.intents.loading import load_server, server_text
 from server.wrapping._openapi.former_watches import looks_former
+from server.wrapping._openapi.missing_ids import seems_to_lack_ids
 from server.wrapping._pairing.changes import pair_changes
 from server.wrapping._pairing.notes import mode_advice
 from server.wrapping._pairing.unoffered import tables_for_pairing
@@ -36,6 +37,7 @@ def check_server_file(config: Config, name: str) -> Iterator[Symptom]:
         yield Symptom(code="switch_not_marked", severity=Severity.WARNING, detail=detail, fix=fix)
     yield from _check_pairs(name, tables_for_pairing(file))
     yield from _check_undos(name, file.get("tools", {}))
+    yield from _check_nested_ids(name, file.get("tools", {}))
     url = getattr(next(iter(config.settings.intent[name].places().values())), "url", "")
     yield from _check_profile(config, name, text, ServerOrigin.of(file, path.parent, str(url or "")))
 
@@ -54,6 +56,13 @@ def _check_undos(name: str, tables: Mapping[str, Any]) -> Iterator[Symptom]:
         detail = f"the undo of {name_list(outdated)} on {name} may delete an item after someone has edited it"
         fix = f"Run `remit wrap {name} --openapi FILE_OR_URL --undo {','.join(outdated)}` with the API's description."
         yield Symptom(code="undo_ignores_fields", severity=Severity.WARNING, detail=detail, fix=fix)
+
+
+def _check_nested_ids(name: str, tables: Mapping[str, Any]) -> Iterator[Symptom]:
+    if lacking := [tool for tool, table in tables.items() if table["mode"] == "ask" and seems_to_lack_ids(table)]:
+        detail = f"the schema of {name_list(lacking)} on {name} seems to lack the ID of an object that it refers to"
+        fix = f"Run `remit wrap {name} --openapi FILE_OR_URL` with the API's description."
+        yield Symptom(code="schema_lacks_ids", severity=Severity.NOTE, detail=detail, fix=fix)
 
 
 def _check_profile(config: Config, name: str, text: str, origin: ServerOrigin) -> Iterator[Symptom]:

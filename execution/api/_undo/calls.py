@@ -127,7 +127,8 @@ class UndoBinding(BoundIntent):
         }
         before = decrypted(ports, saga.root.command_id, from_document(saved.before) or {})
         calls = tuple(context.params.get(CALLS, ()))
-        return UndoContext(**(vars(ctx) | own), before=before, calls=calls), earlier, from_document(saved.after) or {}
+        after = from_document(saved.after) or {}
+        return UndoContext(**(vars(ctx) | own), before=before, after=after, calls=calls), earlier, after
 
     async def _run_check(self, check: Check, ports: Ports, context: StepContext) -> _Finding:
         # Every command compiles the undos, but only workers preview them.

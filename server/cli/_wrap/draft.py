@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from server.authoring.workspace import usage_error
 from server.cli._setup.setup import create_bare_home
+from server.cli._wrap.nested_ids import add_nested_ids
 from server.cli._wrap.pairs import (
     add_chosen_pairs,
     add_pairs,
@@ -237,6 +238,7 @@ class ServerDraft:
             text = self._without_withdrawn_reads(text, saved["tools"])
         else:
             text = _text.new_text(self.name, self.source, self.found, keys)
+        text, about_ids = add_nested_ids(text, self.source, self.found, self.rules, self.given_modes)
         text, offers = self._with_profile(text, saved, yes=not asks_about_server)
         switches, about_switches = _switches.switches_to_mark(text)
         text = with_changes(text, dict.fromkeys(switches, TableChange({_switches.KEY: True})))
@@ -244,7 +246,7 @@ class ServerDraft:
         to_undo = {choice.name for _, choice in matching_choices(self.found, "undo", self.undo)}
         text, about_watches = replace_former_watches(text, self.source, self.found, self.rules, to_undo)
         text, guesses = confirm_inverses(text, self.source, self.found, self.undo, ask=asks_about_undo)
-        advice = [*notes, *offers, *about_switches, *about_pairs, *about_watches, *guesses]
+        advice = [*notes, *about_ids, *offers, *about_switches, *about_pairs, *about_watches, *guesses]
         own = [self._with_home(note) if isinstance(note, AdviceNote) else note for note in self.source.notes]
         return Preview(text, [*self._limit_notes(), *own, *map(self._with_home, advice)])
 

@@ -17,6 +17,7 @@ from execution.core._calls.readings import CURRENT, Reading, Readings, is_same_s
 from execution.core._calls.shown_values import AS_SHOWN, ON_REQUEST
 from execution.core.outcomes import require_value
 from server.intents._pairs.call import PairedCall, paired_call
+from server.intents._pairs.omitted_references import kept_references, lost_references
 from server.intents._pairs.restore import inexact_reason, plan_restore, unknown_content
 from server.intents._pairs.state import ROUND_TRIP, ObjectState
 from server.intents._pairs.table import Tool
@@ -29,6 +30,7 @@ from server.intents.declared.schema import Declaration, UndoTable, WriteTable
 
 _OWN_TOOL: Final = 0
 """The index of the call that repeats the write. The declared calls follow it."""
+_FORM_UNKNOWN: Final = "The tool's schema does not say whether it takes an ID or a name there."
 _MAY_DIFFER: Final = f"This puts back {AS_SHOWN}. Anything that its read leaves out or alters is not restored."
 
 
@@ -88,6 +90,9 @@ class PairInverse:
     def outlook(self, state: ObjectState) -> UndoOutlook:
         """Only a confirmed and complete undo counts for a plan's rollback and for a second approver."""
         plan, limits = self._choose_calls(state)
+        if plan.calls == (_OWN_TOOL,) and (labels := plan_restore(state).unwritable):
+            note = f"Remit promises no undo, because the call may reset {listed(labels)}. {_FORM_UNKNOWN}"
+            return UndoOutlook(kind="final", note=note)
         if plan.refusal or (state.call.pair.confirmed and not limits):
             return outlook_of(plan)
         if plan.calls == (_OWN_TOOL,) and (labels := failing_if_merged(state)):
@@ -127,6 +132,8 @@ class PairInverse:
     def obstacle(self, before: Readings, after: Readings) -> str:
         if self._undoes_parts and is_same_state(before, after):
             return "The read showed no change after the call, so Remit cannot tell what an undo must put back."
+        if labels := lost_references(before, after):
+            return f"The call has reset {listed(labels)}. {_FORM_UNKNOWN}"
         if after[ROUND_TRIP].digest == Reading.of(True).digest:
             return ""
         if after[CURRENT].is_absent:
@@ -143,7 +150,7 @@ class PairInverse:
         """Return what the templates of a call get. Raises Unprepared."""
         assert isinstance(ctx, UndoContext)
         state = require_value(self.state(ctx.args, ctx.before), ErrorCode.ARTIFACT_MISSING)
-        arguments = plan_restore(state).arguments if index == _OWN_TOOL else state.call.arguments
+        arguments = _undo_arguments(state, ctx) if index == _OWN_TOOL else state.call.arguments
         return {"args": arguments, "before": state.item}
 
     def reversing_call(self, ctx: UndoContext) -> PairedCall | None:
@@ -153,7 +160,7 @@ class PairInverse:
             return None
         if ctx.calls != (_OWN_TOOL,):
             return state.call
-        return replace(state.call, arguments=plan_restore(state).arguments)
+        return replace(state.call, arguments=_undo_arguments(state, ctx))
 
     def describe(self, index: int, ctx: DeclaredContext) -> tuple[str, Any]:
         scope = self.variables(index, ctx)
@@ -206,6 +213,10 @@ class PairInverse:
         if ctx.calls == (_OWN_TOOL,):
             labels = plan_restore(earlier).restored
         return _side(present, labels), _side(earlier, labels)
+
+
+def _undo_arguments(state: ObjectState, ctx: UndoContext) -> dict[str, Any]:
+    return plan_restore(state, kept_references(ctx.before, ctx.after)).arguments
 
 
 def _stored_substitutes(earlier: ObjectState, now: ObjectState) -> dict[str, Any]:

@@ -12,6 +12,7 @@ from typing import Any, Final
 from adapters.upstream.responses import parse_json
 from execution.core._calls.readings import REPLACEMENT_CHARACTER
 from server.intents._pairs.call import BODY, PairedCall, is_listed, is_version
+from server.intents._pairs.nouns import singular
 from server.intents._pairs.reports import CONTENT_NAMES, Report, read_report
 from server.intents.declared._fields.references import ID_KEYS, identity_of, is_empty, plain_name, snake_case, values_at
 from server.intents.declared._fields.steady import steady
@@ -23,6 +24,8 @@ FIELD_GROUPS: Final = ("fields", "attributes", "properties")
 """Members that only group an object's fields. A write sets those that it names, and leaves the others."""
 _DEPTH_MAX: Final = 4
 _PASSAGE_CHARS_MIN: Final = 4
+_WRAPPED_FIELDS_MIN: Final = 4
+"""Another object, such as an author, can share an ID, a name and a description with this one."""
 _CHOICE: Final = re.compile(r"[a-z]+(_[a-z]+)*")
 _WRAPPERS: Final = re.compile(
     r"(.*_)?(fields|attributes|properties|data|body|input|params|payload|patch|updates?|changes|values|request|args)"
@@ -115,7 +118,7 @@ class _Matcher:
         inner = parse_json(value) if isinstance(value, str) else value
         can_open = isinstance(inner, dict) and len(path) < _DEPTH_MAX
         is_group = path[-1] in FIELD_GROUPS or (path == (BODY,) and bool(self._call.method))
-        if can_open and is_group:
+        if can_open and (is_group or self._wraps_whole_body(path, inner)):
             self.visit_members(path, inner)
         elif path[-1] == "content" and self._is_encoded_file() and not _is_encoded_text(value):
             self._add_plain_content(path, value)
@@ -127,6 +130,31 @@ class _Matcher:
             self.visit_members(path, inner)
         else:
             self.found.unread[path] = value
+
+    def _wraps_whole_body(self, path: FieldPath, members: Mapping[str, Any]) -> bool:
+        """Whether a member of a request's body holds the object's own fields, as in `{"post": {"title": …}}`.
+
+        It does if it is named after the URL, if the body can have nothing else, or if it lists mostly such fields.
+        """
+        call = self._call
+        if not call.method or path[:-1] != (BODY,) or call.terms.has_former_matching:
+            return False
+        names = {*members, *(each[-1] for each in call.schema if each[:-1] == path)}
+        located = self._locate(path)
+        if located is not None and (isinstance(located[2], dict) or located[0] not in names):
+            return False  # it is a field itself, unless it is like `{"note": {"note": "…"}}`
+        found = [name for name in names if self._locate((*path, name))]
+        if not found:
+            return False
+        is_only_member = [each for each in call.schema if each[:-1] == (BODY,)] == [path]
+        has_own_fields = len(found) >= _WRAPPED_FIELDS_MIN and len(found) * 2 > len(names)
+        return is_only_member or has_own_fields or plain_name(path[-1]) == self._noun_in_url()
+
+    def _noun_in_url(self) -> str:
+        """Return `post` for `/posts/${args.id}.json`."""
+        segments = (self._call.tool.declaration.steps[0].request or "").split("/")[1:]
+        words = [each.partition(".")[0] for each in segments if each and "${" not in each]
+        return plain_name(singular(words[-1])) if words else ""
 
     def _may_be_stored_elsewhere(self, path: FieldPath) -> bool:
         """Whether the field is null beside a record that is named after it, so that the null may not be its value.
@@ -205,6 +233,7 @@ class _Matcher:
             is_omitted=omitted,
             takes_numbers="integer" in (call.types_at((*path, "[items]")) or call.types_at(path)),
             is_declared_converted=is_listed(path, call.pair.converted),
+            has_former_rules=call.terms.has_former_matching,
         )
         self.found.fields.append(written)
 

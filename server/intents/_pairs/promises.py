@@ -11,6 +11,7 @@ from server.intents._pairs.additions import sizes_before_addition
 from server.intents._pairs.call import as_declared_type
 from server.intents._pairs.guard import WHOLE, changed_labels, in_compared_order, self_changing, whole_values
 from server.intents._pairs.key_order import is_printed_dictionary, with_sorted_keys
+from server.intents._pairs.omitted_references import omitted_references
 from server.intents._pairs.state import ObjectState
 from server.intents._pairs.surroundings import location_labels, varying_labels
 from server.intents._pairs.terms import UNGUARDED_MAX, Terms
@@ -24,6 +25,7 @@ def first_terms(state: ObjectState, second: ObjectState | None, ctx: DeclaredCon
     state = state.under(replace(state.call.terms, location=_location(state, varying, ctx)))
     terms = replace(renewed_terms(state, ctx), is_whole=state.needs_whole_guard, is_part=state.match.is_part)
     terms = replace(terms, is_creation=state.item is None and bool(state.call.pair.undo))
+    terms = replace(terms, omitted_references=omitted_references(state.call, state.match.fields))
     if not terms.is_whole:
         return terms
     terms = replace(terms, sorts_keys=_may_reorder_keys(state, second), added_to=sizes_before_addition(state))

@@ -8,15 +8,18 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 from execution.core._calls.readings import REPLACEMENT_CHARACTER
 from server.intents._pairs.call import LEFT_OUT, PairedCall, with_value
+from server.intents._pairs.omitted_references import is_omitted_reference, omitted_argument
+from server.intents._pairs.request_forms import UnknownForm, in_request_form, is_described
 from server.intents._pairs.state import ObjectState
 from server.intents._pairs.unsent import instructions
 from server.intents.declared._fields.labels import listed
-from server.intents.declared._fields.references import is_empty, plain_name, snake_case
+from server.intents.declared._fields.references import as_list, is_empty, plain_name, snake_case
 from server.intents.declared._fields.times import DATE
 from server.intents.declared._fields.values import WrittenField
 from server.intents.declared._objects.renames import MAY_RENAME
@@ -29,6 +32,7 @@ _MASK: Final = re.compile(
     r"(?i)^[\w-]{0,12}(\*{3,}|•{3,})[\w-]{0,8}$|[\[<(](redacted|masked|filtered)[\]>)]|^redacted$"
 )
 _CUT: Final = re.compile(r"(?i)[\[<(][^\n\[<(]{0,40}(truncated|more (characters|chars|lines))|(\.\.\.|…) ?truncated")
+_JSON_TYPES: Final = {str: "string", list: "array", dict: "object"}
 _NUMBERED_REFERENCE: Final = re.compile(r".+_id|milestone|parent|assignee|project|category|sprint")
 
 
@@ -37,12 +41,14 @@ class Restore:
     """`restored` has the labels of the fields that are put back. `limits` says what may stay as the write left it.
 
     substitutes: what is sent for the fields that had no value, such as `""` for a null, by their labels.
+    unwritable: the labels of the references that the write omits, and that Remit could not send if it resets them.
     """
 
     arguments: dict[str, Any] = field(default_factory=dict)
     restored: list[str] = field(default_factory=list)
     substitutes: dict[str, Any] = field(default_factory=dict)
     limits: list[str] = field(default_factory=list)
+    unwritable: list[str] = field(default_factory=list)
     refusal: str = ""
 
 
@@ -85,8 +91,11 @@ def _looks_altered(text: str) -> bool:
     return bool(is_cut or _MASK.search(text)) or REPLACEMENT_CHARACTER in text
 
 
-def plan_restore(state: ObjectState) -> Restore:
-    """Return the call that reverses an update of an existing object, or why there is none."""
+def plan_restore(state: ObjectState, kept: Collection[str] = ()) -> Restore:
+    """Return the call that reverses an update of an existing object, or why there is none.
+
+    kept: the labels of the references that the write has omitted and left as they were. The undo omits them too.
+    """
     call = state.call
     if refusal := _obstacle(state):
         return Restore(refusal=refusal)
@@ -97,7 +106,9 @@ def plan_restore(state: ObjectState) -> Restore:
             plan.arguments = with_value(plan.arguments, path, LEFT_OUT)
     try:
         for each in state.match.fields:
-            if not _restore_field(plan, call, each):
+            if is_omitted_reference(each):
+                _restore_omitted_reference(plan, call, each, is_kept=each.label in kept)
+            elif not _restore_field(plan, call, each):
                 staying.append(each.label)
         call.tool.input_schema.validated(plan.arguments)
     except ValueError:
@@ -135,14 +146,65 @@ def _obstacle(state: ObjectState) -> str:
     return ""
 
 
+def _restore_omitted_reference(plan: Restore, call: PairedCall, written: WrittenField, *, is_kept: bool) -> None:
+    plan.restored.append(written.label)
+    if is_kept:
+        return
+    try:
+        plan.arguments = with_value(plan.arguments, written.path, omitted_argument(call, written))
+    except UnknownForm:
+        plan.unwritable.append(written.label)
+
+
+def _earlier_argument(call: PairedCall, written: WrittenField) -> Any:
+    """Return the stored value in the form that the tool takes. Raises ValueError."""
+    if written.sent is not written.given:  # it is encoded in a text
+        return written.as_argument()
+    if not written.is_reference:
+        return in_request_form(call, written.path, written.stored, written.sent)
+    # A call that clears a reference does not show its form. Tools are made for models, and usually take names.
+    if is_empty(written.sent) and call.method and is_described(call, written.path):
+        is_list = isinstance(written.sent, list)
+        return in_request_form(call, written.path, as_list(written.stored) if is_list else written.stored)
+    return _with_listed_types(call, written.path, written.as_argument())
+
+
+def _with_listed_types(call: PairedCall, path: FieldPath, value: Any) -> Any:
+    """A read can return the type `user` where the write takes only `user_reference`."""
+    if isinstance(value, list):
+        return [_with_listed_types(call, (*path, "[items]"), each) for each in value]
+    if not isinstance(value, dict):
+        return value
+    choices = call.schema[*path, "type"].choices if (*path, "type") in call.schema else None
+    if "type" in value and choices and len(choices) == 1:
+        return value | {"type": json.loads(min(choices))}
+    return value
+
+
+def _takes_empty_value(call: PairedCall, written: WrittenField) -> bool:
+    """A read returns null or "" for a field without a value, also if the write takes neither."""
+    described = call.schema.get(written.path)
+    if described is None:
+        return True
+    if written.stored is None:
+        return "null" in described.types
+    is_listed = described.choices is None or json.dumps(written.stored) in described.choices
+    return is_listed and _JSON_TYPES[type(written.stored)] in described.types
+
+
 def _restore_field(plan: Restore, call: PairedCall, written: WrittenField) -> bool:
     """Return False if the field cannot be put back. Raises ValueError."""
-    if is_empty(written.stored) and written.shows_sent:
+    if written.is_omitted and is_empty(written.stored):
+        if not _takes_empty_value(call, written):
+            plan.restored.append(written.label)
+            return True
+        value = written.stored
+    elif is_empty(written.stored) and written.shows_sent:
         value = written.given
     elif written.stored is None:
         value = _empty_argument(call, written)
     else:
-        value = _as_listed_choice(call, written.path, written.as_argument())
+        value = _as_listed_choice(call, written.path, _earlier_argument(call, written))
     if value is LEFT_OUT or call.means_omitted(written.path, value):
         return False
     if written.stored is None and value in ("", 0) and not written.shows_sent:

@@ -17,6 +17,7 @@ from server.intents._pairs.former import formerly_guarded
 from server.intents._pairs.guard import WHOLE, counted_content, value_digest, whole_values
 from server.intents._pairs.matching import Match, match_fields
 from server.intents._pairs.naming import child_number, name_of, text_used_as_name
+from server.intents._pairs.omitted_references import reference_readings
 from server.intents._pairs.terms import Terms
 from server.intents.declared._fields.numeric_ids import spellings
 from server.intents.declared._fields.references import (
@@ -294,7 +295,7 @@ class ObjectState:
         readings[OBJECT] = replace(Reading.of(OBJECT), value=None if self.is_deletion else self.item)
         if self.call.terms.is_creation:
             readings[CREATED] = Reading.of(Reading.of(created_content(self.call, self.item)).digest)
-        return readings
+        return readings | dict(reference_readings(self.call, self.match.fields))
 
     def _current_reading(self) -> Reading:
         terms = self.call.terms

@@ -10,6 +10,8 @@ from execution.core._calls.check_fields import PreviewData
 
 UNGUARDED_MAX: Final = 20
 """The page must name each field that is not guarded. If more have changed, all stay guarded."""
+_MATCHING: Final = 2
+"""The version of the rules that match arguments with fields. The first was not recorded."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -31,6 +33,8 @@ class Terms:
     conditions: the arguments that Remit adds to the write, by their paths.
     has_declared_undo: the page has promised the calls of the pair's `undo`.
     is_creation: the object did not exist, so those calls may delete it, and the undo compares all of it.
+    has_former_matching: a release up to 0.12.0 made the page, and recognized fewer wrappers and references.
+    omitted_references: the labels of those that the call may reset, and for each whether an undo can send it.
     digests: one for each guarded value. They tell which values have changed.
     """
 
@@ -50,6 +54,8 @@ class Terms:
     conditions: Mapping[str, Any] = field(default_factory=dict)
     has_declared_undo: bool = False
     is_creation: bool = False
+    has_former_matching: bool = False
+    omitted_references: Mapping[str, bool] = field(default_factory=dict)
     digests: frozenset[str] = frozenset()
 
     @staticmethod
@@ -62,8 +68,9 @@ class Terms:
     def from_document(document: Mapping[str, Any] | None, digests: frozenset[str] = frozenset()) -> Terms:
         """Release 0.8.0 stored no terms."""
         if document is None:
-            return Terms(is_former=True)
+            return Terms(is_former=True, has_former_matching=True)
         values = dict(document)
+        values["has_former_matching"] = values.pop("matching", None) is None
         values["unguarded"] = tuple(document["unguarded"])
         values["location"] = tuple(document.get("location", ()))
         values["unguarded_words"] = tuple(document.get("unguarded_words", ()))
@@ -78,9 +85,11 @@ class Terms:
         document["unguarded_words"] = list(self.unguarded_words)
         if not self.unguarded_words:
             del document["unguarded_words"]
-        for name in ("has_declared_undo", "is_creation", "sorts_keys", "is_unsteady", "added_to"):
+        for name in ("has_declared_undo", "is_creation", "sorts_keys", "is_unsteady", "added_to", "omitted_references"):
             if not document[name]:
                 del document[name]
+        if not document.pop("has_former_matching"):
+            document["matching"] = _MATCHING
         del document["is_former"]
         del document["digests"]  # they have their own field, which plans compare
         return document

@@ -10,8 +10,10 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any, Final
 
+from server.intents.declared._fields.references import ID_KEYS, TYPE_KEYS, plain_name
 from server.wrapping._openapi.document import OpenApiDocument
 
 INLINED_MAX: Final = 50
@@ -31,16 +33,32 @@ class _TooManyReferences(Exception):
     """The schema is recursive, or would grow too much if its references were replaced."""
 
 
-def json_schema(document: OpenApiDocument, schema: dict[str, Any]) -> dict[str, Any]:
-    """Convert a request's schema. References are inlined if possible, because some clients cannot follow them."""
+@dataclass(frozen=True)
+class _Place:
+    """Where a schema is used. Depth 0 is a tool's arguments, and 1 is its body.
+
+    kept: the read-only members by which a request names the object there. required: those that it must send.
+    """
+
+    depth: int = 0
+    kept: frozenset[str] = frozenset()
+    required: frozenset[str] = frozenset()
+
+
+def json_schema(document: OpenApiDocument, schema: dict[str, Any], *, keeps_ids: bool = False) -> dict[str, Any]:
+    """Convert a request's schema. References are inlined if possible, because some clients cannot follow them.
+
+    keeps_ids: keep the read-only IDs of the objects inside a tool's body. A tool's fingerprint is made without them.
+    """
     try:
-        return _SchemaConverter(document, inline=True).convert(schema)
+        return _SchemaConverter(document, inline=True, keeps_ids=keeps_ids).convert(schema, _Place())
     except _TooManyReferences:
-        converter, definitions = _SchemaConverter(document, inline=False), {}
-    converted = converter.convert(schema)
+        converter, definitions = _SchemaConverter(document, inline=False, keeps_ids=keeps_ids), {}
+    converted = converter.convert(schema, _Place())
     while converter.waiting:
-        reference = converter.waiting.pop()
-        definitions[converter.names[reference]] = converter.convert(document.resolve({"$ref": reference}))
+        reference, place = converter.waiting.pop()
+        definition = converter.convert(document.resolve({"$ref": reference}), place)
+        definitions[converter.names[reference, place.kept, place.required]] = definition
     return {**converted, "$defs": definitions}
 
 
@@ -89,49 +107,77 @@ def _required_names(schema: dict[str, Any]) -> list[str]:
 
 
 class _SchemaConverter:
-    def __init__(self, document: OpenApiDocument, *, inline: bool) -> None:
+    def __init__(self, document: OpenApiDocument, *, inline: bool, keeps_ids: bool) -> None:
         self._document, self._inline, self._inlined = document, inline, 0
-        self.names: dict[str, str] = {}
-        self.waiting: list[str] = []
+        self._keeps_ids = keeps_ids
+        self.names: dict[tuple[str, frozenset[str], frozenset[str]], str] = {}
+        self.waiting: list[tuple[str, _Place]] = []
 
-    def convert(self, schema: Any) -> dict[str, Any]:
+    def convert(self, schema: Any, place: _Place) -> dict[str, Any]:
         if not isinstance(schema, dict):
             return {}
         own = _schema_constraints(schema)
         if isinstance(schema.get("$ref"), str):
-            own = self._convert_reference(schema["$ref"]) | own
+            own = self._convert_reference(schema["$ref"], place) | own
         else:
-            own |= self._convert_members(schema)
+            own |= self._convert_members(schema, place)
         return _allow_null(own) if True in (schema.get("nullable"), schema.get("x-nullable")) else own
 
-    def _convert_reference(self, reference: str) -> dict[str, Any]:
+    def _convert_at(self, schema: Any, depth: int) -> dict[str, Any]:
+        """Convert the whole schema of a value, as opposed to one part of an `allOf`."""
+        is_nested = self._keeps_ids and depth > 1
+        return self.convert(schema, _nested_place(self._document, schema, depth) if is_nested else _Place(depth))
+
+    def _convert_reference(self, reference: str, place: _Place) -> dict[str, Any]:
         if self._inline:
             self._inlined += 1
             if self._inlined > INLINED_MAX:
                 raise _TooManyReferences
-            return self.convert(self._document.target(reference))
-        if reference not in self.names:
+            return self.convert(self._document.target(reference), place)
+        key = (reference, place.kept, place.required)
+        if key not in self.names:
             name = re.sub(r"[^A-Za-z0-9_.]", "_", reference.rpartition("/")[2])
-            self.names[reference] = f"{name}-{len(self.names)}" if name in self.names.values() else name
-            self.waiting.append(reference)
-        return {"$ref": f"#/$defs/{self.names[reference]}"}
+            self.names[key] = f"{name}-{len(self.names)}" if name in self.names.values() else name
+            self.waiting.append((reference, place))
+        return {"$ref": f"#/$defs/{self.names[key]}"}
 
-    def _convert_members(self, schema: dict[str, Any]) -> dict[str, Any]:
+    def _convert_members(self, schema: dict[str, Any], place: _Place) -> dict[str, Any]:
         own: dict[str, Any] = {}
+        inner = place.depth + 1
         known = fields_of(self._document, schema)[0]
         read_only = {name for name, each in known.items() if is_read_only(self._document, each)}
         if properties := schema.get("properties"):
-            own["properties"] = {name: self.convert(each) for name, each in properties.items() if name not in read_only}
-        if required := [name for name in _required_names(schema) if name not in read_only]:
+            writable = [name for name in properties if name not in read_only or name in place.kept]
+            own["properties"] = {name: self._convert_at(properties[name], inner) for name in writable}
+        if required := [name for name in _required_names(schema) if name not in read_only or name in place.required]:
             own["required"] = required
         if "items" in schema or schema.get("type") == "array":
-            own["items"] = {} if "prefixItems" in schema else self.convert(schema.get("items"))
+            own["items"] = {} if "prefixItems" in schema else self._convert_at(schema.get("items"), inner)
         if (others := schema.get("additionalProperties")) is not None and "patternProperties" not in schema:
-            own["additionalProperties"] = others if isinstance(others, bool) else self.convert(others)
-        for keyword, converted in (("allOf", "allOf"), ("anyOf", "anyOf"), ("oneOf", "anyOf")):
+            own["additionalProperties"] = others if isinstance(others, bool) else self._convert_at(others, inner)
+        if schema.get("allOf"):
+            own["allOf"] = [self.convert(each, place) for each in schema["allOf"]]
+        for keyword in ("anyOf", "oneOf"):
             if schema.get(keyword):
-                own[converted] = [self.convert(each) for each in schema[keyword]]
+                own["anyOf"] = [self._convert_at(each, place.depth) for each in schema[keyword]]
         return own
+
+
+def _nested_place(document: OpenApiDocument, schema: Any, depth: int) -> _Place:
+    """Descriptions use one schema for an object and for a reference to it, and so mark the reference's ID read-only.
+
+    A required ID is kept, and so is one without which nothing could name the object. It stays required only in that
+    last case, because an object with fields of its own may be a new one.
+    """
+    fields, required = fields_of(document, schema)
+    read_only = {name for name, each in fields.items() if is_read_only(document, each)}
+    types = {name for name in fields if plain_name(name) in TYPE_KEYS}
+    is_only_reference = fields.keys() <= read_only | types
+    ids = {name for name in read_only if plain_name(name) in ID_KEYS and (name in required or is_only_reference)}
+    if not ids:
+        return _Place(depth)
+    kept = frozenset(ids | types.intersection(required))
+    return _Place(depth, kept, kept if is_only_reference else frozenset())
 
 
 def is_read_only(document: OpenApiDocument, schema: Any) -> bool:

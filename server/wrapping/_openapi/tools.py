@@ -88,17 +88,22 @@ def tool_for_operation(operation: ApiOperation, credentials: Collection[tuple[st
         builder.refinements["shown_by_parent"] = True
     if listed_at := list_in_owner(operation):
         builder.refinements["listed_by_owner"] = listed_at
+    schema = json_schema(operation.document, builder.schema())
+    refined = json_schema(operation.document, builder.schema(), keeps_ids=True) if body else schema
+    refined = _without_advice_to_encode(refined, builder.path_arguments)
+    if refined != schema:
+        builder.refinements["input_schema"] = refined
     return SourceTool(
         name=operation.name,
         description=description,
-        input_schema=(schema := json_schema(operation.document, builder.schema())),
+        input_schema=schema,
         call=builder.call,
         read_only=is_read,
         inverse=guess_inverse(operation, call, body),
         line=operation.line,
         other_names=operation.other_names,
         body_doubt=builder.body_doubt,
-        refinements=builder.refinements | _without_advice_to_encode(schema, builder.path_arguments),
+        refinements=builder.refinements,
     )
 
 
@@ -109,7 +114,7 @@ def _without_advice_to_encode(schema: dict[str, Any], in_path: Collection[str]) 
         for name, member in schema.get("properties", {}).items()
         if name in in_path and re.search(r"(?i)(url|uri|percent)[- ]?(encod|escap)", member.get("description", ""))
     }
-    return {"input_schema": {**schema, "properties": schema["properties"] | changed}} if changed else {}
+    return {**schema, "properties": schema["properties"] | changed} if changed else schema
 
 
 class _ToolBuilder:

@@ -9,9 +9,13 @@ from typing import Any, Final
 NUMBER_KEYS: Final = ("number", "iid", "index")
 ID_KEYS: Final = ("id", "uuid", "uid", "gid", "pk", "accountid", *NUMBER_KEYS, "key", "identifier")
 HANDLE_KEYS: Final = ("login", "username", "name", "key", "slug", "title", "displayname", "email", "emailaddress")
+TYPE_KEYS: Final = ("type", "kind", "resourcetype", "typename")
 _TITLE_KEYS: Final = ("title", "summary", "subject", "login", "username", "name", "displayname", "label", "email")
 _UUID: Final = re.compile(r"(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _OPAQUE_ID: Final = re.compile(r"\d+|(?=.*\d)[\w:-]{16,}")
+_SHORT_ID: Final = re.compile(r"(?=.*\d)[\w:-]+|[A-Z]{6,}")
+_ID_PREFIX: Final = re.compile(r"^[A-Za-z]+[_:-]")
+_URL: Final = re.compile(r"(https?:/)?/[^/]+/.")
 
 
 def plain_name(name: str) -> str:
@@ -64,6 +68,24 @@ def identity_of(item: Any) -> Any:
 
 def title_of(item: Any) -> str:
     return str(next(iter(values_at(item, _TITLE_KEYS)), ""))
+
+
+def value_shaped_like(item: Mapping[str, Any], sample: Any) -> str | None:
+    """Return the object's URL or short ID if the sample has that shape, as `PX4T9QA` and `/users/7` do."""
+    if not isinstance(sample, str) or sample.isdecimal():
+        return None
+    if _URL.match(sample):
+        folder = sample.rstrip("/").rpartition("/")[0]
+        texts = (each for each in item.values() if isinstance(each, str))
+        return next((each for each in texts if each.rstrip("/").rpartition("/")[0] == folder), None)
+    if not _SHORT_ID.fullmatch(sample):
+        return None
+    for each in values_at(item, ID_KEYS):
+        if isinstance(each, str) and _SHORT_ID.fullmatch(each) and not each.isdecimal():
+            has_same_prefix = _ID_PREFIX.match(each) and _ID_PREFIX.findall(each) == _ID_PREFIX.findall(sample)
+            if has_same_prefix or len(each) == len(sample):
+                return each
+    return None
 
 
 def handle_like(item: Mapping[str, Any], sample: Any, argument: str) -> Any:

@@ -12,6 +12,7 @@ from adapters.upstream.responses import parse_json
 from server.intents.declared._fields.references import (
     HANDLE_KEYS,
     ID_KEYS,
+    TYPE_KEYS,
     as_list,
     handle_like,
     identity_of,
@@ -19,9 +20,10 @@ from server.intents.declared._fields.references import (
     plain_name,
     snake_case,
     title_of,
+    value_shaped_like,
     values_at,
 )
-from server.intents.declared._fields.steady import identities, is_content, is_unordered, steady
+from server.intents.declared._fields.steady import embeds_others, identities, is_content, is_unordered, steady
 from server.intents.declared._fields.times import is_same_time
 from server.intents.declared._schemas.fields import FieldPath
 
@@ -37,6 +39,7 @@ class WrittenField:
     label: its name on the page. sources: the members of the object that hold it, or none if it needs them all.
     is_omitted: the call does not send it, but may reset it. takes_numbers: its schema allows numeric IDs.
     is_from_report: `stored` was found in a text for people, which may or may not show it as it is.
+    has_former_rules: its page is from a release up to 0.12.0, which recognized fewer forms of a reference.
     """
 
     path: FieldPath
@@ -48,6 +51,7 @@ class WrittenField:
     takes_numbers: bool = False
     is_declared_converted: bool = False
     is_from_report: bool = False
+    has_former_rules: bool = False
 
     @cached_property
     def sent(self) -> Any:
@@ -71,8 +75,19 @@ class WrittenField:
         if is_empty(self.sent):
             return self.sent != {} and (isinstance(self.stored, dict) or is_unordered(self.label)) and self._has_ids
         if any(isinstance(each, dict) for each in as_list(self.sent)):
-            return self._has_ids and all(map(_is_handle_object, as_list(self.sent)))
+            return self._has_ids and all(map(self._only_names_object, as_list(self.sent)))
         return True
+
+    def _only_names_object(self, sent: Any) -> bool:
+        """That is an ID or a name alone, an ID with its type, or the slug and the name of an independent object."""
+        if _is_handle_object(sent):
+            return True
+        if self.has_former_rules or not isinstance(sent, dict):
+            return False
+        naming = _without_type(sent)
+        if len(naming) == 1:
+            return bool(values_at(naming, ID_KEYS))
+        return naming.keys() == {"name", "slug"} and embeds_others(self.label, self.stored)
 
     @property
     def _has_ids(self) -> bool:
@@ -110,7 +125,7 @@ class WrittenField:
         if not self.is_reference:
             return self.shows_sent
         handles = map(self._handle, as_list(self.stored))
-        return {str(each).casefold() for each in handles} == {str(each).casefold() for each in as_list(self.sent)}
+        return set(map(_handle_key, handles)) == set(map(_handle_key, as_list(self.sent)))
 
     @property
     def is_keyword(self) -> bool:
@@ -197,7 +212,7 @@ class WrittenField:
         return value
 
     def _member_for(self, sent: Any) -> Any:
-        return self._members.get(str(sent).casefold())
+        return self._members.get(_handle_key(sent))
 
     @cached_property
     def _members(self) -> dict[str, Any]:
@@ -205,16 +220,19 @@ class WrittenField:
         members = as_list(self.stored)
         names = ((name, each) for each in members for name in values_at(each, (*ID_KEYS, *HANDLE_KEYS)))
         found = {name.casefold(): each for name, each in names if isinstance(name, str)}
-        return found | {str(self._handle(each)).casefold(): each for each in members}
+        return found | {_handle_key(self._handle(each)): each for each in members}
 
     def _handle(self, member: Any) -> Any:
         sample = next(iter(as_list(self.sent)), 0 if self.takes_numbers else "")
-        return handle_like(member, sample, self.path[-1])
+        shaped = None if self.has_former_rules else value_shaped_like(member, sample)
+        return shaped or handle_like(member, sample, self.path[-1])
 
     def _describe(self, member: Any) -> Any:
         """The ID is shown too if the call uses IDs, so that the approver can compare them."""
         title = title_of(member)
         handle = self._handle(member)
+        if isinstance(handle, dict) and len(handle) > 1 and title and title not in handle.values():
+            return f"{title} ({identity_of(handle)})"
         if isinstance(handle, dict):
             return handle
         if handle is None or str(handle) == title:
@@ -238,6 +256,17 @@ def _is_handle_object(value: Any) -> bool:
     return isinstance(value, dict) and len(value) == 1 and bool(values_at(value, (*ID_KEYS, *HANDLE_KEYS)))
 
 
+def _without_type(handle: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in handle.items() if plain_name(name) not in TYPE_KEYS}
+
+
+def _handle_key(handle: Any) -> str:
+    """A server may take the type `user_reference` and return `user`."""
+    if isinstance(handle, dict):
+        handle = sorted((name, str(value)) for name, value in _without_type(handle).items())
+    return str(handle).casefold()
+
+
 def _looks_like_id(value: Any) -> bool:
     return re.fullmatch(r"-?[\d.]+|(?=.*\d)[\w:-]{16,}", str(value)) is not None
 
@@ -248,6 +277,8 @@ def includes(stored: Any, sent: Any) -> bool:
         return is_empty(stored) and is_empty(sent)
     if isinstance(stored, dict) and isinstance(sent, dict):
         return all(includes(stored.get(name), value) for name, value in sent.items())
+    if type(sent) in (str, int) and str(sent) in map(str, values_at(stored, ID_KEYS)):
+        return True  # the server has expanded a reference inside a record
     if isinstance(stored, list) and isinstance(sent, list):
         return len(stored) == len(sent) and all(map(includes, stored, sent))
     if isinstance(stored, str) and isinstance(sent, str):

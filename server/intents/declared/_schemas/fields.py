@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 NODES_MAX: Final = 10_000
@@ -15,11 +15,15 @@ FieldPath = tuple[str, ...]
 
 @dataclass(frozen=True, slots=True)
 class SchemaField:
-    """`choices` holds each allowed value as JSON, or is None if the values are not listed."""
+    """`choices` holds each allowed value as JSON, or is None if the values are not listed.
+
+    hint: its formats and descriptions, in lower case. The items of a list also have those of the list.
+    """
 
     types: frozenset[str]
     choices: frozenset[str] | None
     is_required: bool
+    hint: str = field(default="", compare=False)
 
     def includes(self, other: SchemaField) -> bool:
         """Whether it allows the other's types and listed values."""
@@ -42,11 +46,12 @@ class _Walk:
         self._visited = 0
 
     def fields(
-        self, schemas: list[Any], path: FieldPath, ancestors: frozenset[int], *, is_required: bool
+        self, schemas: list[Any], path: FieldPath, ancestors: frozenset[int], *, is_required: bool, hint: str = ""
     ) -> Iterator[tuple[FieldPath, SchemaField]]:
         forms = [form for schema in schemas for form in self._forms(schema)]
         types = frozenset(name for form in forms for name in _types(form))
-        yield path, SchemaField(types, _choices(forms), is_required)
+        hint = f"{_hint([*schemas, *forms])} {hint}".strip()
+        yield path, SchemaField(types, _choices(forms), is_required, hint)
         forms = [form for form in forms if id(form) not in ancestors]  # a recursive schema repeats from here
         ancestors = ancestors.union(map(id, forms))
         objects = [form for form in forms if "properties" in form]
@@ -56,7 +61,7 @@ class _Walk:
             yield from self.fields(members, (*path, name), ancestors, is_required=is_member_required)
         for keyword in ("items", "additionalProperties"):
             if members := [form[keyword] for form in forms if isinstance(form.get(keyword), dict) and form[keyword]]:
-                yield from self.fields(members, (*path, f"[{keyword}]"), ancestors, is_required=False)
+                yield from self.fields(members, (*path, f"[{keyword}]"), ancestors, is_required=False, hint=hint)
 
     def _forms(self, schema: Any) -> Iterator[Mapping[str, Any]]:
         """Yield the schemas that a value can follow, with references and combinations resolved."""
@@ -83,6 +88,11 @@ class _Walk:
             key = name.replace("~1", "/").replace("~0", "~")
             target = target[int(key)] if isinstance(target, list) else target[key]
         return target
+
+
+def _hint(schemas: list[Any]) -> str:
+    texts = (each.get(key) for each in schemas if isinstance(each, dict) for key in ("format", "description"))
+    return " ".join(dict.fromkeys(text.lower() for text in texts if isinstance(text, str)))
 
 
 def _types(form: Mapping[str, Any]) -> set[str]:
