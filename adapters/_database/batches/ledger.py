@@ -71,6 +71,7 @@ class Position:
         saved: How many rows are left to undo, by `Group.event`.
         bookkeeping: The assigned timestamps in which a newer value is no edit.
         left: The rows that undos have passed without restoring them, packed, by the number of their chunk.
+        skipped: The names of the first rows that the write has skipped.
     """
 
     retest: dict[str, Any] | None = None
@@ -85,6 +86,7 @@ class Position:
     saved: dict[str, int] = field(default_factory=dict)
     bookkeeping: Sequence[str] = ()
     left: dict[str, str] = field(default_factory=dict)
+    skipped: Sequence[str] = ()
 
     @property
     def deleted_tables(self) -> set[str]:

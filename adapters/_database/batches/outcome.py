@@ -14,11 +14,12 @@ SHORTFALL: Final = "remit_shortfall"
 _COLUMNS_MAX: Final = 20
 _NEVER_AGAIN: Final = "Do not send this statement again, because that would change the other rows twice."
 _ONLY_THE_REST: Final = "Query the skipped rows. If they still need a change, propose one for only those."
+_ONLY_THE_NAMED: Final = "Query the rows in `skipped_rows`. If they still need a change, propose one for only those."
 _COUNT_AGAIN: Final = "Query the rows that remain. If they should still go, propose a DELETE of those."
 _NONE_MATCHED: Final = "changed nothing, because no row matched the statement any more"
 
 
-def write_shortfall(tally: Tally) -> dict[str, Any] | None:
+def write_shortfall(tally: Tally, *, has_names: bool = False) -> dict[str, Any] | None:
     """Return the fields that describe what a finished write has left out, or None if it has left out nothing."""
     if tally.done and not tally.skipped:
         return None
@@ -30,15 +31,16 @@ def write_shortfall(tally: Tally) -> dict[str, Any] | None:
     advice = ""
     if tally.action == "update":
         outcome = f"did not update {tally.skipped:,} of the {chosen}"
-        advice = f"{_NEVER_AGAIN} {_ONLY_THE_REST}" if tally.done else _ONLY_THE_REST
+        rest = _ONLY_THE_NAMED if has_names else _ONLY_THE_REST
+        advice = f"{_NEVER_AGAIN} {rest}" if tally.done else rest
     elif tally.action == "delete" and remaining:
         outcome = f"did not delete {remaining:,} of the {chosen}"
         advice = f"{_COUNT_AGAIN} {_ignoring_advice(tally)}".rstrip()
     return {"outcome": outcome, "advice": advice, "is_total": not tally.done}
 
 
-def skipped_note(tally: Tally) -> str:
-    """Say why a write has skipped rows."""
+def skipped_note(tally: Tally, named: int = 0) -> str:
+    """Say why a write has skipped rows, and how many of them its result names."""
     sentences = [f"It skipped {rows(tally.skipped)} because of changes after the rows were chosen."]
     if tally.edited:
         sentences.append(edited_note(tally.edited))
@@ -50,6 +52,9 @@ def skipped_note(tally: Tally) -> str:
         sentences.append(f"{rows(tally.gone)} no longer existed.")
     if tally.decisive:
         sentences.append(f"Unless they were deleted, the change was in {' or '.join(tally.decisive[:_COLUMNS_MAX])}.")
+    if named:
+        which = "each one" if named >= tally.skipped - tally.gone else f"the first {named:,}"
+        sentences.append(f"`skipped_rows` lists {which}{' that still exists' if tally.gone else ''}.")
     return " ".join(sentences)
 
 

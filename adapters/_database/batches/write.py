@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import tempfile
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import asdict
 from datetime import datetime
@@ -26,6 +26,7 @@ from adapters._database.batches.ledger import Position, chunk_marker, read_posit
 from adapters._database.batches.other_runs import runs_of, statement_digest
 from adapters._database.batches.outcome import SHORTFALL, skipped_note, write_shortfall
 from adapters._database.batches.pacing import Pace
+from adapters._database.batches.skipped_names import keys_of, unchanged_keys, with_names
 from adapters._database.batches.target import Target
 from adapters._database.batches.terms import UNDO_BYTES_MAX, Terms, called_code_digest, schema_digest, with_margin
 from adapters._database.connection.client import Database
@@ -203,7 +204,7 @@ class WriteJob(Job):
             groups = await change_chosen(target, self._retest, chosen if self._matching is None else self._matching)
             unchanged = len(chosen) - self._count(groups)
             if unchanged:
-                await self._note_skipped(chosen, unchanged)
+                await self._note_skipped(chosen, groups, unchanged)
         position.retest = asdict(self._retest)
         self._require_within_terms()
         if groups and self.call.is_undoable:
@@ -241,22 +242,27 @@ class WriteJob(Job):
         self.tally.deleted += sum(each.rows for each in groups if each.action == "delete")
         return own
 
-    async def _note_skipped(self, chosen: Portion, unchanged: int) -> None:
+    async def _note_skipped(self, chosen: Portion, groups: Sequence[Group], unchanged: int) -> None:
         tally = self.tally
         narrowing = Narrowing(self._target, self._retest)
         if not self._retest.family:  # an UPDATE, or a DELETE whose rows release 0.7.0 has chosen
             tally.skipped += unchanged
+            self._name_skipped(unchanged_keys(self._target, chosen, groups))
             if self._target.action == "update":
                 tally.decisive = narrowing.decisive_inputs()
             return
         skipped = await narrowing.skipped_among(chosen)
         tally.skipped += skipped.remaining
+        self._name_skipped(key for at, key in enumerate(keys_of(self._target, chosen)) if at in skipped.positions)
         if not self._cascades_to_itself:
             tally.skipped += unchanged - skipped.remaining
             tally.gone += unchanged - skipped.remaining
         tally.unmatched += skipped.unmatched
         tally.edited = sorted(skipped.edited.union(tally.edited))
         tally.gained = sorted(skipped.gained.union(tally.gained))
+
+    def _name_skipped(self, keys: Iterable[Sequence[str]]) -> None:
+        self._position.skipped = with_names(self._position.skipped, self._target, keys)
 
     def _require_within_terms(self) -> None:
         terms = self._terms
@@ -297,14 +303,17 @@ class WriteJob(Job):
         notice = f"It {' and '.join(verbs)}." if verbs else "No row was changed."
         is_as_counted = tally.deleted == self._terms.rows + (self._terms.cascaded or 0)
         matched = tally.done + tally.skipped
+        names = list(self._position.skipped)
         if tally.is_finished and matched != self._terms.rows and not is_as_counted:
             notice += f" The statement matched {rows(matched)}, and {self._terms.rows:,} at the preview."
         if tally.skipped:
             counts["skipped"] = tally.skipped
-            notice += f" {skipped_note(tally)}"
-        if tally.is_finished and (shortfall := write_shortfall(tally)):
+            notice += f" {skipped_note(tally, len(names))}"
+        if tally.is_finished and (shortfall := write_shortfall(tally, has_names=bool(names))):
             counts[SHORTFALL] = shortfall
         if self._is_undone:
             notice += " An undo that the restored journal lacks has reversed some or all of that."
-        output = {"done_through": self._position.reached} if self._position.reached else None
-        return Result(self.call.key, data=counts, output=output, notice=notice)
+        output: dict[str, Any] = {"done_through": self._position.reached} if self._position.reached else {}
+        if names:
+            output["skipped_rows"] = names
+        return Result(self.call.key, data=counts, output=output or None, notice=notice)

@@ -26,7 +26,6 @@ _ONE_TABLE: Final = "A statement can change only one table. Write one for each t
 _ADVICE: Final = ADVICE | {
     "merge": f"Write it as INSERT, UPDATE and DELETE statements, or as {_UPSERT}.",
     "replace": f"It deletes rows without showing them. Use {_UPSERT}.",
-    "rename": ADVICE["alter"],
     "set": _NO_VARIABLES,
 }
 _MODIFIERS: Final = ("low_priority", "high_priority", "delayed", "quick")

@@ -13,6 +13,7 @@ from sqlglot import Dialect, TokenType
 from sqlglot.errors import SqlglotError
 
 from adapters._database.connection.session import Session
+from adapters._database.postgresql.hidden_statistics import RESTRICTED_VIEWS, statistics_notes
 from adapters._database.postgresql.read_policies import NARROWED, naming_failed_policies, row_security_notes
 from adapters._database.postgresql.secret_columns import planning, secrets_in_plan
 from adapters._database.privacy.screening import refuse_secrets, require_screened
@@ -73,20 +74,23 @@ class PostgresqlReader(Reader):
             return await listed_result(await writers_plan(session, explain, sql), self.settings)
 
     async def query(self, session: Session, sql: str, explain: Explain | None, *, is_masked: bool = False) -> Result:
-        """Run or explain a query, and say if row security affects it. If that succeeds, it ends the transaction."""
+        """Run or explain a query, and say if values may be hidden. If that succeeds, it ends the transaction."""
         async with naming_failed_policies(session, sql):
             if explain is None or explain.runs_statement:
                 await session.defer(f"DECLARE checked NO SCROLL CURSOR FOR {sql}")
             if explain:
                 await require_screened(session, sql)
-                found, narrowed = await session.finish([explain.of(sql), NARROWED])
+                found, narrowed, restricted = await session.finish([explain.of(sql), NARROWED, RESTRICTED_VIEWS])
             else:
                 columns = await _screened_columns(session, sql)
                 bounded = _bounded_query(sql, len(columns), self.settings.read_rows_max + 1)
                 await session.defer(f"DECLARE bounded NO SCROLL CURSOR FOR {bounded}")
-                found, narrowed = await session.finish(["FETCH ALL FROM bounded", NARROWED])
+                found, narrowed, restricted = await session.finish(
+                    ["FETCH ALL FROM bounded", NARROWED, RESTRICTED_VIEWS]
+                )
                 found = replace(found, columns=columns)
-        return with_notes(await listed_result(found, self.settings), row_security_notes(narrowed))
+        notes = [*row_security_notes(narrowed), *statistics_notes(restricted)]
+        return with_notes(await listed_result(found, self.settings), notes)
 
 
 async def _screened_columns(session: Session, sql: str) -> tuple[str, ...]:

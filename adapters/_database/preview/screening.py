@@ -15,7 +15,8 @@ from adapters._database.rows.catalog import Column, Name, Table
 from adapters._database.rows.refusals import why_unreadable
 from adapters._database.rows.source import RowSource
 from adapters._database.settings import Settings
-from adapters._database.statement.clauses import Malformed, Statement
+from adapters._database.statement.administration import about_effects
+from adapters._database.statement.clauses import Malformed, OnlyQuery, Statement
 from adapters._database.statement.routine_code import references
 from adapters._database.statement.text import Fragment
 from remit import ErrorCode, Rejected
@@ -88,6 +89,10 @@ async def screen(source: RowSource, sql: str, check: Callable[[Screened], Awaita
         statement = await checks.parse(sql)
     except Malformed:
         await checks.compile(sql)
+        raise
+    except OnlyQuery as error:
+        if unsafe := await source.catalog.unsafe_functions(source.session, set(error.calls), set(), []):
+            raise Rejected(error.code, f"SELECT is refused. {about_effects(min(unsafe))}") from None
         raise
     refuse_pseudonyms(source.session.settings, statement.sql)
     resolved = await source.catalog.resolve(source.session, statement.text.qualified_names())
@@ -169,7 +174,7 @@ async def require_safe_functions(source: RowSource, statement: Statement, mentio
                 "unsafe_function",
                 f"The function {name} {reason}, so a write cannot call it, also not through a view. "
                 "Get its result with the query tool, and put that in the statement. "
-                "If it changes rows, propose those changes as statements.",
+                "If it changes rows, propose those changes as statements. For other effects, give the SQL to a person.",
             )
 
 

@@ -9,9 +9,10 @@ from typing import Final
 from adapters._database.connection.client import Database
 from adapters._database.rows.catalog import Table
 from adapters._database.rows.dialect import Dialect
-from adapters._database.rows.refusals import is_unreadable, why_unreadable
+from adapters._database.rows.refusals import is_unreadable, why_not_included, why_unreadable
 from adapters._database.rows.source import open_catalog
 from adapters._database.settings import Settings
+from adapters._database.statement.administration import about_effects
 from adapters._database.statement.text import Fragment, fold, tokenize
 from remit import Rejected, Unavailable
 
@@ -45,6 +46,18 @@ async def explain_denial(database: Database, sql: str, message: str, *, is_certa
     return _explanation(database.settings, tables, {name.lower() for _, name in names}, text, is_certain=is_certain)
 
 
+async def explain_effects(database: Database, sql: str) -> str:
+    """Return advice if the query calls a function that may have effects, or else an empty string."""
+    try:
+        calls = tokenize(sql, database.settings.kind).calls
+        catalog = await open_catalog(database)
+        async with database.reading() as session:
+            unsafe = await catalog.unsafe_functions(session, calls, set(), [])
+    except (Rejected, Unavailable):
+        return ""
+    return about_effects(min(unsafe)) if unsafe else ""
+
+
 def _explanation(
     settings: Settings, tables: Sequence[Table], names: set[str], text: Fragment, *, is_certain: bool
 ) -> str:
@@ -56,7 +69,11 @@ def _explanation(
     if not (named or is_certain):
         return ""
     blamed = named or hidden
-    sentences = [why_unreadable(settings, table, column) for table, column in blamed[:_EXPLAINED_MAX]]
+    written = {"", *(name.lower() for _, name in text.qualified_names())}
+    sentences = []
+    for table, column in blamed[:_EXPLAINED_MAX]:
+        explain = why_unreadable if column.lower() in written else why_not_included
+        sentences.append(explain(settings, table, column))
     if len(blamed) > _EXPLAINED_MAX:
         sentences.append(f"{len(blamed) - _EXPLAINED_MAX} more cannot be read.")
     has_left_out = any(settings.hides(table.schema, table.name, column) for table, column in hidden)

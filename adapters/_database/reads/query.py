@@ -10,7 +10,7 @@ from adapters._database.connection.session import Session
 from adapters._database.privacy.known_secrets import KnownSecrets
 from adapters._database.privacy.masks import with_pseudonyms
 from adapters._database.privacy.secret_sources import finder_of
-from adapters._database.reads.denials import explain_denial
+from adapters._database.reads.denials import explain_denial, explain_effects
 from adapters._database.reads.diagnostics import Explain, shown_name
 from adapters._database.reads.masking import without_credentials
 from adapters._database.reads.null_tests import read_with_null_tests
@@ -19,6 +19,7 @@ from adapters._database.reads.replica import query_reader, with_lag_note
 from adapters._database.reads.results import Result, with_notes
 from adapters._database.rows.hidden_errors import without_secret_values, without_setting_values
 from adapters._database.settings import Settings
+from adapters._database.statement.administration import ADMINISTRATION
 from adapters._database.statement.text import tokenize
 from adapters._database.tools import Query
 from remit import Call, ErrorCode, Rejected
@@ -54,6 +55,10 @@ async def run_query(call: Call[Query, Database]) -> dict[str, Any]:
         advice = _advice(error, sql, database.settings, is_diagnostic=explain is not None)
         if not advice and _may_use_left_out(error):
             advice = await explain_denial(database, sql, error.message, is_certain=_is_denial(error))
+        if not advice and error.code in (ErrorCode.READ_ONLY, ErrorCode.PERMISSION_DENIED):
+            advice = await explain_effects(database, sql)
+        if not advice and error.code == ErrorCode.READ_ONLY:
+            advice = ONLY_QUERIES
         raise Rejected(error.code, f"{error.message.rstrip('.')}. {advice}" if advice else error.message) from None
 
 
@@ -102,7 +107,7 @@ def _advice(error: Rejected, sql: str, settings: Settings, *, is_diagnostic: boo
     with suppress(Rejected):
         text = tokenize(sql, settings.kind)
         if text and text.at(0) not in _QUERY_STARTS and not is_diagnostic:
-            return ONLY_QUERIES
-    if error.code == ErrorCode.READ_ONLY or "data-modifying" in error.message:
+            return ADMINISTRATION.get(text.at(0), ONLY_QUERIES)
+    if "data-modifying" in error.message:
         return ONLY_QUERIES
     return ""

@@ -20,6 +20,23 @@ def why_unreadable(settings: Settings, table: Table, column: str = "") -> str:
     return why_closed(settings, name, subject)
 
 
+def why_not_included(settings: Settings, table: Table, column: str) -> str:
+    """Explain a hidden column that nobody has asked for, without saying how to expose it."""
+    name = (table.schema, table.name, column)
+    subject = f"The column {table.label}.{column}"
+    if not settings.allows(*name):
+        return f"{subject} is not on the allow list."
+    if not settings.hides(*name):
+        return why_closed(settings, name, subject)
+    return _left_out(settings, name, subject)
+
+
+def _left_out(settings: Settings, name: tuple[str, ...], subject: str) -> str:
+    reason = settings.reason_for(*name)
+    because = f" ({reason})" if reason else ""
+    return f"{subject} is left out{because}."
+
+
 def why_closed(settings: Settings, name: tuple[str, ...], subject: str) -> str:
     """Explain an unreadable table or column, which the sentence calls `subject`."""
     argument = shlex.quote(settings.location.label(".".join(name)))
@@ -37,9 +54,7 @@ def why_closed(settings: Settings, name: tuple[str, ...], subject: str) -> str:
         )
     outermost = next(name[:length] for length in range(1, len(name) + 1) if settings.hides(*name[:length]))
     argument = shlex.quote(settings.location.label(".".join(outermost)) or outermost[0])
-    reason = settings.reason_for(*name)
-    because = f" ({reason})" if reason else ""
-    return f"{subject} is left out{because}. An operator can show it with `{WRAP} --include {argument}`."
+    return f"{_left_out(settings, name, subject)} An operator can show it with `{WRAP} --include {argument}`."
 
 
 def is_unreadable(settings: Settings, table: Table) -> bool:

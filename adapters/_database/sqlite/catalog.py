@@ -31,6 +31,16 @@ from remit import ErrorCode, Rejected
 
 _KINDS: Final = {"virtual": "virtual table", "shadow": "part of a virtual table"}
 _AFFINITIES: Final = {"INT": "INTEGER", "CHAR|CLOB|TEXT": "TEXT", "BLOB|^$": "BLOB", "REAL|FLOA|DOUB": "REAL"}
+_BASES: Final = {
+    r"(unsigned\s+)?(num|dec|bool|bit\b|money|currency|year|(big|small)?serial)": "NUMERIC",
+    "json": "json",
+    "datetime|timestamp": "datetime",
+    "date": "date",
+    "time": "time",
+    r"(var)?binary|bytea": "BLOB",
+}
+_OTHER_TEXT: Final = "other text"
+"""Such as UUID, STRING or ENUM. Unlike TEXT, it stores a text that looks like a number as that number."""
 _TABLES: Final = """
 SELECT t.name, t.type, t.strict, coalesce(m.sql, '')
 FROM pragma_table_list t LEFT JOIN sqlite_master m ON m.name = t.name AND m.type <> 'trigger' WHERE t.schema = 'main'
@@ -121,9 +131,9 @@ class SqliteCatalog(Catalog):
             column: Column(
                 name=column,
                 type=(affinity := "BLOB" if is_strict and declared.upper() == "ANY" else _affinity(declared)),
-                base=affinity,
+                base=(base := _base(declared) if affinity == "NUMERIC" else affinity),
                 default=default or "",
-                is_text=affinity == "TEXT",
+                is_text=base in ("TEXT", _OTHER_TEXT),
                 is_hidden=session.settings.hides(SQLITE_SCHEMA, table, column),
                 is_required=bool(is_required),
                 is_generated=bool(is_generated),
@@ -177,6 +187,11 @@ class SqliteCatalog(Catalog):
 
 def _affinity(declared: str) -> str:
     return next((name for pattern, name in _AFFINITIES.items() if re.search(pattern, declared, re.I)), "NUMERIC")
+
+
+def _base(declared: str) -> str:
+    """Every type that SQLite does not know has the affinity NUMERIC, but most such columns hold no numbers."""
+    return next((name for pattern, name in _BASES.items() if re.match(pattern, declared, re.I)), _OTHER_TEXT)
 
 
 def _bracketed(text: Fragment) -> Fragment:

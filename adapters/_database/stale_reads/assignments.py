@@ -49,7 +49,10 @@ def checked_members(dialect: Dialect, statement: Statement, table: Table) -> dic
     for assignment in (*statement.assignments, *conflict.assignments):
         column = dialect.column(table, assignment.column)
         builds_on_column = bool(assignment.part) or assignment.column in assignment.value.names
-        if column is None or spelling.is_number(column) or not builds_on_column:
+        if column is None or not builds_on_column:
+            continue
+        # SQLite stores a document in a column of any type.
+        if spelling.is_number(column) and not any(name.startswith("json") for name in assignment.value.calls):
             continue
         is_supplied = partial(_is_supplied_member, dialect, statement, table, assignment.column)
         reader = MemberEdits(dialect.kind, assignment.column, ("", statement.alias, statement.table), is_supplied)

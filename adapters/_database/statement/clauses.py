@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Set
 from dataclasses import dataclass, replace
 from typing import Final
 
+from adapters._database.statement.administration import ADMINISTRATION
 from adapters._database.statement.text import Fragment, tokenize
 from adapters._database.tools import Action as Action
 from remit import ErrorCode, Rejected
@@ -21,10 +22,7 @@ ADVICE: Final = {
     "replace": "It deletes rows without showing them. Use INSERT ... ON CONFLICT DO UPDATE.",
     "truncate": "Use DELETE.",
     **dict.fromkeys(("begin", "start", "commit", "rollback", "end"), "The statements of a call are one transaction."),
-    **dict.fromkeys(
-        ("create", "alter", "drop", "comment", "grant", "revoke"),
-        "Remit does not change schemas or privileges. Use the application's migration tool.",
-    ),
+    **ADMINISTRATION,
     **dict.fromkeys(
         ("call", "do"),
         "Remit cannot show beforehand which rows a routine changes. Propose its INSERT, UPDATE and DELETE statements.",
@@ -35,6 +33,14 @@ _LOCK_STRENGTHS: Final = ("update", "no", "share", "key")
 
 class WritingQuery(Rejected):
     """A statement has a WITH query that writes, which only a change in batches can run."""
+
+
+class OnlyQuery(Rejected):
+    """A SELECT was proposed as a write. `calls` has the names of the functions that it calls."""
+
+    def __init__(self, message: str, calls: Set[str]) -> None:
+        super().__init__(ErrorCode.UNSUPPORTED_STATEMENT, message)
+        self.calls = calls
 
 
 class Malformed(Rejected):
@@ -139,9 +145,10 @@ def find_write(text: Fragment, advice: Mapping[str, str] = ADVICE) -> tuple[Frag
         verb = "replace"
     if verb not in ACTIONS:
         instead = advice.get(verb, "Remit runs only INSERT, UPDATE and DELETE.")
-        raise Rejected(
-            ErrorCode.UNSUPPORTED_STATEMENT, f"{verb.upper()[:40] or 'This statement'} is refused. {instead}"
-        )
+        message = f"{verb.upper()[:40] or 'This statement'} is refused. {instead}"
+        if verb == "select":
+            raise OnlyQuery(message, text.calls)
+        raise Rejected(ErrorCode.UNSUPPORTED_STATEMENT, message)
     return text, verb, start
 
 

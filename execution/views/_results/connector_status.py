@@ -26,6 +26,9 @@ from execution.views.messages import WORKING
 _PREVIEWING: Final = "Remit is preparing the preview, and has changed nothing."
 _ASK_FOR_ACCESS: Final = "Tell the user why. Propose it again only after an administrator has allowed it."
 _CORRECT: Final = "Correct the call as the system's message says, and propose it again."
+_FOR_A_PERSON: Final = "Give the SQL to a person"
+"""The database connector says this of a statement that no correction would make acceptable."""
+_NEEDS_PERSON: Final = "No tool of Remit runs this statement. Give the SQL to a person who can run it."
 _READ_AGAIN: Final = "Read the current state. If the change is still right, propose it again for a new approval."
 _STORED: Final = "is completed, and the system has stored the approved change"
 _NOT_UNDONE: Final = "Tell the user why it was not undone. Do not write the old values back unless they ask for that."
@@ -59,6 +62,8 @@ def with_connector_status(view: CommandView, saga: SagaState, catalog: Catalog) 
     else:
         code = OffPage(f" with {view.error_code}")  # a page quotes the system's message instead
         view = view.with_outcome(phrase("was refused{code}, and nothing was changed", code=code))
+    if any(_FOR_A_PERSON in (each.text or "") for each in view.messages):
+        return replace(view, next_action="stop", revision_advice=_NEEDS_PERSON)
     return replace(view, next_action="fix_input", revision_advice=_CORRECT)
 
 

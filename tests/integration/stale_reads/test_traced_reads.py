@@ -292,3 +292,14 @@ async def test_a_secret_member_gets_no_digest_and_stops_nothing(desk, lite, monk
     members = [each for each in packed if each.part_of]
     assert members
     assert SECRET not in str(members)
+
+
+@pytest.mark.parametrize("declared", ["JSON", "jsonb", "STRING", "NUMERIC", "POINT"])
+async def test_a_document_is_traced_in_a_sqlite_column_of_any_declared_type(desk, lite, declared):
+    grant = ("write", "attribs = json_set(attribs, '$.credits', 15)")
+    async with rows(desk, lite, schema=schema(lite).replace("attribs text", f"attribs {declared}")) as system:
+        add_rows(lite, 1, 2)
+        read_id = (await system.read(1))["command_id"]
+        system.edit(1, SPENT[1])
+        assert (await system.write(1, grant[1], based_on=[read_id]))["error_code"] == "changed_since_read"
+        assert (await system.play(2, [READ, RENAMED, grant]))["state"] == "SUCCESS"

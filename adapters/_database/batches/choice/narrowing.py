@@ -104,6 +104,7 @@ class Narrowing:
             if now is None:
                 continue
             skipped.remaining += 1
+            skipped.positions.add(index)
             if has_only_lost_rows(rows.checksums[index], now):
                 skipped.unmatched += 1
             else:

@@ -19,12 +19,14 @@ class Skipped:
         unmatched: How many are as they were, and so have stayed for the statement's conditions.
         edited: The columns that have changed, as `table.column`.
         gained: The labels of the tables with new rows that refer to them.
+        positions: Where they are among the batch's chosen rows.
     """
 
     remaining: int = 0
     unmatched: int = 0
     edited: set[str] = field(default_factory=set)
     gained: set[str] = field(default_factory=set)
+    positions: set[int] = field(default_factory=set)
 
     def compare(self, members: Sequence[Member], chosen: str, current: str) -> None:
         """Add the differences between two values of one family's `remit_columns`. Release 0.8.0 stored no `chosen`."""

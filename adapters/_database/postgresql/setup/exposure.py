@@ -37,7 +37,10 @@ member AS (
     WHERE extname IN ('http', 'dblink', 'aws_lambda', 'aws_s3') AND has_function_privilege(reader, p.oid, 'EXECUTE')
 )
 SELECT kind, nspname::text, name, has_schema_privilege(reader, n.oid, 'USAGE')::text
-FROM login, found JOIN pg_namespace n ON n.oid = namespace WHERE {USER_SCHEMAS} ORDER BY 1, 2, 3
+FROM login, found JOIN pg_namespace n ON n.oid = namespace WHERE {USER_SCHEMAS}
+UNION ALL SELECT 'statistics', '', rolname::text, 'true' FROM pg_roles
+  WHERE rolname = $1::name AND pg_has_role(oid, 'pg_read_all_stats', 'MEMBER')
+ORDER BY 1, 2, 3
 """
 
 
@@ -59,5 +62,10 @@ def exposure_warnings(rows: Sequence[tuple[Any, ...]], opened_schemas: Collectio
         warnings.append(
             f"Reads can call the functions of {name_list(extensions)}, which contact other systems without approval. "
             "Have their owner revoke EXECUTE from PUBLIC."
+        )
+    if readers := [name for kind, _, name in reachable if kind == "statistics"]:
+        warnings.append(
+            f"The reader {readers[0]} is a member of pg_read_all_stats, perhaps through pg_monitor. Agents can "
+            "therefore read other sessions' queries, with any secrets in them. Revoke that role from the reader."
         )
     return warnings

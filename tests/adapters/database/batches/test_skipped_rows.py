@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from adapters._database.batches import skipped_names
 from adapters._database.batches.choice import storage, watching
 from tests.adapters.database.batches.running import in_batches, propose
 from tests.adapters.database.conftest import on_all_databases
@@ -129,8 +130,27 @@ async def test_each_kind_of_change_is_named_and_only_ignored_columns_do_not_coun
     assert result.data["remit_shortfall"]["outcome"] == "did not delete 4 of the 40 chosen rows"
     assert result.notice.endswith(
         "The edits were in device.name and sensor.reading. Some gained rows in sensor. "
-        "1 row no longer matched the statement. 1 row no longer existed."
+        "1 row no longer matched the statement. 1 row no longer existed. "
+        "`skipped_rows` lists each one that still exists."
     )
+    assert result.output["skipped_rows"] == ["device 3", "device 20", "device 21", "device 22"]
+
+
+@on_all_databases
+@pytest.mark.parametrize(("key", "name"), [("integer", "job {}"), ("varchar(9)", "job '{}'")])
+async def test_an_update_names_the_first_rows_that_it_skipped_in_the_encrypted_part(db, monkeypatch, key, name):
+    monkeypatch.setattr(skipped_names, "NAMES_MAX", 2)
+    jobs = f"CREATE TABLE job (id {key} PRIMARY KEY, runs integer, due integer);"
+    rows = ", ".join(f"('{number}', 0, 1)" for number in range(7_001, 7_041))
+    writer = Writer(db, f"{jobs} INSERT INTO job VALUES {rows}")
+    change = await propose(writer, "UPDATE job SET runs = runs + 1 WHERE due = 1", 40)
+    await change.choose()
+    db.sql("UPDATE job SET due = 0 WHERE id IN ('7003', '7022', '7039')")
+    result = (await change.apply()).result
+    assert [each.replace('"', "'") for each in result.output["skipped_rows"]] == [name.format(7003), name.format(7022)]
+    assert "`skipped_rows` lists the first 2." in result.notice
+    assert "`skipped_rows`" in result.data["remit_shortfall"]["advice"]
+    assert "7003" not in str(result.data)
 
 
 async def test_a_column_of_a_cascade_can_be_ignored(db):

@@ -25,6 +25,17 @@ async def test_a_table_or_column_from_a_migration_needs_another_setup(db):
 
 
 @on_all_databases
+async def test_only_a_query_that_names_a_column_is_told_how_to_have_it_shown(db):
+    db.sql(USERS)
+    client = db.connect(leave_out=[f"{db.schema}.users.pin"])
+    whole = (await refusal(client, "SELECT * FROM users")).message
+    assert "users.pin is left out" in whole
+    assert "Name the columns" in whole
+    assert "--include" not in whole
+    assert "--include" in (await refusal(client, "SELECT pin FROM users")).message
+
+
+@on_all_databases
 async def test_a_left_out_column_can_be_tested_for_null_and_for_nothing_else(db):
     db.sql(f"{USERS} INSERT INTO users VALUES (2, 'Bo', NULL); CREATE VIEW names AS SELECT id, name FROM users")
     client = db.connect(leave_out=[f"{db.schema}.users.pin"])
