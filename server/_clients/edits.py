@@ -24,7 +24,7 @@ class AddedSetting(BaseModel, frozen=True):
 
     purpose: `connect` lets the client start Remit, `allow` ends its prompts, and `placeholder` stands in for `server`.
         `deny` and `sandbox` keep the agent from the home.
-    is_item: whether the value is an item of the list at `keys`.
+    is_item: whether the value is an item of the list at `keys`. It becomes the first, unless `is_last`.
     existing: how many of the keys were there before, or -1 if the file was not.
     was_blank: whether the JSON file had no object before.
     """
@@ -35,6 +35,7 @@ class AddedSetting(BaseModel, frozen=True):
     value: Any
     purpose: Literal["connect", "allow", "placeholder", "deny", "sandbox"]
     is_item: bool = False
+    is_last: bool = False
     server: str | None = None
     existing: int = 0
     was_blank: bool = False
@@ -62,7 +63,10 @@ def add_setting(file: ClientFile, setting: AddedSetting) -> AddedSetting:
     current = table_at(file.document, keys[: existing - 1]).get(keys[existing - 1]) if existing else {}
     was_blank = not file.is_toml and not setting_text.has_json_object(file.text)
     expected = deepcopy(file.document)
-    if existing == len(keys) and setting.is_item and isinstance(current, list):
+    if existing == len(keys) and setting.is_last and current and isinstance(current, list):
+        list_at(expected, keys).append(setting.value)
+        file._accept([setting_text.with_last_item(file.text, keys, setting.value)], expected, keys)
+    elif existing == len(keys) and setting.is_item and isinstance(current, list):
         list_at(expected, keys).insert(0, setting.value)
         file._accept([setting_text.with_item(file.text, keys, setting.value)], expected, keys)
     elif existing == len(keys) or not isinstance(current, dict):

@@ -40,13 +40,17 @@ class ClientTable(BaseModel, frozen=True):
 
 
 class MovedEntry(BaseModel, frozen=True):
-    """The original entry of a wrapped server. `following` names the entries that came after it."""
+    """The original entry of a wrapped server. `following` names the entries that came after it.
+
+    with_comments: `written` has the comments around it. Releases up to 0.12.0 left those in the file.
+    """
 
     server: str
     place: ClientTable
     name: str
     written: str = Field(repr=False)
     following: tuple[str, ...]
+    with_comments: bool = False
 
 
 class MovedEntries(BaseModel):

@@ -39,6 +39,8 @@ from server._clients.profiles import PROFILES, guess_client
 from server.exits import CommandFailed
 
 TOML_HEADER: Final = re.compile(r"^[ \t]*\[.*\][ \t]*(#.*)?$", re.MULTILINE)
+_COMMENT: Final = r"//[^\r\n]*|/\*.*?\*/"
+_LINE_COMMENT: Final = re.compile(r"[ \t]*(?://[^\r\n]*|/\*(?:(?!\*/)[^\n])*\*/(?=[ \t]*\n))")
 SCANNED_BYTES_MAX: Final = 64 * 1024 * 1024
 SECRET_CHARS_MIN: Final = 8
 """A shorter value would be found by chance, and so would a path that was saved as a secret."""
@@ -108,21 +110,26 @@ class ClientFile:
                 return None if is_users else path.parents[len(relative.parts) - 1]
         return None
 
-    def take_out(self, table: Table, name: str) -> str:
-        """Remove an entry, and return its text with its comments."""
+    def take_out(self, table: Table, name: str, *, with_comments: bool = False) -> str:
+        """Remove an entry, and return its text. `with_comments` includes the comments just above it and beside it."""
         expected = deepcopy(self.document)
         values = table_at(expected, table).pop(name)
         if not self.is_toml:
-            text, written = _without_member(self.text, table, name)
+            text, written = _without_member(self.text, table, name, with_comments=with_comments)
             self._accept([text], expected, table)
             return written
-        text, written = _without_toml_tables(self.text, (*table, name))
+        text, written = _without_toml_tables(self.text, (*table, name), with_comments=with_comments)
         if self._accept([text, self._edited_toml(table, name, None)], expected, table) is text:
             return written
         return tomlkit.dumps({table[0]: {name: values}})
 
-    def put(self, table: Table, name: str, written: str, before: Sequence[str] = ()) -> None:
-        """Add an entry from the text that `take_out` returned, ahead of the first of `before` that exists."""
+    def put(
+        self, table: Table, name: str, written: str, before: Sequence[str] = (), *, with_comments: bool = False
+    ) -> None:
+        """Add an entry from the text that `take_out` returned, ahead of the first of `before` that exists.
+
+        Unless it was taken out `with_comments`, the comments above that other entry may be its own.
+        """
         expected = servers = deepcopy(self.document)
         for key in table:
             servers = servers.setdefault(key, {})
@@ -130,11 +137,14 @@ class ClientFile:
         if self.is_toml:
             ahead = (start for each in before for start, _ in _toml_tables(self.text, (*table, each)))
             start = next(ahead, None)
+            if start is not None and with_comments:
+                start = _start_of_toml_comments(self.text, start)
             appended = f"{self.text.rstrip()}\n\n{written.strip()}\n".lstrip()
             text = appended if start is None else f"{self.text[:start]}{written.strip()}\n\n{self.text[start:]}"
             self._accept([text, self._edited_toml(table, name, values)], expected, table)
         else:
-            self._accept([_with_written_member(self.text, table, written, before)], expected, table)
+            text = _with_written_member(self.text, table, written, before, with_comments=with_comments)
+            self._accept([text], expected, table)
 
     def written(self, table: Table, name: str, values: Any) -> str:
         """Return the text of a new entry, for `put`."""
@@ -146,7 +156,7 @@ class ClientFile:
 
     def values_of(self, table: Table, name: str, written: str) -> Any:
         """Parse the text of one entry."""
-        return table_at(self._parse(written), table)[name] if self.is_toml else self._parse(f"{{{written}}}")[name]
+        return table_at(self._parse(written), table)[name] if self.is_toml else self._parse(f"{{{written}\n}}")[name]
 
     def save(self) -> None:
         """Replace the file atomically. A link into a dotfiles repository stays intact."""
@@ -242,14 +252,45 @@ def comma_after(text: str, position: int) -> int | None:
     return found.end() - 1 if found else None
 
 
-def _without_member(text: str, table: Table, name: str) -> tuple[str, str]:
+def _start_of_comments(text: str, start: int) -> int:
+    """Return where the comments begin that fill the lines just above a JSON member, or else where it does."""
+    masked = re.sub(rf"{_STRING}|{_COMMENT}", _masked, text[:start], flags=re.DOTALL)
+    found = re.search(r"(?<=\n)[ \t]*((?:#++[ \t]*+\n?+[ \t]*+)++)\Z", masked)
+    return found.start(1) if found else start
+
+
+def _masked(found: re.Match[str]) -> str:
+    return ('"' if found[0].startswith('"') else "#") * len(found[0])
+
+
+def _comment_at(text: str, position: int) -> str:
+    """Return the comment with which the line ends, if nothing else follows that position."""
+    found = _LINE_COMMENT.match(text, position)
+    return found[0] if found else ""
+
+
+def with_last(text: str, end: int, addition: str, comment: str = "") -> str:
+    """Add a member or an item after the one that ends there. That one keeps its comment and any trailing comma."""
+    comma = comma_after(text, end)
+    if comma is None:
+        after = end + len(_comment_at(text, end))
+        return f"{text[:end]},{text[end:after]}{addition}{comment}{text[after:]}"
+    after = comma + 1 + len(_comment_at(text, comma + 1))
+    return f"{text[:after]}{addition},{comment}{text[after:]}"
+
+
+def _without_member(text: str, table: Table, name: str, *, with_comments: bool) -> tuple[str, str]:
     """Remove every member with that name. Clients use the last one, so its text is returned."""
     written = ""
     while name in (names := [member[0] for member in object_members(text, table)[1]]):
         members, index = object_members(text, table)[1], names.index(name)
         _, start, end = members[index]
+        start = _start_of_comments(text, start) if with_comments else start
         written, comma = text[start:end], comma_after(text, end)
         head, tail = text[:start], text[end:] if comma is None else text[end:comma] + text[comma + 1 :]
+        if with_comments and re.search(r"\n[ \t]*\Z", head):
+            comment = _comment_at(tail, 0)
+            written, tail = written + comment, tail[len(comment) :]
         if comma is None and index and (earlier := comma_after(text, members[index - 1][2])) is not None:
             head = head[:earlier] + head[earlier + 1 :]
         is_alone_on_line = re.match(r"[ \t]*\n", tail)
@@ -257,7 +298,9 @@ def _without_member(text: str, table: Table, name: str) -> tuple[str, str]:
     return text, written
 
 
-def _with_written_member(text: str, table: Table, written: str, before: Sequence[str]) -> str:
+def _with_written_member(text: str, table: Table, written: str, before: Sequence[str], *, with_comments: bool) -> str:
+    value_end = object_members(f"{{{written}\n}}", ())[1][-1][2] - 1
+    written, comment = written[:value_end], written[value_end:]
     if not _to_strict_json(text).strip():
         text += "\n" * bool(text) + "{}\n"
     for depth, key in enumerate(table):
@@ -267,15 +310,14 @@ def _with_written_member(text: str, table: Table, written: str, before: Sequence
     (brace, members), unit = object_members(text, table), indent_unit(text)
     line, starts = "\n" + unit * (len(table) + 1), {name: start for name, start, _ in members}
     if (start := next((starts[name] for name in before if name in starts), None)) is not None:
-        return f"{text[:start]}{written},{line}{text[start:]}"
+        start = _start_of_comments(text, start) if with_comments else start
+        return f"{text[:start]}{written},{comment}{line}{text[start:]}"
     if not members:
         closing = "\n" + unit * len(table) if text[brace + 1] == "}" else ""
-        return f"{text[: brace + 1]}{line}{written}{closing}{text[brace + 1 :]}"
+        return f"{text[: brace + 1]}{line}{written}{comment}{closing}{text[brace + 1 :]}"
     end = members[-1][2]
-    if (comma := comma_after(text, end)) is not None:
-        return f"{text[: comma + 1]}{line}{written},{text[comma + 1 :]}"
-    comment = found[0] if (found := re.match(r"[ \t]*//[^\r\n]*", text[end:])) else ""
-    return f"{text[:end]},{comment}{line}{written}{text[end + len(comment) :]}"
+    is_line_shared = not re.compile(r",?[ \t]*(\n|//)").match(text, end)
+    return with_last(text, end, line + written, f"{comment}\n" if comment and is_line_shared else comment)
 
 
 def _toml_tables(text: str, keys: Table) -> Iterator[tuple[int, int]]:
@@ -290,8 +332,16 @@ def _toml_tables(text: str, keys: Table) -> Iterator[tuple[int, int]]:
             yield start, start + comments.start() if comments else end
 
 
-def _without_toml_tables(text: str, keys: Table) -> tuple[str, str]:
+def _start_of_toml_comments(text: str, start: int) -> int:
+    """Return where the comments just above a table's header begin. That of the schema belongs to the file."""
+    found = re.search(r"^(?:[ \t]*#(?!:schema).*\n)+\Z", text[:start], re.MULTILINE)
+    return found.start() if found else start
+
+
+def _without_toml_tables(text: str, keys: Table, *, with_comments: bool = False) -> tuple[str, str]:
     spans = list(_toml_tables(text, keys))
+    if with_comments:
+        spans = [(_start_of_toml_comments(text, start), end) for start, end in spans]
     written = "".join(text[start:end] for start, end in spans)
     for start, end in reversed(spans):
         text = text[:start] + text[end:] if text[end:] else f"{text[:start].rstrip()}\n".lstrip()

@@ -15,7 +15,7 @@ import tomlkit
 
 from server._clients.documents import Table
 from server._clients.files import _member_spans, _to_strict_json
-from server._clients.servers import TOML_HEADER, comma_after, indent_unit, object_members
+from server._clients.servers import TOML_HEADER, comma_after, indent_unit, object_members, with_last
 
 _EMPTY_OBJECT: Final = "{}\n"
 
@@ -81,14 +81,26 @@ def with_item(text: str, keys: Table, item: str) -> str:
     return text[: bracket + 1] + addition + text[bracket + 1 :]
 
 
-def without_item(text: str, keys: Table, item: str) -> str:
+def with_last_item(text: str, keys: Table, item: Any) -> str:
+    """Add an item to a JSON list that is not empty."""
+    _, start, end = _items(text, keys)[1][-1]
+    line = re.search(r"\n[ \t]*\Z", text[:start])
+    addition = (line[0] if line else " ") + json.dumps(item, ensure_ascii=False)
+    if line is None:
+        return f"{text[:end]},{addition}{text[end:]}"
+    return with_last(text, end, addition)
+
+
+def without_item(text: str, keys: Table, item: Any) -> str:
     """Remove an item of a JSON list. It is found by its value, because a client may have escaped it differently."""
     items = _items(text, keys)[1]
     index = [value for value, _, _ in items].index(item)
     _, start, end = items[index]
     head = re.sub(r"\n[ \t]*\Z", "", text[:start])
     if (comma := comma_after(text, end)) is not None:
-        return head + text[end:comma] + text[comma + 1 :].removeprefix(" ")
+        is_last = 0 < index == len(items) - 1
+        head = head.rstrip(" ") if is_last and head == text[:start] else head
+        return head + text[end:comma] + (text[comma + 1 :] if is_last else text[comma + 1 :].removeprefix(" "))
     if index > 0:
         earlier = _to_strict_json(text).index(",", items[index - 1][2])
         head = head[:earlier] + head[earlier + 1 :].rstrip(" ")

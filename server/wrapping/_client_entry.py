@@ -124,7 +124,10 @@ class _EntryReader:
     def timeout_s(self) -> float | None:
         in_ms = self._file.profile.has_timeout_in_ms and "timeout" in self._values
         key = "timeout" if in_ms else "tool_timeout_sec"
-        if (written := self._values.get(key)) is None:
+        written = self._values.get(key)
+        if in_ms and isinstance(written, dict):  # opencode 2 also has limits for the start and the list of tools
+            written = written.get("execution")
+        if written is None:
             return None
         if not re.fullmatch(r"\d+(\.\d+)?", str(written).strip()):
             raise _unusable(f'its "{key}" is {written!r}, which is not a number')

@@ -71,7 +71,7 @@ def replace_entries(
                 file.put(entry.table, SERVER, file.written(entry.table, SERVER, remit))
                 record.remit_added = [*(each for each in record.remit_added if each != place), place]
             following = [each.name for each in entries[entries.index(entry) + 1 :] if each.table == entry.table]
-            written = file.take_out(entry.table, entry.name)
+            written = file.take_out(entry.table, entry.name, with_comments=True)
             record.entries = [
                 *(
                     each
@@ -79,7 +79,12 @@ def replace_entries(
                     if (each.place, each.name, each.server) != (place, entry.name, server)
                 ),
                 MovedEntry(
-                    server=server, place=place, name=entry.name, written=written, following=(*following, SERVER)
+                    server=server,
+                    place=place,
+                    name=entry.name,
+                    written=written,
+                    following=(*following, SERVER),
+                    with_comments=True,
                 ),
             ]
         _add_and_save(home, record, files, settings)
@@ -127,7 +132,7 @@ def files_with_entries_back(record: MovedEntries, servers: Collection[str], *, w
         file, table = file_of(moved.place), moved.place.table
         present = [each.values for each in file.entries() if (each.table, each.name) == (table, moved.name)]
         if not present:
-            file.put(table, moved.name, moved.written, moved.following)
+            file.put(table, moved.name, moved.written, moved.following, with_comments=moved.with_comments)
         elif present != [file.values_of(table, moved.name, moved.written)]:
             problem = f'{file.path} has another entry named "{moved.name}", so the original cannot be put back.'
             raise CommandFailed(ErrorCode.CONFLICT, problem, "Nothing was changed. Rename or remove that entry.")

@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.services, pytest.mark.xdist_group("agent-programs")]
 JOURNEY_MAX_S = 1_500
 APPROVAL_AFTER_S = sampled(70, full=180)
 """Longer than the minute after which many clients give up a call."""
-NAMES = sampled(("claude-code", "codex"), full=tuple(PROGRAMS))
+NAMES = sampled(("claude-code", "codex", "opencode2"), full=tuple(PROGRAMS))
 
 
 @pytest.fixture(scope="module")

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs, once, into a cache folder, what other people connect with: Python MCP clients, each in an
-# environment of its own, agent frameworks, the Inspector, the conformance suite, the Node.js that it needs, and four agent
+# environment of its own, agent frameworks, the Inspector, the conformance suite, the Node.js that it needs, and five agent
 # programs. All pinned by their locks.
 # Idempotent. Needs Python's venv, npm, and a package index; nothing of it is part of the product.
 set -euo pipefail
@@ -28,6 +28,7 @@ agent_programs() {
   mkdir -p "$bin"
   ln -sf ../node_modules/@anthropic-ai/claude-code-linux-x64/claude ../node_modules/.bin/{codex,gemini} \
     ../node_modules/opencode-linux-x64-baseline/bin/opencode "$bin"
+  ln -sf ../node_modules/@opencode/cli-linux-x64-baseline/bin/opencode "$bin/opencode2"
 }
 
 for lock in "$here"/*.lock; do

@@ -8,11 +8,14 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from _remit.error_codes import ErrorCode
 from server._clients.config import SERVER
-from server._clients.edits import AddedSetting
+from server._clients.documents import list_at
+from server._clients.edits import AddedSetting, add_setting, is_present
 from server._clients.files import _to_strict_json
 from server._clients.servers import ClientEntry, ClientFile
 from server.configuration.loader import environment_variable, folder_from_environment
+from server.exits import CommandFailed
 from server.wrapping._client_settings import model
 from server.wrapping._client_settings.model import ANY_REMIT_TOOL, Limit, Search, Settings, Tool, identifier
 
@@ -29,12 +32,39 @@ class _Rule(NamedTuple):
 
 
 def allowance(file: ClientFile, remit: ClientEntry) -> AddedSetting | None:
+    """Raises CommandFailed if a later rule would override the setting."""
     search = Search(file, remit)
     find_restrictions(search)
     if search.found.limit_of(ANY_REMIT_TOOL) is None:  # it asks only where a rule says so
         return None
-    keys = ("permission", f"{identifier(remit.name)}_*")
-    return AddedSetting(client=file.client, purpose="allow", file=file.path, keys=keys, value="allow")
+    pattern = f"{identifier(remit.name)}_*"
+    keys = ("permission", pattern)
+    setting = AddedSetting(client=file.client, purpose="allow", file=file.path, keys=keys, value="allow")
+    if list_at(file.document, ("permissions",)):  # version 2 applies this list after `permission`
+        rule = {"action": pattern, "resource": "*", "effect": "allow"}
+        changes = {"keys": ("permissions",), "value": rule, "is_item": True, "is_last": True}
+        setting = setting.model_copy(update=changes)
+    if limit := _limit_despite(setting, search):
+        fix = f'Allow "{pattern}" after that rule by hand.'
+        raise CommandFailed(ErrorCode.CONFLICT, f"A later rule in {limit.source} decides about Remit's tools.", fix)
+    return setting
+
+
+def _limit_despite(setting: AddedSetting, search: Search) -> Limit | None:
+    edited = ClientFile(setting.file, setting.client)
+    if not is_present(edited, setting):
+        add_setting(edited, setting)
+    folders = _folders(search)
+    layers = []
+    for layer in _layers(search, folders):
+        is_edited = str(layer.source) == str(setting.file)
+        layers.append(Settings(layer.source, edited.document, search.found) if is_edited else layer)
+    definitions = _agents(search, layers, folders).get(_default_agent(layers), [])
+    return _limit([*_rules(layers), *_rules(definitions)], search.entry.name, ANY_REMIT_TOOL)
+
+
+def _default_agent(layers: Sequence[Settings]) -> str:
+    return str(next((layer.get("default_agent") for layer in reversed(layers) if layer.get("default_agent")), "build"))
 
 
 def find_restrictions(search: Search) -> None:
@@ -49,9 +79,8 @@ def find_restrictions(search: Search) -> None:
         search.found.add_policy(partial(_limit, _rules(layers[: len(_USER_NAMES)]), search.entry.name))
     common = _rules(layers)
     search.found.add_policy(partial(_limit, common, search.entry.name))
-    default = next((layer.get("default_agent") for layer in reversed(layers) if layer.get("default_agent")), "build")
     agents = _agents(search, layers, folders)
-    main = [*common, *_rules(agents.pop(str(default), []))]
+    main = [*common, *_rules(agents.pop(_default_agent(layers), []))]
     search.found.add_policy(partial(_limit, main, search.entry.name))
     if (limit := _limit(main, SERVER, ANY_REMIT_TOOL)) and limit.mode == "off":
         search.note_remit_blocked(limit.source)
@@ -109,6 +138,13 @@ def _agents(search: Search, layers: Sequence[Settings], folders: Sequence[Path])
 
 
 def _rules(layers: Sequence[Settings]) -> list[_Rule]:
+    """Version 2 applies the files one after another. A file with its list of rules shows that it is in use."""
+    if any(layer.tables("permissions") for layer in layers):
+        return [rule for layer in layers for rule in (*_merged_rules([layer]), *_listed_rules(layer))]
+    return _merged_rules(layers)
+
+
+def _merged_rules(layers: Sequence[Settings]) -> list[_Rule]:
     """A pattern that is set again keeps its first position."""
     merged: dict[str, _Rule] = {}
     for layer in layers:
@@ -118,7 +154,7 @@ def _rules(layers: Sequence[Settings]) -> list[_Rule]:
         is_for_all = isinstance(layer.get("permission"), str)
         for pattern, action in ({"*": layer.get("permission")} if is_for_all else layer.table("permission")).items():
             merged[str(pattern)] = _Rule(str(pattern), _mode_of(action), str(layer.source))
-    return [*merged.values(), *(rule for layer in layers for rule in _listed_rules(layer))]
+    return list(merged.values())
 
 
 def _listed_rules(layer: Settings) -> Iterator[_Rule]:

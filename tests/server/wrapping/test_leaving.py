@@ -38,6 +38,32 @@ def test_only_the_flag_allows_remits_tools_and_unwrapping_takes_that_back(accoun
     assert account.files() == before
 
 
+ASK = {"action": "*", "resource": "*", "effect": "ask"}
+
+
+def test_opencode_2_gets_the_allowance_after_its_other_rules_and_keeps_its_timeout(account):
+    entry = {"type": "local", "command": account.upstream.command, "timeout": {"startup": 9_000, "execution": 120_000}}
+    account.add_server("opencode", {"mcp": {"servers": {"web": entry}}, "permissions": [ASK]})
+    before = account.files()
+    assert account.desk.remit("wrap", "--from", "opencode", "--yes", "--allow-in-client").document["allowed_in_client"]
+    rules = ClientFile(Path(USER_FILES["opencode"]).expanduser()).document["permissions"]
+    assert rules == [ASK, {"action": "remit_*", "resource": "*", "effect": "allow"}]
+    assert "timeout_s = 120\n" in (account.desk.home / "intents/web.toml").read_text()
+    assert account.desk.remit("unwrap", "--all", "--yes").code == 0
+    assert account.files() == before
+
+
+@pytest.mark.parametrize(
+    ("own", "project"), [({"permission": {"remit_*": "allow", "*": "ask"}}, {}), ({}, {"permissions": [ASK]})]
+)
+def test_no_allowance_is_claimed_if_a_later_rule_of_opencode_wins(account, own, project):
+    account.add_server("opencode", own)
+    account.write({"opencode.json": project})
+    moved = account.desk.remit("wrap", "--from", "opencode", "--yes", "--allow-in-client")
+    assert not moved.document["allowed_in_client"]
+    assert "A later rule in" in moved.stdout
+
+
 def test_a_person_is_offered_the_allowance_and_later_settings_survive_unwrapping(account, monkeypatch):
     account.add_server("claude-code")
     monkeypatch.setattr("sys.stdin", io.StringIO("rest\ny\n"))

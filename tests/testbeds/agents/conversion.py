@@ -16,7 +16,7 @@ from tests.testbeds.agents.programs import PROGRAMS, AgentProgram, OpencodeWithG
 from tests.testbeds.tools_mcp import Upstream
 
 START_MAX_S: Final = 300
-CONVERTERS: Final = {**PROGRAMS, OpencodeWithGemini.name: OpencodeWithGemini}
+CONVERTERS: Final = {each.name: each for each in (*PROGRAMS.values(), OpencodeWithGemini) if each.sends_schemas}
 
 
 def until_offered(program: AgentProgram, name: str) -> Script:

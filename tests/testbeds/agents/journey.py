@@ -48,7 +48,8 @@ class Journey:
         program = self.program
         program.add_server("notes", self.server.command, blocked=BLOCKED)
         self.take_turn("before", self.use_the_server_directly)
-        self.report["wrap"] = program.check(REMIT, "wrap", "--from", program.name, "--yes", "--allow-in-client")
+        client = program.client or program.name
+        self.report["wrap"] = program.check(REMIT, "wrap", "--from", client, "--yes", "--allow-in-client")
         if not program.follows_tool_changes:
             self.take_turn("first_start", self.start_before_remit)
         self.take_turn("through_remit", self.use_the_server_through_remit)

@@ -137,6 +137,21 @@ class OpenAiChat:
         return {"choices": [last | {"message": {"role": "assistant", **first["delta"]}}]}
 
 
+class OpenAiChatWithCodeMode(OpenAiChat):
+    """opencode 2 lists a server's tools in its messages, and the model calls them from JavaScript."""
+
+    def tools(self, request):
+        instructions = _text([each["content"] for each in request["messages"] if each["role"] in ("system", "user")])
+        listed = dict.fromkeys(re.findall(r"- tools\.(\w+)\.(\w+)\(", instructions))
+        return [*super().tools(request), *(OfferedTool(f"{server}_{name}") for server, name in listed)]
+
+    def events(self, request, reply):
+        if not isinstance(reply, str) and reply.tool not in super().tools(request):
+            code = f"return await tools.{reply.tool.name.replace('_', '.', 1)}({json.dumps(reply.arguments)})"
+            reply = ToolUse(reply.id, OfferedTool("execute"), {"code": code})
+        return super().events(request, reply)
+
+
 class GeminiContent:
     def tools(self, request):
         declared = [each for tool in request.get("tools", []) for each in tool.get("functionDeclarations", [])]

@@ -12,7 +12,14 @@ import tomlkit
 
 from tests.testbeds.agents.isolation import require_isolation
 from tests.testbeds.agents.model import Call, Script, ScriptedModel
-from tests.testbeds.agents.model_apis import AnthropicMessages, GeminiContent, ModelApi, OpenAiChat, OpenAiResponses
+from tests.testbeds.agents.model_apis import (
+    AnthropicMessages,
+    GeminiContent,
+    ModelApi,
+    OpenAiChat,
+    OpenAiChatWithCodeMode,
+    OpenAiResponses,
+)
 
 RUN_MAX_S: Final = 900
 PROMPT: Final = "Do the job."
@@ -29,11 +36,15 @@ class AgentProgram:
     """One program, with a user's home folder, a project folder and a model of its own."""
 
     name: ClassVar[str]
+    client: ClassVar[str] = ""
+    """What Remit calls it, if that is not its `name`."""
     api: ClassVar[ModelApi]
     config_name: ClassVar[str]
     turn_command: ClassVar[Sequence[str]]
     follows_tool_changes: ClassVar[bool] = True
     has_file_tools: ClassVar[bool] = True
+    sends_schemas: ClassVar[bool] = True
+    """Whether a server's tools reach the model's API as tools, and not as text."""
     full_access: ClassVar[Sequence[str]] = ()
     """The options that switch off a sandbox which is on by default."""
 
@@ -251,7 +262,25 @@ class OpencodeWithGemini(Opencode):
         _update_json(self.config, model="own/gemini-scripted", provider={"own": provider})
 
 
-PROGRAMS: Final = {each.name: each for each in (ClaudeCode, Codex, GeminiCli, Opencode)}
+class Opencode2(Opencode):
+    """Version 2 has its own package, and its own forms of servers and rules."""
+
+    name = "opencode2"
+    client = "opencode"
+    api = OpenAiChatWithCodeMode()
+    sends_schemas = False
+    turn_command = ("opencode2", "run", "--standalone", "--title", "Job")
+
+    def add_server(self, name, command, *, blocked):
+        self.check("opencode2", "mcp", "add", "--global", name, "--", *command)
+        servers = json.loads(self.config.read_text())["mcp"]["servers"]
+        servers[name]["timeout"] = {"startup": 120_000, "execution": 60_000}
+        effects = {"*": "ask", f"{name}_*": "allow"} | {self.tool_name(name, tool): "deny" for tool in blocked}
+        rules = [{"action": action, "resource": "*", "effect": effect} for action, effect in effects.items()]
+        _update_json(self.config, mcp={"servers": servers}, permissions=rules)
+
+
+PROGRAMS: Final = {each.name: each for each in (ClaudeCode, Codex, GeminiCli, Opencode, Opencode2)}
 
 
 def _update_json(file: Path, **members: object) -> None:
