@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from typing import Any
 
 from execution._plans.preview import Preview
 from execution.core._calls.attachments import full_receipt
@@ -78,6 +79,8 @@ def _results_of(conn: Connection, screen: RequestScreen, call: _Call) -> Iterabl
 def _guards_content(call: _Call, results: Iterable[Receipt]) -> bool:
     """A preview that only names its object does not. An undo has a diff if it compares what the original call left."""
     for preview in (PreviewData.of(each.data) for each in results):
+        if preview.guard_terms is not None and not _tells_objects_apart(preview.guard_terms):
+            continue
         if call.is_undo and preview.diff is not None:
             return True
         if preview.state_digest is not None and not preview.is_advisory:
@@ -85,10 +88,15 @@ def _guards_content(call: _Call, results: Iterable[Receipt]) -> bool:
     return False
 
 
+def _tells_objects_apart(terms: Mapping[str, Any]) -> bool:
+    """A pair may guard only some fields, and its read may show only a summary, such as a title that all files share."""
+    return not terms.get("may_be_handle") and bool(terms["is_whole"] or terms["identity"])
+
+
 def _consequence(calls: list[_Call]) -> str:
     positions = [str(call.position) for call in calls if call.position is not None]
     where = f"{plural('call', len(positions))} {list_first(positions, 10)}" if positions else "this call"
     return (
         "The server may have lost what it kept in memory, such as an open file or page. "
-        f"An ID in {where} may now mean another object, and Remit does not check that object's content."
+        f"An ID in {where} may now mean another object, and Remit does not check all of that object's content."
     )

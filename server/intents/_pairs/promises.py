@@ -25,6 +25,7 @@ def first_terms(state: ObjectState, second: ObjectState | None, ctx: DeclaredCon
     state = state.under(replace(state.call.terms, location=_location(state, varying, ctx)))
     terms = replace(renewed_terms(state, ctx), is_whole=state.needs_whole_guard, is_part=state.match.is_part)
     terms = replace(terms, is_creation=state.item is None and bool(state.call.pair.undo))
+    terms = replace(terms, may_be_handle=state.may_be_handle)
     terms = replace(terms, omitted_references=omitted_references(state.call, state.match.fields))
     if not terms.is_whole:
         return terms

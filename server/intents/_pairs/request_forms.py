@@ -1,6 +1,6 @@
 """Converts a value from the form in which a read returns it to the form in which the write takes it.
 
-They differ for references. A read returns `{"gid": "12", "name": "Ann"}`, and the write takes `"12"` or `{"gid": "12"}`.
+They differ for references: a read returns `{"id": 12, "name": "Ann"}`, and the write takes `12` or `{"id": 12}`.
 The evidence is a value that the call has sent at the same place, or else the tool's schema.
 """
 
@@ -64,6 +64,18 @@ def in_request_form(call: PairedCall, path: FieldPath, stored: Any, sent: Any = 
     return _as_scalar(path, stored, described)
 
 
+def with_listed_types(call: PairedCall, path: FieldPath, value: Any) -> Any:
+    """A read can return the type `user` where the write takes only `user_reference`."""
+    if isinstance(value, list):
+        return [with_listed_types(call, (*path, _ITEMS), each) for each in value]
+    if not isinstance(value, dict):
+        return value
+    choices = call.schema[*path, "type"].choices if (*path, "type") in call.schema else None
+    if "type" in value and choices and len(choices) == 1:
+        return value | {"type": json.loads(min(choices))}
+    return value
+
+
 def is_described(call: PairedCall, path: FieldPath) -> bool:
     """Whether the schema says which types the argument, or each member of its list, can have."""
     described = call.schema.get(path)
@@ -119,7 +131,7 @@ def _writable_members(call: PairedCall, path: FieldPath, stored: Mapping[str, An
         if stored[name] is None and inner in call.schema and "null" not in call.types_at(inner):
             continue
         members[name] = in_request_form(call, inner, stored[name], sent.get(name))
-    return members
+    return with_listed_types(call, path, members) if values_at(stored, ID_KEYS) else members
 
 
 def _as_scalar(path: FieldPath, stored: Mapping[str, Any], described: SchemaField) -> Any:

@@ -15,7 +15,7 @@ from typing import Any, Final
 from execution.core._calls.readings import REPLACEMENT_CHARACTER
 from server.intents._pairs.call import LEFT_OUT, PairedCall, with_value
 from server.intents._pairs.omitted_references import is_omitted_reference, omitted_argument
-from server.intents._pairs.request_forms import UnknownForm, in_request_form, is_described
+from server.intents._pairs.request_forms import UnknownForm, in_request_form, is_described, with_listed_types
 from server.intents._pairs.state import ObjectState
 from server.intents._pairs.unsent import instructions
 from server.intents.declared._fields.labels import listed
@@ -32,7 +32,6 @@ _MASK: Final = re.compile(
     r"(?i)^[\w-]{0,12}(\*{3,}|•{3,})[\w-]{0,8}$|[\[<(](redacted|masked|filtered)[\]>)]|^redacted$"
 )
 _CUT: Final = re.compile(r"(?i)[\[<(][^\n\[<(]{0,40}(truncated|more (characters|chars|lines))|(\.\.\.|…) ?truncated")
-_JSON_TYPES: Final = {str: "string", list: "array", dict: "object"}
 _NUMBERED_REFERENCE: Final = re.compile(r".+_id|milestone|parent|assignee|project|category|sprint")
 
 
@@ -166,40 +165,12 @@ def _earlier_argument(call: PairedCall, written: WrittenField) -> Any:
     if is_empty(written.sent) and call.method and is_described(call, written.path):
         is_list = isinstance(written.sent, list)
         return in_request_form(call, written.path, as_list(written.stored) if is_list else written.stored)
-    return _with_listed_types(call, written.path, written.as_argument())
-
-
-def _with_listed_types(call: PairedCall, path: FieldPath, value: Any) -> Any:
-    """A read can return the type `user` where the write takes only `user_reference`."""
-    if isinstance(value, list):
-        return [_with_listed_types(call, (*path, "[items]"), each) for each in value]
-    if not isinstance(value, dict):
-        return value
-    choices = call.schema[*path, "type"].choices if (*path, "type") in call.schema else None
-    if "type" in value and choices and len(choices) == 1:
-        return value | {"type": json.loads(min(choices))}
-    return value
-
-
-def _takes_empty_value(call: PairedCall, written: WrittenField) -> bool:
-    """A read returns null or "" for a field without a value, also if the write takes neither."""
-    described = call.schema.get(written.path)
-    if described is None:
-        return True
-    if written.stored is None:
-        return "null" in described.types
-    is_listed = described.choices is None or json.dumps(written.stored) in described.choices
-    return is_listed and _JSON_TYPES[type(written.stored)] in described.types
+    return with_listed_types(call, written.path, written.as_argument())
 
 
 def _restore_field(plan: Restore, call: PairedCall, written: WrittenField) -> bool:
     """Return False if the field cannot be put back. Raises ValueError."""
-    if written.is_omitted and is_empty(written.stored):
-        if not _takes_empty_value(call, written):
-            plan.restored.append(written.label)
-            return True
-        value = written.stored
-    elif is_empty(written.stored) and written.shows_sent:
+    if is_empty(written.stored) and written.shows_sent:
         value = written.given
     elif written.stored is None:
         value = _empty_argument(call, written)

@@ -47,6 +47,7 @@ NAME_LABEL: Final = "(name)"
 LOCATION_LABEL: Final = "(location)"
 NAME_CHARS_MAX: Final = 72
 _POSITION: Final = re.compile(r"#?-?\d{1,6}([./:#]\d{1,6})*")
+_HANDLE: Final = re.compile(r"[A-Za-z][A-Za-z_]*[-_:# ]?\d{1,4}")
 _ID_WORD: Final = re.compile(r"(\w?u)?id")
 _OWN_LINK: Final = re.compile(r"(html|avatar|api|web)_url|_links|self")
 
@@ -209,6 +210,16 @@ class ObjectState:
             return False
         addresses = (str(each) for each in self.call.identity.values())
         return any(_POSITION.fullmatch(each) and each in self.name for each in addresses)
+
+    @property
+    def may_be_handle(self) -> bool:
+        """Whether an MCP server may have numbered the object, or the file that holds it, only when it opened that."""
+        if self.call.method or any(map(is_opaque_id, self.lasting_ids.values())):
+            return False
+        addresses = [str(each) for each in self.call.identity.values()]
+        if any(map(_HANDLE.fullmatch, addresses)):
+            return True
+        return not self.lasting_ids and any(map(_POSITION.fullmatch, addresses))
 
     def _names_own_uuid(self, name: str) -> bool:
         """`guid` and `article_uuid` say that a guarded UUID is the article's own, unlike `project_uuid`."""

@@ -10,6 +10,10 @@ from execution.core._calls.check_fields import PreviewData
 
 UNGUARDED_MAX: Final = 20
 """The page must name each field that is not guarded. If more have changed, all stay guarded."""
+_STORED_IF_SET: Final = (
+    *("has_declared_undo", "is_creation", "sorts_keys", "is_unsteady", "added_to"),
+    *("may_be_handle", "omitted_references"),
+)
 _MATCHING: Final = 2
 """The version of the rules that match arguments with fields. The first was not recorded."""
 
@@ -33,6 +37,7 @@ class Terms:
     conditions: the arguments that Remit adds to the write, by their paths.
     has_declared_undo: the page has promised the calls of the pair's `undo`.
     is_creation: the object did not exist, so those calls may delete it, and the undo compares all of it.
+    may_be_handle: its address is like `deck_1`, which a server that has restarted may give to a similar object.
     has_former_matching: a release up to 0.12.0 made the page, and recognized fewer wrappers and references.
     omitted_references: the labels of those that the call may reset, and for each whether an undo can send it.
     digests: one for each guarded value. They tell which values have changed.
@@ -54,6 +59,7 @@ class Terms:
     conditions: Mapping[str, Any] = field(default_factory=dict)
     has_declared_undo: bool = False
     is_creation: bool = False
+    may_be_handle: bool = False
     has_former_matching: bool = False
     omitted_references: Mapping[str, bool] = field(default_factory=dict)
     digests: frozenset[str] = frozenset()
@@ -85,7 +91,7 @@ class Terms:
         document["unguarded_words"] = list(self.unguarded_words)
         if not self.unguarded_words:
             del document["unguarded_words"]
-        for name in ("has_declared_undo", "is_creation", "sorts_keys", "is_unsteady", "added_to", "omitted_references"):
+        for name in _STORED_IF_SET:
             if not document[name]:
                 del document[name]
         if not document.pop("has_former_matching"):

@@ -72,7 +72,11 @@ class PairedUndoBinding(UndoBinding):
             return found
         ctx, _, _ = await self._load(check.name, ports, context)
         doubt = PreviewData.of(ctx.results[CHANGED].data).doubt if CHANGED in ctx.results else None
-        return replace(found, data=replace(PreviewData.of(found.data), doubt=doubt).stored()) if doubt else found
+        preview = PreviewData.of(found.data)
+        call = self.watch.call_of(ctx)
+        if call is not None and call.terms.may_be_handle:  # its page then names a restart of the server
+            preview = replace(preview, guard_terms=call.terms.to_document())
+        return replace(found, data=replace(preview, doubt=doubt or preview.doubt).stored())
 
     async def prepare(
         self, name: str, operation: Step | Compensation, checks: Sequence[Check], ports: Ports, context: StepContext

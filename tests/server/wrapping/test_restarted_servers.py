@@ -64,14 +64,30 @@ async def test_an_unguarded_call_or_plan_names_a_restart_and_can_be_approved(des
             return [name for name, each in waiting.items() if "restarted" in text(await operator.proposal(each))]
 
         earlier = await propose_each(agent, "deck_1")
+        named = await propose_each(agent, "budget")
         assert await warned(earlier) == []
         await restart(agent)
-        assert await warned(earlier) == ["print_deck", "plan of print_deck", "save_deck", "plan of save_deck"]
+        assert await warned(earlier) == [*earlier][:5]  # the plan's `deck_1_a` is no handle
+        assert await warned(named) == ["print_deck", "plan of print_deck", "save_deck", "plan of save_deck"]
         assert await warned(await propose_each(agent, "deck_2")) == []
         for name in ("save_deck", "plan of save_deck"):
             assert "restarted" in (await page_of(desk, earlier[name]))[0]
             assert (await approved(agent, earlier[name]))["state"] == "SUCCESS"
     assert [call["name"] for call in upstream.received()].count("save_deck") == 3
+
+
+async def test_a_guard_on_one_field_does_not_hide_a_restart(desk, tmp_path):
+    retitle = tool("retitle_deck", HANDLE | {"title": {"type": "string"}})
+    upstream = Upstream(tmp_path / "server", tool("get_deck", HANDLE, read_only=True), retitle)
+    upstream.answer_with('{"title": "Presentation", "slides": ["Costs"]}')
+    await desk.wrapped("slides", command=upstream.command)
+    desk.edit("slides", "retitle_deck", pair=PAIR | {"action": "update"})
+
+    async with desk.serving() as agent:
+        waiting = await agent.propose("slides_retitle_deck", {"id": "current", "title": "Budget"})
+        assert "restarted" not in (await page_of(desk, waiting))[0]
+        await restart_remit(agent)
+        assert "restarted" in (await page_of(desk, waiting))[0]
 
 
 async def test_the_first_start_after_a_survey_of_the_tools_is_no_restart(tmp_path):
