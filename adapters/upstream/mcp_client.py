@@ -150,6 +150,11 @@ class _Session:
             for call in self.running_calls:
                 call.refused.append(replace(refused, may_be_for_another_call=len(self.running_calls) > 1))
 
+    def hides_refusal(self, reply: Reply) -> bool:
+        """Whether it only rejects another way of connecting, after the server has asked for a credential or a pause."""
+        was_refused = not self.ready.done() and self.reply is not None and self.reply.status in _NOT_ADMITTED
+        return was_refused and reply.status in _MAYBE_SSE
+
     def retire(self) -> None:
         self.retired = True
         if not self.users:
@@ -407,7 +412,7 @@ class McpServerConnection:
         def record_reply(method: str, reply: Reply) -> None:
             if method == "POST":
                 _EXCHANGE.get(_Exchange()).reply = reply
-            if method == "POST" or reply.status == 401:
+            if (method == "POST" or reply.status == 401) and not own.hides_refusal(reply):
                 own.reply = reply
             if self.credentials:
                 self.credentials.note_status(reply.status)
@@ -695,12 +700,21 @@ async def list_tools(**server: Any) -> list[Tool]:
 
 
 async def _list_all_tools(session: ClientSession) -> list[Tool]:
-    tools, cursor = list[Tool](), None
-    for _ in range(PAGES_MAX):
-        page = await session.list_tools(params=PaginatedRequestParams(cursor=cursor) if cursor else None)
-        tools += page.tools
-        if not (cursor := page.next_cursor):
+    """An empty cursor is a valid one. But some servers end a list with it, and then refuse it or start again."""
+    page = await session.list_tools()
+    tools = list(page.tools)
+    for _ in range(PAGES_MAX - 1):
+        if (cursor := page.next_cursor) is None:
             break
+        try:
+            page = await session.list_tools(params=PaginatedRequestParams(cursor=cursor))
+        except MCPError as error:
+            if cursor or error.message.startswith(_SDK_ERRORS):
+                raise
+            break
+        if not cursor and {tool.name for tool in page.tools} <= {tool.name for tool in tools}:
+            break
+        tools += page.tools
     return tools
 
 

@@ -78,11 +78,13 @@ async def run_oauth_flow(
     network: NetworkSettings,
     scope: str = "",
     edit_metadata: Callable[[dict[str, Any]], dict[str, Any]] = dict,
+    headers: Mapping[str, str] | None = None,
 ) -> None:
     """Make the SDK's OAuth client sign in, with a request that changes nothing. Also raises ConnectionError.
 
     scope: replaces the scopes that the server asks for.
     edit_metadata: is applied to the authorization server's metadata before the SDK reads it.
+    headers: are sent with that request only, and so never to the authorization server.
     """
 
     async def require_https_request(request: httpx2.Request) -> None:
@@ -99,9 +101,8 @@ async def run_oauth_flow(
     hooks = {"request": [require_https_request], "response": [force_auth_challenge]}
     async with _new_http_client(network, auth=_MetadataEditor(provider, edit_metadata), event_hooks=hooks) as client:
         listing = {"jsonrpc": "2.0", "id": 1, "method": "tools/list"}
-        first = client.build_request(
-            "POST", url, json=listing, headers={"accept": "application/json, text/event-stream"}
-        )
+        first = client.build_request("POST", url, json=listing, headers=headers)
+        first.headers["accept"] = "application/json, text/event-stream"
         try:
             await client.send(first)
         except (httpx2.HTTPError, httpx2.StreamError, httpx2.InvalidURL) as error:
@@ -109,7 +110,10 @@ async def run_oauth_flow(
 
 
 class _MetadataEditor(httpx2.Auth):
-    """Runs another authentication flow, and edits the authorization server's metadata on its way there."""
+    """Runs another authentication flow, and edits the authorization server's metadata on its way there.
+
+    It ends the flow once there is a token. After a 403, the SDK would ask for more scopes than the operator chose.
+    """
 
     def __init__(self, inner: httpx2.Auth, edit: Callable[[dict[str, Any]], dict[str, Any]]) -> None:
         self._inner, self._edit = inner, edit
@@ -117,9 +121,11 @@ class _MetadataEditor(httpx2.Auth):
     async def async_auth_flow(self, request: httpx2.Request) -> AsyncGenerator[httpx2.Request, httpx2.Response]:
         async with aclosing(self._inner.async_auth_flow(request)) as flow:
             with suppress(StopAsyncIteration):
-                request = await anext(flow)
+                first = request = await anext(flow)
                 while True:
                     response = yield request
+                    if request is first and "authorization" in first.headers:
+                        return
                     if request.method == "GET" and response.status_code == 200:
                         found = parse_json((await response.aread()).decode("utf-8-sig", "replace"))
                         if isinstance(found, dict) and isinstance(found.get("issuer"), str):

@@ -12,7 +12,7 @@ import logging
 import os
 import re
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Final
@@ -79,6 +79,7 @@ class StoredSignIn:
     """The file of one account at one URL. The URL is part of its name, so its tokens never go to another server.
 
     hide: is given each new token, to keep it out of the logs.
+    server_headers: returns the fixed headers of the server, which the first request of a new sign-in needs too.
     """
 
     _how_to_repair = "Run `remit sign-in`."
@@ -90,7 +91,9 @@ class StoredSignIn:
         url: str,
         network: NetworkSettings,
         hide: Callable[[list[str]], None] = lambda secrets: None,
+        server_headers: Callable[[], Mapping[str, str]] = dict,
     ) -> None:
+        self.server_headers = server_headers
         readable = re.sub(r"[^a-z0-9_]+", "-", account.lower())[:40]
         self.file = home / FOLDER / f"{readable}-{text_digest(f'{account} {url}')[:24]}.json"
         self.url, self._network, self._hide = url, network, hide

@@ -61,6 +61,7 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "duplicate_call": "Two calls of the plan change the same object. Combine them.",
         "not_plannable": "This call cannot be part of a plan. Propose it separately.",
         "read_timeout": "The system did not answer the read in time. Retry shortly.",
+        "read_cancelled": "The client cancelled the read before it had a result. Read it again.",
         "read_expired": "The result of a read is kept for one hour. Read it again.",
         "base_expired": "`base_version` names no read that you made on this site in the last hour. Read the post "
         "again with query_command_status and use the new `edit.arguments`.",

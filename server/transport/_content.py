@@ -12,7 +12,10 @@ from pydantic import TypeAdapter, ValidationError
 from execution.core._calls.media import ATTACHMENT, Block, is_attached
 
 _BLOCK: Final = TypeAdapter[ContentBlock](ContentBlock)
-_OUTPUT_KEYS: Final = frozenset({"is_error", "note", "status", "headers", "body", "text", "content", "structured"})
+_OUTPUT_KEYS: Final = frozenset(
+    {"is_error", "note", "refused", "question", "status", "headers", "body", "text", "content", "structured"}
+)
+"""The keys of `CallResponse.for_agent`."""
 _INTRODUCED_IN: Final = {"audio": "2025-03-26", "resource_link": "2025-06-18"}
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 import logging
 import re
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final
@@ -35,6 +35,8 @@ from server.agent_api.errors import GatewayRefused, Refusal, refusal_error, stan
 from server.agent_api.results import ResultModel, format_time, problem_result, to_compact_json
 from server.transport._brief import BRIEF_HEADER, brief_result, brief_tools
 from server.transport._content import attached_blocks, for_protocol_version
+from server.transport._disconnects import unless_disconnected
+from server.transport._slow_reads import is_wrapped_read
 from server.transport._tasks import Task, TaskSource, accepts_tasks, is_temporary, serve_tasks, task_error, waiting_task
 from server.transport._token_wait import TokenWait
 
@@ -100,7 +102,7 @@ def build_mcp_server(tools: GatewayTools, version: str, caller_of: Callable[[Con
                 # An expired token file may be about to be renewed. The call is then made again, which is safe:
                 # a proposal that was refused has created no command.
                 return await token_wait_for(call.caller.path).call(send)
-            return await send()
+            return await _while_wanted(context, params.name, send())
         except GatewayRefused as error:
             return refused_result(error.refusal)
         except ContinueAsTask as wait:
@@ -139,6 +141,16 @@ def build_mcp_server(tools: GatewayTools, version: str, caller_of: Callable[[Con
     # call over HTTP, to look for one that does.
     server.get_tool_input_schema = lambda name: None
     return server
+
+
+async def _while_wanted(
+    context: Context, tool: str, call: Coroutine[Any, Any, mcp_types.CallToolResult]
+) -> mcp_types.CallToolResult:
+    """A read holds one of its system's few turns, so it must not outlive its HTTP request."""
+    if context.request is None or not is_wrapped_read(tool):
+        return await call
+    result = await unless_disconnected(context.request.receive, call)
+    return refused_result(standard_refusal("read_cancelled")) if result is None else result
 
 
 def _asks_for_brief(context: Context) -> bool:

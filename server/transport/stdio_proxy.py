@@ -15,7 +15,7 @@ import logging
 import re
 import ssl
 from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -55,6 +55,8 @@ IDLE_S_MAX: Final = 5.0
 """Drop idle connections before the gateway closes them."""
 READS: Final = frozenset({QUERY_TOOL})
 _RELIST_S: Final = 5.0
+_COMPARE_S: Final = 30.0
+"""How often the gateway's tools are compared with those that the client has."""
 _SIGNED_OUT_RELIST_S: Final = 60.0
 _RENEWABLE: Final = frozenset({*CredentialCode, ErrorCode.ISSUED_BEFORE_RESTORE, ErrorCode.DECISION_CLOSED}) - {
     CredentialCode.CREDENTIAL_IN_ARGUMENTS
@@ -109,6 +111,8 @@ class RemoteGateway:
         self._info = {"name": "remit-connect", "version": version}
         self._sent = 0
         self._recovery: asyncio.Task[None] | None = None
+        self._watcher: asyncio.Task[None] | None = None
+        self._has_unknown_tool = asyncio.Event()
         self._tasks: dict[str, Task] = {}
         self._is_brief = False
         self._changes = InMemorySubscriptionBus()
@@ -142,14 +146,18 @@ class RemoteGateway:
         """List the gateway's tools.
 
         If it cannot be asked, list the last known or the built-in tools, whose calls then report the error. The client
-        of `context` is notified once the real list is available.
+        of `context` is notified once the real list is available, and whenever it changes.
         """
         try:
-            return await self._list_tools()
+            tools = await self._list_tools()
         except GatewayRefused as error:
             cause = f"{error.refusal.code}. {error.refusal.fix}"
         except NoGatewayResponse as error:
             cause = f"no response from the gateway ({error})"
+        else:
+            if context is not None:
+                self._watch_tools(context, tools)
+            return tools
         if context is not None and (self._recovery is None or self._recovery.done()):
             self._recovery = asyncio.create_task(self._announce_tools(context), name="wait for the tool list")
         saved = saved_tools(self._url, self._token_file)
@@ -162,9 +170,8 @@ class RemoteGateway:
 
     async def aclose(self) -> None:
         """Stop waiting for the tool list."""
-        if self._recovery is not None:
-            self._recovery.cancel()
-            await asyncio.gather(self._recovery, return_exceptions=True)
+        await _cancel(self._recovery)
+        await _cancel(self._watcher)
 
     async def _list_tools(self) -> list[mcp_types.Tool]:
         tools = _parse_tool_result(
@@ -188,6 +195,36 @@ class RemoteGateway:
                     await asyncio.sleep(_SIGNED_OUT_RELIST_S)
             except NoGatewayResponse:
                 continue
+        await self._notify(context)
+
+    def _watch_tools(self, context: Context, listed: Sequence[mcp_types.Tool]) -> None:
+        if self._watcher is not None:
+            self._watcher.cancel()
+        self._watcher = asyncio.create_task(self._announce_changes(context, listed), name="watch the tool list")
+
+    async def _announce_changes(self, context: Context, listed: Sequence[mcp_types.Tool]) -> None:
+        """A change of mode renames a tool. The gateway cannot say so, because it keeps no connection open."""
+        refused = token = None
+        sent = self._sent
+        while True:
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._has_unknown_tool.wait(), _COMPARE_S)
+            self._has_unknown_tool.clear()
+            if self._sign_in and sent == self._sent:  # an idle client must not keep renewing its sign-in
+                continue
+            try:
+                if self._sign_in or (token := _read_token(self._token_file)) != refused:
+                    tools = await self._list_tools()
+                    if tools != listed:
+                        listed = tools
+                        await self._notify(context)
+            except GatewayRefused as error:
+                refused = token if error.refusal.code in _RENEWABLE else refused
+            except NoGatewayResponse:
+                log.debug("the gateway did not list its tools")
+            sent = self._sent
+
+    async def _notify(self, context: Context) -> None:
         if context.protocol_version in MODERN_PROTOCOL_VERSIONS:
             await self._changes.publish(ToolsListChanged())
         else:
@@ -245,6 +282,8 @@ class RemoteGateway:
         async def send(token: str | None = None) -> mcp_types.CallToolResult | Task:
             seconds = _requested_wait_s(params.name, arguments) + ANSWER_S_MAX
             response = await self._send_rpc_request(CALL_TOOL, wanted, seconds, tasks=tasks, token=token)
+            if _tool_refusal_code(response) == "unknown_tool":
+                self._has_unknown_tool.set()
             result = response.document.get("result")
             if tasks and isinstance(result, dict) and result.get("resultType") == "task":
                 return self._remember_task(_parse_tool_result(response, Task))
@@ -355,6 +394,12 @@ async def request_json(
     except (httpx2.HTTPError, ValueError) as error:
         raise NoGatewayResponse(type(error).__name__) from None
     return GatewayResponse(response.status_code, document if isinstance(document, dict) else {})
+
+
+async def _cancel(task: asyncio.Task[None] | None) -> None:
+    if task is not None:
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
 
 
 def _gateway_client(url: str, ca: Path | None, proxy: Proxy | None) -> httpx2.AsyncClient:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -40,9 +40,13 @@ class ClientSignIn:
     def scopes(self) -> set[str]:
         return set(self.options.get("scope", "").split())
 
-    def command(self, name: str) -> str:
-        """Return the command that signs in by hand with these settings."""
+    def command(self, name: str, header_names: Collection[str]) -> str:
+        """Return the command that signs in by hand with these settings, and keeps the entry's headers."""
         words = ["remit", "wrap", name, "--url", "URL"]
+        if header_names:
+            words.append("--sign-in")
+        for header in header_names:
+            words += ["--header-env", f"{header}={re.sub('[^A-Z0-9]', '_', header.upper())}"]
         for key, value in {"client_id": self.client_id, **self.options}.items():
             words += [f"--{key.replace('_', '-')}", value] if value else []
         return shlex.join([*words, *(["--client-secret-env", "VAR"] if self.client_secret else [])])

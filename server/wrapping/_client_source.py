@@ -6,12 +6,12 @@ import os
 import re
 import sys
 import unicodedata
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import chdir
 from dataclasses import replace
 from itertools import count
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 from urllib.parse import parse_qsl
 
 from _remit.error_codes import ErrorCode
@@ -111,7 +111,7 @@ def _hosted_source(name: str, server: ClientServer, network: NetworkSettings) ->
     url, headers = server.connection.url, server.connection.headers
     hidden = secrets_of(server)
     source, fields = _mcp_source._hosted_source(url, None, (), (), hidden)
-    has_credential = "authorization" in map(str.lower, headers)
+    has_credential = _mcp_source.has_authorization(headers)
     if server.sign_in.is_configured and not has_credential:  # many servers list their tools to anyone
         return _signed_in_source(name, server, network)
     try:
@@ -120,6 +120,16 @@ def _hosted_source(name: str, server: ClientServer, network: NetworkSettings) ->
         if error.code != ErrorCode.NOT_AUTHENTICATED or has_credential:
             raise _mcp_source._listing_error(error, "Check its URL and headers.") from None
         return _signed_in_source(name, server, network)
+    system, secrets = _with_headers(source, headers, hidden)
+    template, in_url = _url_template(source.settings["url"], hidden)
+    system |= {"url": template} if in_url else {}
+    return replace(listed, system=system, settings={} if in_url else source.settings, secrets=secrets | in_url)
+
+
+def _with_headers(
+    source: ToolSource, headers: Mapping[str, str], hidden: Collection[str]
+) -> tuple[dict[str, Any], dict[str, str]]:
+    """Return the source's system and secrets, with the headers of a client's entry."""
     system, secrets = dict(source.system), dict(source.secrets)
     for header, value in headers.items():
         scheme, _, token = value.partition(" ")
@@ -130,18 +140,17 @@ def _hosted_source(name: str, server: ClientServer, network: NetworkSettings) ->
             system.setdefault("headers", {})[header] = f"${{secrets.{key}}}"
         else:
             system.setdefault("headers", {})[header] = literal_template(value)
-    template, in_url = _url_template(source.settings["url"], hidden)
-    system |= {"url": template} if in_url else {}
-    return replace(listed, system=system, settings={} if in_url else source.settings, secrets=secrets | in_url)
+    return system, secrets
 
 
 def _signed_in_source(name: str, server: ClientServer, network: NetworkSettings) -> ToolSource:
     sign_in = server.sign_in
-    if server.connection.headers or not sys.stdin.isatty():
-        first = "Check its headers" if server.connection.headers else "Run this in a terminal"
-        fix = f"{first}, or sign in with `{sign_in.command(name)}` and then run this again."
+    headers = server.connection.headers
+    if not sys.stdin.isatty():
+        first = "Check its headers, run this in a terminal" if headers else "Run this in a terminal"
+        fix = f"{first}, or sign in with `{sign_in.command(name, headers)}` and then run this again."
         raise CommandFailed(ErrorCode.NOT_AUTHENTICATED, "The server asks for a sign-in.", fix)
-    return _mcp_source.source_from_sign_in(
+    source = _mcp_source.source_from_sign_in(
         name,
         server.connection.url,
         network,
@@ -149,7 +158,10 @@ def _signed_in_source(name: str, server: ClientServer, network: NetworkSettings)
         None,
         sign_in.options,
         client_secret=sign_in.client_secret,
+        headers=headers,
     )
+    system, secrets = _with_headers(source, headers, secrets_of(server))
+    return replace(source, system=system, secrets=secrets)
 
 
 def _url_template(url: str, secret_values: Collection[str]) -> tuple[str, dict[str, str]]:

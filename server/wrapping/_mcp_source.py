@@ -7,7 +7,7 @@ import os
 import re
 import shutil
 import tempfile
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -173,21 +173,38 @@ def source_from_sign_in(
     options: Mapping[str, str] | None = None,
     *,
     client_secret: str | None = None,
+    header_env: Sequence[str] = (),
+    headers: Mapping[str, str] | None = None,
 ) -> ToolSource:
-    """Let the operator sign in to a hosted server, and connect to it. Raises CommandFailed."""
-    source, server = _hosted_source(url, None, (), ())
+    """Let the operator sign in to a hosted server, and connect to it. Raises CommandFailed.
+
+    `headers` are sent like those of `header_env`, but the caller adds them to the system.
+    """
+    source, server = _hosted_source(url, None, header_env, ())
+    fixed = {**server["headers"], **(headers or {})}
+    if has_authorization(fixed):
+        raise usage_error("A sign-in sets the Authorization header itself.", "Leave out that header, or the sign-in.")
     tokens = sign_in(
-        source.settings["url"], network, client_id, client_secret_env, options, client_secret=client_secret
+        source.settings["url"],
+        network,
+        client_id,
+        client_secret_env,
+        options,
+        client_secret=client_secret,
+        headers=fixed,
     )
     try:
-        listed = _ask_server(
-            **server | {"headers": {"Authorization": f"Bearer {tokens.access_token}"}}, network=network
-        )
+        signed_in = fixed | {"Authorization": f"Bearer {tokens.access_token}"}
+        listed = _ask_server(**server | {"headers": signed_in}, network=network)
     except Unprepared as error:
         raise _listing_error(error, "Check the URL, and that this account may use the server.") from None
     notes = [*listed.notes, *source.notes, describe_sign_in(name, tokens)]
     system = {**source.system, "sign_in": name}
     return replace(listed, system=system, settings=source.settings, secrets=source.secrets, sign_in=tokens, notes=notes)
+
+
+def has_authorization(header_names: Iterable[str]) -> bool:
+    return "authorization" in map(str.lower, header_names)
 
 
 def _hosted_source(
@@ -300,5 +317,13 @@ def _source_tool(tool: Tool) -> SourceTool:
         call={"tool": tool.name, "schema": schema_digest(tool), **({"read_only_hint": True} if read_only else {})},
         read_only=read_only,
         output_schema=tool.output_schema,
-        unsupported="runs only as an MCP task" if needs_tasks else "",
+        unsupported="runs only as an MCP task" if needs_tasks else _why_hidden_from_models(tool),
     )
+
+
+def _why_hidden_from_models(tool: Tool) -> str:
+    """An MCP App can have tools for its own buttons. Their authors rely on a person's click."""
+    meta = tool.meta or {}
+    visibility = meta["ui"].get("visibility") if isinstance(meta.get("ui"), dict) else None
+    is_for_app = isinstance(visibility, list) and "model" not in visibility
+    return "only for the server's MCP App" if is_for_app or meta.get("openai/visibility") == "private" else ""

@@ -77,10 +77,11 @@ def sign_in(
     options: Mapping[str, str] | None = None,
     *,
     client_secret: str | None = None,
+    headers: Mapping[str, str] | None = None,
 ) -> SignIn:
     """Run the flow and return its tokens. Without `client_id`, a client is registered. Raises CommandFailed.
 
-    options: any of `scope`, `issuer` and `redirect_url`.
+    options: any of `scope`, `issuer` and `redirect_url`. headers: those that only the MCP server gets.
     """
     if client_secret_env and not client_id:
         raise usage_error("--client-secret-env needs --client-id.", "Pass both.")
@@ -89,7 +90,8 @@ def sign_in(
     logging.getLogger("mcp.client.auth").setLevel(logging.CRITICAL)  # its tracebacks can quote a token response
     fix = "Run the command again."
     try:
-        return asyncio.run(asyncio.wait_for(run_sign_in_flow(url, network, client_id, secret, options), WAIT_S))
+        flow = run_sign_in_flow(url, network, client_id, secret, options, server_headers=headers)
+        return asyncio.run(asyncio.wait_for(flow, WAIT_S))
     except TimeoutError:
         cause = f"it was not completed within {WAIT_S / 60:g} minutes"
     except OAuthRegistrationError:
@@ -146,6 +148,7 @@ async def run_sign_in_flow(
     *,
     browser: BrowserSignIn | None = None,
     client_name: str = "Remit",
+    server_headers: Mapping[str, str] | None = None,
 ) -> SignIn:
     browser, storage = browser or BrowserSignIn(), _MemoryTokenStorage()
 
@@ -172,7 +175,7 @@ async def run_sign_in_flow(
         metadata = OAuthClientMetadata.model_validate({**client, "token_endpoint_auth_method": "none"})
         provider = OAuthClientProvider(url, metadata, storage, open_page, browser.result)
         issuer = _IssuerSpelling(provider.context, options.get("issuer", ""))
-        await run_oauth_flow(url, provider, network, options.get("scope", ""), issuer.harmonize)
+        await run_oauth_flow(url, provider, network, options.get("scope", ""), issuer.harmonize, server_headers)
     context, tokens = provider.context, storage.tokens
     if tokens is None or storage.client is None:
         raise OAuthFlowError("the server issued no token")

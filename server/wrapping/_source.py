@@ -53,7 +53,7 @@ class SourceTool:
     output_schema: dict[str, Any] | None = None
     """That of an MCP tool, which the digest in `call` covers."""
     unsupported: str = ""
-    """Why Remit cannot call it, if so."""
+    """Why Remit cannot call it, or no model should, if so."""
     inverse: GuessedInverse | None = None
     line: str = ""
     """The method and path of an API's operation."""

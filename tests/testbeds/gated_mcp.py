@@ -1,7 +1,7 @@
 """A stdio MCP server that runs its calls at the same time: `gated_mcp.py FOLDER`.
 
 A call of `work` logs its start in FOLDER/log, waits while FOLDER/NAME exists, and logs its end. A call of `show`
-waits while FOLDER/show-NAME exists.
+waits while FOLDER/show-NAME exists. FOLDER/reads has a line for each such call, and for each cancellation.
 """
 
 import json
@@ -24,13 +24,14 @@ RESULTS = {
 }
 
 
-def log(line):
-    with (folder / "log").open("a") as file:
+def log(line, name="log"):
+    with (folder / name).open("a") as file:
         file.write(line + "\n")
 
 
 def respond(request):
     if request["method"] == "tools/call" and request["params"]["name"] == "show":
+        log("show", "reads")
         while (folder / f"show-{request['params']['arguments']['name']}").exists():
             time.sleep(0.02)
     elif request["method"] == "tools/call":
@@ -46,3 +47,5 @@ def respond(request):
 for line in sys.stdin:
     if "id" in (message := json.loads(line)):
         threading.Thread(target=respond, args=(message,), daemon=True).start()
+    elif message["method"] == "notifications/cancelled":
+        log("cancelled", "reads")

@@ -15,6 +15,7 @@ class HostedServer:
     def __init__(self):
         self.clients, self.codes, self.access, self.refresh = {}, {}, {}, {}
         self.notes, self.issued, self.overrides = [], [], {}
+        self.requests = []
         self.refreshes, self.consents, self.on_refresh = 0, True, lambda: None
 
     def app(self, url):
@@ -41,6 +42,8 @@ class HostedServer:
         inner = server.streamable_http_app()
 
         async def app(scope, receive, send):
+            if scope["type"] == "http":
+                self.requests.append((scope["path"], dict(scope["headers"])))
             status = self.overrides.get(scope.get("path"))
             await (Response(status_code=status) if status else inner)(scope, receive, send)
 

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from functools import partial
+from typing import Final
 
 from _remit.progress import Activity, tracking
 from execution.core.states import Blocker
@@ -17,13 +18,23 @@ from execution.store._reads.rechecks import rechecked_command
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 
+_POLL_S: Final = 1.0
+"""How soon a cancelled read is noticed without a signal."""
+
 
 @asynccontextmanager
 async def read_deadline(env: WorkerContext, read: ReadRecord) -> AsyncIterator[None]:
-    """Raise TimeoutError at the read's deadline, which moves while a person's preview or recheck makes progress."""
+    """Raise TimeoutError at the read's deadline, which moves while a person's preview or recheck makes progress.
+
+    An agent's read also ends once its gateway has given it up.
+    """
     async with asyncio.timeout((read.deadline_at_ms - env.clock.now_ms()) / 1000) as limit:
         if read.token_id:
-            yield
+            watching = asyncio.create_task(_expire_once_ended(env, read, limit))
+            try:
+                yield
+            finally:
+                watching.cancel()
             return
         with tracking() as activity:
             extending = asyncio.create_task(_extend_while_progressing(env, read, activity, limit))
@@ -31,6 +42,19 @@ async def read_deadline(env: WorkerContext, read: ReadRecord) -> AsyncIterator[N
                 yield
             finally:
                 extending.cancel()
+
+
+async def _expire_once_ended(env: WorkerContext, read: ReadRecord, limit: asyncio.Timeout) -> None:
+    mark = env.signals.mark()
+    while True:
+        await env.signals.wait(read.command_id, mark, _POLL_S)
+        mark = env.signals.mark()
+        with suppress(StoreError):
+            stored = await env.store.read(partial(reads.find, command_id=read.command_id, now_ms=env.clock.now_ms()))
+            if stored is not None and stored.error_code == reads.CANCELLED:
+                break
+    if not limit.expired():
+        limit.reschedule(asyncio.get_running_loop().time())
 
 
 async def _extend_while_progressing(

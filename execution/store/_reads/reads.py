@@ -27,6 +27,7 @@ DAY_MS: Final = 86_400_000
 ROW_KEPT_MS: Final = 30 * DAY_MS
 PURGE_BATCH: Final = 200
 TIMED_OUT: Final = "read_timeout"
+CANCELLED: Final = "read_cancelled"
 REFUSED: Final = "REFUSED"
 """Stored as `REFUSED:CODE`. `error_code` stays empty, because to a gateway it means that there is no result."""
 RECHECK: Final = ("remit", "recheck-diff")

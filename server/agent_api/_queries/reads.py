@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Final
@@ -29,6 +30,7 @@ from execution.store._fleet.absence import is_worker_running
 from execution.store._reads import reads
 from execution.store._reads.reads import ReadRecord
 from execution.store.connection import Connection
+from execution.store.errors import StoreError
 from execution.store.writer import Store
 from execution.text._pages import pages_of
 from server.agent_api._advice.setup import setup_advice
@@ -82,6 +84,7 @@ class ReadService:
     quotas: ReadQuotas
     stop: asyncio.Event | None = None
     signals: Signals = field(default_factory=Signals)
+    _endings: set[asyncio.Task[None]] = field(default_factory=set, init=False, repr=False)
 
     def allowed_places(self, capability: Capability, grant: str, name: str) -> list[str]:
         """Return the configured places at which the token allows the operation."""
@@ -109,7 +112,23 @@ class ReadService:
             refusal = await self._refusal_with_condition(error, grant, place, name)
             raise await self.gateway.refuse(refusal, capability, f"read {name}", f"{grant}/{place}") from None
         self.signals.send(NEW_READ)
-        return await self._await_result(read, mark)
+        try:
+            return await self._await_result(read, mark)
+        except asyncio.CancelledError:
+            # In a task of its own, because a cancelled caller may not be able to wait for anything.
+            ending = asyncio.create_task(self._end_cancelled_read(read.command_id))
+            self._endings.add(ending)
+            ending.add_done_callback(self._endings.discard)
+            raise
+
+    async def _end_cancelled_read(self, command_id: str) -> None:
+        """Nobody will get its result, so its worker stops it and the next read can start."""
+        finish = partial(
+            reads.finish, command_id=command_id, now_ms=self.clock.now_ms(), result="{}", error_code=reads.CANCELLED
+        )
+        with suppress(StoreError):  # the read then ends at its deadline
+            await self.store.transact(finish, locks=reads.LOCKS)
+            self.signals.send(command_id)
 
     async def earlier_result(self, capability: Capability, command_id: str) -> CompletedRead | None:
         """Return the result of one of the caller's reads, or None if the ID names none."""

@@ -468,7 +468,8 @@ def _check_scopes(config: Config, name: str, server: ClientServer) -> None:
         granted = set(stored.read().options.get("scope", "").split())
         if not granted or not granted <= server.sign_in.scopes:
             problem = f"This server is already wrapped as {name}, with a sign-in that is not limited to its scopes."
-            fix = f"Sign in again with `{server.sign_in.command(name)}`. Then run this again."
+            command = server.sign_in.command(name, server.connection.headers)
+            fix = f"Sign in again with `{command}`. Then run this again."
             raise CommandFailed(ErrorCode.CONFLICT, problem, with_home(fix, config.home))
 
 

@@ -74,7 +74,8 @@ def sign_in(
         options = sign_in_options(scope, issuer, redirect_url)
         with suppress(KeyFileError, OSError, ValueError):
             options = stored.read().options | options
-        tokens = _sign_in.sign_in(stored.url, config.network(), client_id, client_secret_env, options)
+        headers = stored.server_headers()
+        tokens = _sign_in.sign_in(stored.url, config.network(), client_id, client_secret_env, options, headers=headers)
         asyncio.run(stored.save(tokens))
         notes.append(_sign_in.describe_sign_in(name, tokens))
     output.show(

@@ -652,8 +652,9 @@ def _load_tool_source(
 
     network = config.network() if config else DIRECT
     has_key = bool(server.bearer_env or server.header_env or server.query_env)
-    if server.sign_in and (has_key or server.openapi or not server.url):
-        fix = f"Use it with --url only. To sign in again, run `remit sign-in {name}`."
+    has_login = bool(server.bearer_env or server.query_env)
+    if server.sign_in and (has_login or server.openapi or not server.url):
+        fix = f"Use it only with --url and --header-env. To sign in again, run `remit sign-in {name}`."
         raise usage_error("A sign-in needs a hosted MCP server without another credential.", fix)
     if server.openapi:
         return _api_source(name, server, config, tables)
@@ -669,23 +670,33 @@ def _load_tool_source(
             server.command, server.env, network, server.directory, hidden=server.hidden
         )
     if server.url:
-        try:
-            if not server.sign_in:
-                return _mcp_source.source_from_url(
-                    server.url, server.bearer_env, server.header_env, network, server.query_env
-                )
-        except CommandFailed as error:
-            if has_key or error.code != ErrorCode.NOT_AUTHENTICATED:
-                raise
-        options = {**earlier_scope(config, name, server.url), **(server.sign_in_options or {})}
-        return _mcp_source.source_from_sign_in(
-            name, server.url, network, server.client_id, server.client_secret_env, options
-        )
+        return _hosted_source(name, server.url, server, config)
     if config is None or name not in config.settings.intent or not tables:
         fix = "Add -- COMMAND..., --url URL, --openapi FILE_OR_URL, --database URL or --kubernetes."
         fix += f" Or name a system that Remit ships: {', '.join(shipped_names())}."
         raise usage_error(f'"{name}" is not wrapped yet.', fix)
     return _mcp_source.source_from_file(config, name) if any("tool" in each for each in tables.values()) else None
+
+
+def _hosted_source(name: str, url: str, server: _ServerOptions, config: Config | None) -> ToolSource:
+    """A server that refuses a request without any credential gets a sign-in."""
+    from adapters.transport.network import DIRECT
+    from server.wrapping import _mcp_source
+
+    network = config.network() if config else DIRECT
+    try:
+        if not server.sign_in:
+            return _mcp_source.source_from_url(url, server.bearer_env, server.header_env, network, server.query_env)
+    except CommandFailed as error:
+        if server.bearer_env or server.query_env or error.code != ErrorCode.NOT_AUTHENTICATED:
+            raise
+        if server.header_env:  # a header may be a wrong key, so only the operator can choose a sign-in
+            fix = "Check the headers. If the server needs a sign-in as well, add --sign-in."
+            raise CommandFailed(error.code, error.message, fix) from None
+    options = {**earlier_scope(config, name, url), **(server.sign_in_options or {})}
+    return _mcp_source.source_from_sign_in(
+        name, url, network, server.client_id, server.client_secret_env, options, header_env=server.header_env
+    )
 
 
 def _api_source(name: str, server: _ServerOptions, config: Config | None, tables: dict[str, Any]) -> ToolSource:

@@ -28,7 +28,7 @@ from server.configuration.loader import ConfigSecret
 from server.intents.declared import history
 from server.intents.declared._schemas.changes import fits_both_schemas
 from server.intents.declared._schemas.tool_updates import CallUpdates
-from server.intents.declared.encoding import build_request, render_url
+from server.intents.declared.encoding import build_request, render_headers, render_url
 from server.intents.declared.expressions import BadValue, Scope, render_templates, render_text, template_references
 from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.declared.models import check_url, settings_scope
@@ -139,7 +139,11 @@ class SystemConnection:
         if self._runtime.home is None:
             raise BadValue(SIGN_IN_NEEDED, f"systems.{self.name}.sign_in works only for an intent of a home")
         account = render_text(self.system.sign_in, self._scope)
-        return StoredSignIn(self._runtime.home, account, self._url, self.network, _hide_in_logs)
+        return StoredSignIn(self._runtime.home, account, self._url, self.network, _hide_in_logs, self._fixed_headers)
+
+    def _fixed_headers(self) -> dict[str, str]:
+        headers = render_headers(self.system.headers, self._scope)
+        return {name: value for name, value in headers.items() if name.lower() != "authorization"}
 
     def mcp_upstream(self) -> McpUpstream:
         """Return the system as an MCP server. It is not started yet."""

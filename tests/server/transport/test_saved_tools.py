@@ -3,13 +3,16 @@
 import asyncio
 import json
 import os
+from unittest.mock import AsyncMock, Mock
+
+import pytest
 
 from _remit import platform
 from server._processes import processes
 from server.transport import stdio_proxy
 from server.transport.mcp_stdio import ProtocolStreams, read_lines
 from server.transport.stdio_proxy import open_remote_gateway
-from tests.adapters.raw_server import serving
+from tests.adapters.raw_server import reply, serving
 from tests.e2e.agent_home import home_with, session
 from tests.support.intents.http import RESTART
 from tests.support.transport.stdio_proxy import TOOLS, UNANSWERED, connected, rpc, told, written
@@ -66,3 +69,24 @@ async def test_a_lost_read_has_no_unknown_outcome(tmp_path):
     token = written(tmp_path / "token", b"a.b.c")
     async with serving(UNANSWERED["closed"]) as server, connected(server.url, token) as client:
         assert (await told(client, "query_files_read"))["code"] == "no_answer"
+
+
+@pytest.mark.parametrize("is_called", [True, False])
+async def test_the_client_is_notified_when_a_tool_is_renamed(tmp_path, monkeypatch, is_called):
+    monkeypatch.setattr(stdio_proxy, "_COMPARE_S", 600 if is_called else 0.01)
+    result = TOOLS | {"content": [], "isError": True, "structuredContent": {"code": "unknown_tool", "fix": ""}}
+    notified = asyncio.Event()
+    context = Mock(protocol_version="2025-06-18", **{"session.send_tool_list_changed": AsyncMock(wraps=notified.set)})
+
+    async def behave(server, reader, writer):
+        while await server.request(reader):
+            writer.write(reply(200, rpc(result=result)))
+
+    token = written(tmp_path / "token", b"a.b.c")
+    async with serving(behave) as gateway, open_remote_gateway(gateway.url, token, "0") as proxy:
+        await proxy.list_tools(context)
+        result["tools"] = [{"name": "propose_files_read", "inputSchema": {"type": "object"}}]
+        if is_called:
+            await proxy.call("query_files_read", {})
+        await asyncio.wait_for(notified.wait(), 60)
+    context.session.send_tool_list_changed.assert_awaited_once()

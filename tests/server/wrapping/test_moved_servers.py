@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 import shutil
 import sys
 from pathlib import Path
@@ -100,6 +101,72 @@ async def test_a_sign_in_keeps_the_scopes_the_client_and_the_redirect_url(accoun
 
     account.write({"~/.codex/config.toml": f'[mcp_servers.web]\nurl = "{hosted.url}"\nscopes = ["profile"]\n'})
     assert "--scope profile" in (await asyncio.to_thread(account.move, "codex"))["reason"]
+
+
+@pytest.mark.parametrize("is_moved", [True, False])
+async def test_a_fixed_header_goes_with_a_sign_in_and_only_to_the_mcp_server(account, hosted, monkeypatch, is_moved):
+    desk = account.desk
+    if is_moved:
+        entry = {"type": "http", "url": hosted.url, "headers": {"X-Readonly": "true"}}
+        account.write({"~/.claude.json": {"mcpServers": {"web": entry}}})
+        assert "--header-env X-Readonly=" in (await asyncio.to_thread(account.move, "claude-code"))["reason"]
+        with mock.patch("server.wrapping._client_source.sys", wraps=sys, **{"stdin.isatty.return_value": True}):
+            assert (await asyncio.to_thread(account.move, "claude-code"))["status"] == "moved"
+    else:
+        monkeypatch.setenv("VALUE", "true")
+        words = ("wrap", "web", "--url", hosted.url, "--yes", "--header-env")
+        assert "--sign-in" in (await desk.asks(*words, "X-Readonly=VALUE")).stdout
+        assert (await desk.asks(*words, "authorization=VALUE", "--sign-in")).code == 2
+        assert (await desk.asks(*words, "X-Readonly=VALUE", "--sign-in")).code == 0
+    hosted.requests[:] = [each for each in hosted.requests if each[0] != "/mcp"]
+    assert (await desk.asks("sign-in", "web")).code == 0
+    async with desk.serving() as agent:
+        assert "read with" in (await agent.read("web_list_notes"))["untrusted"]["text"]
+    received = hosted.requests
+    assert {path for path, headers in received if b"x-readonly" in headers} == {"/mcp"}
+    assert all(b"x-readonly" in headers for path, headers in received if path == "/mcp")
+
+
+COMMENTED = {
+    "~/.cursor/mcp.json": """{
+  "mcpServers": {
+    // CAREFUL
+    /* It has
+       real data. */
+    "production": {"command": PROGRAM, "args": [ARGUMENTS, "a//b"]}, // the shop
+    // Safe to break
+    "staging": {"command": PROGRAM, "args": [ARGUMENTS]} // the copy
+  }
+}
+""",
+    "~/.codex/config.toml": """# CAREFUL
+[mcp_servers.production]
+command = PROGRAM
+args = [ARGUMENTS, "a"]
+
+# Safe to break
+[mcp_servers.staging]
+command = PROGRAM
+args = [ARGUMENTS]
+""",
+}
+
+
+@pytest.mark.parametrize("path", COMMENTED)
+@pytest.mark.parametrize("names", [["production"], ["staging"], ["production", "staging"], ["staging", "production"]])
+def test_comments_leave_and_return_with_their_servers(account, path, names):
+    program, *arguments = map(json.dumps, account.upstream.command)
+    text = COMMENTED[path].replace("PROGRAM", program).replace("ARGUMENTS", ", ".join(arguments))
+    account.write({path: text})
+    file = Path(path).expanduser()
+    for name in names:
+        assert account.move(str(file), name, "--yes")["status"] == "moved"
+    assert ("CAREFUL" in file.read_text()) == ("production" not in names)
+    assert account.desk.remit("unwrap", "--all", "--yes").code == 0
+    if len(names) == 1:
+        assert file.read_text() == text
+    assert re.search(r"CAREFUL\n(.*\n.*\*/\n)?.*production", file.read_text())
+    assert re.search(r"Safe to break\n.*staging", file.read_text())
 
 
 @pytest.mark.parametrize(
