@@ -36,9 +36,11 @@ async def reader(desk, agent, *, over_http):
 
 @pytest.mark.parametrize("over_http", [False, True])
 async def test_cancelled_reads_end_and_their_server_is_told(desk, tmp_path, over_http):
-    await desk.wrapped("gated", command=[sys.executable, "-S", ROOT / "tests/testbeds/gated_mcp.py", tmp_path])
-    (tmp_path / "show-slow").touch()
-    log = tmp_path / "reads"
+    folder = tmp_path / "server"
+    folder.mkdir()
+    await desk.wrapped("gated", command=[sys.executable, "-S", ROOT / "tests/testbeds/gated_mcp.py", folder])
+    (folder / "show-slow").touch()
+    log = folder / "reads"
     log.touch()
     async with desk.serving() as agent, reader(desk, agent, over_http=over_http) as read:
         slow = [asyncio.create_task(read("slow")) for _ in range(PER_SYSTEM_MAX)]

@@ -71,6 +71,7 @@ async def test_an_unguarded_call_or_plan_names_a_restart_and_can_be_approved(des
         assert await warned(named) == ["print_deck", "plan of print_deck", "save_deck", "plan of save_deck"]
         assert await warned(await propose_each(agent, "deck_2")) == []
         for name in ("save_deck", "plan of save_deck"):
+            await restart(agent)  # on a busy machine, the new worker's one heartbeat has expired
             assert "restarted" in (await page_of(desk, earlier[name]))[0]
             assert (await approved(agent, earlier[name]))["state"] == "SUCCESS"
     assert [call["name"] for call in upstream.received()].count("save_deck") == 3

@@ -137,8 +137,8 @@ async def test_each_kind_of_change_is_named_and_only_ignored_columns_do_not_coun
 
 
 @on_all_databases
-@pytest.mark.parametrize(("key", "name"), [("integer", "job {}"), ("varchar(9)", "job '{}'")])
-async def test_an_update_names_the_first_rows_that_it_skipped_in_the_encrypted_part(db, monkeypatch, key, name):
+@pytest.mark.parametrize("key", ["integer", "varchar(9)"])
+async def test_an_update_names_the_first_rows_that_it_skipped_in_the_encrypted_part(db, monkeypatch, key):
     monkeypatch.setattr(skipped_names, "NAMES_MAX", 2)
     jobs = f"CREATE TABLE job (id {key} PRIMARY KEY, runs integer, due integer);"
     rows = ", ".join(f"('{number}', 0, 1)" for number in range(7_001, 7_041))
@@ -147,7 +147,7 @@ async def test_an_update_names_the_first_rows_that_it_skipped_in_the_encrypted_p
     await change.choose()
     db.sql("UPDATE job SET due = 0 WHERE id IN ('7003', '7022', '7039')")
     result = (await change.apply()).result
-    assert [each.replace('"', "'") for each in result.output["skipped_rows"]] == [name.format(7003), name.format(7022)]
+    assert result.output["skipped_rows"] == ["job 7003", "job 7022"]
     assert "`skipped_rows` lists the first 2." in result.notice
     assert "`skipped_rows`" in result.data["remit_shortfall"]["advice"]
     assert "7003" not in str(result.data)
