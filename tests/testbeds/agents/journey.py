@@ -91,8 +91,13 @@ class Journey:
         names = (each.name for each in model.api.tools(model.request))
         return sorted(name for name in names if re.search("note|salaries|propose_|query_", name))
 
+    def search(self, server: str) -> Script:
+        for call in self.program.searches(server):  # noqa: UP028 (`yield from` a list cannot take results)
+            yield call
+
     def use_the_server_directly(self, seen: dict[str, object]) -> Script:
         yield from until_offered(self.program, "get_note")
+        yield from self.search("notes")
         seen["offered"] = self.offered()
         for name in ("get_note", *BLOCKED, "save_note"):
             yield Call(self.program.tool_name("notes", name), {"text": "direct"})
@@ -106,6 +111,7 @@ class Journey:
         if self.remit is None:
             yield from self.start_before_remit(seen)
         yield from until_offered(self.program, "query_notes_get_note")
+        yield from self.search("remit")
         seen["offered"] = self.offered()
         seen["read"] = yield Call("query_notes_get_note", {"arguments": {"text": "seven green teas"}})
         for name in ("query_notes_get_salaries", "propose_notes_erase_note"):

@@ -141,8 +141,8 @@ class OpenAiChatWithCodeMode(OpenAiChat):
     """opencode 2 lists a server's tools in its messages, and the model calls them from JavaScript."""
 
     def tools(self, request):
-        instructions = _text([each["content"] for each in request["messages"] if each["role"] in ("system", "user")])
-        listed = dict.fromkeys(re.findall(r"- tools\.(\w+)\.(\w+)\(", instructions))
+        received = _text([each["content"] for each in request["messages"] if each["role"] != "assistant"])
+        listed = dict.fromkeys(re.findall(r"tools\.(\w+)\.(\w+)\(", received))
         return [*super().tools(request), *(OfferedTool(f"{server}_{name}") for server, name in listed)]
 
     def events(self, request, reply):

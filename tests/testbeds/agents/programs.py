@@ -71,6 +71,10 @@ class AgentProgram:
         """Return the name under which the model would call a server's tool."""
         raise NotImplementedError
 
+    def searches(self, server: str) -> list[Call]:
+        """Return the calls after which the model knows all tools of a server."""
+        return []
+
     def run(self, *words: object) -> Finished:
         """Run a command as this user. Its output goes to a file, because its children may keep a pipe open."""
         with tempfile.TemporaryFile("w+") as output:
@@ -278,6 +282,10 @@ class Opencode2(Opencode):
         effects = {"*": "ask", f"{name}_*": "allow"} | {self.tool_name(name, tool): "deny" for tool in blocked}
         rules = [{"action": action, "resource": "*", "effect": effect} for action, effect in effects.items()]
         _update_json(self.config, mcp={"servers": servers}, permissions=rules)
+
+    def searches(self, server):
+        """Its catalog leaves out tools with large schemas."""
+        return [Call("execute", {"code": f"return await search({json.dumps({'namespace': server})})"})]
 
 
 PROGRAMS: Final = {each.name: each for each in (ClaudeCode, Codex, GeminiCli, Opencode, Opencode2)}
