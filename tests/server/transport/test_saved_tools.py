@@ -89,4 +89,4 @@ async def test_the_client_is_notified_when_a_tool_is_renamed(tmp_path, monkeypat
         if is_called:
             await proxy.call("query_files_read", {})
         await asyncio.wait_for(notified.wait(), 60)
-    context.session.send_tool_list_changed.assert_awaited_once()
+    assert context.session.send_tool_list_changed.await_count == 1
