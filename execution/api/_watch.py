@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from execution.api.model import Check, Compensation, Context, Intent
@@ -118,8 +118,8 @@ class UndoContext(Context[Any, Any]):
     """
 
     before: Readings
-    after: Readings
     calls: tuple[int, ...]
+    after: Readings = field(default_factory=dict)
 
 
 def upload_steps(intent: Intent, *, start: int = 0) -> set[str]:
