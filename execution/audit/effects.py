@@ -15,6 +15,7 @@ from execution.audit._losses import record_presence
 from execution.audit._results import Standing
 from execution.audit.report import AuditFinding, AuditScope, FindingKind
 from execution.catalog import Catalog
+from execution.core._calls.attachments import is_erased
 from execution.core._calls.losses import is_lost
 from execution.core._calls.undo import undoes
 from execution.core._decisions.restored_steps import LOOKUP_NEEDS_RESULT
@@ -198,6 +199,8 @@ class EffectAudit:
 
     async def _find_lost_record(self, saga: SagaState) -> EffectDiscrepancy | None:
         """Neither an undo nor a later write explains a missing record, so the command is judged by itself."""
+        if is_erased(saga):  # the result by which the system finds its record is gone
+            return None
         if is_lost(saga) and await self.store.read(partial(_was_made_again, saga)):
             return None
         definition = self.catalog.definition(saga.root.command_type, saga.root.definition_version)

@@ -73,3 +73,13 @@ async def test_a_plan_is_audited_by_its_calls_and_batches_are_not_checked(lite, 
     totals = (await desk.asks("audit", "--pace", "0", "--command", plan["command_id"])).document["totals"]
     assert (totals["still_there"], totals["gone"]) == (1, 1)
     assert await audited(desk, batches) == ["not_checked"]
+
+
+async def test_an_erased_command_is_no_finding(db, tmp_path):
+    desk = await shop_desk(db, tmp_path)
+    async with connected(desk) as agent:
+        erased = await agent.run("shop_sql", change("UPDATE item SET price = 10 WHERE id = 1"))
+        kept = await agent.run("shop_sql", change("UPDATE item SET price = 20 WHERE id = 2"))
+    assert (await desk.asks("artifact", "erase", erased["command_id"], "--yes")).code == 0
+    assert await audited(desk, erased, kept) == ["not_checked", "still_there"]
+    assert (await desk.asks("audit", "--pace", "0")).code == 0
