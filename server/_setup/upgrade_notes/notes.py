@@ -27,13 +27,17 @@ class System(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Note:
-    """`up_to` is the newest release that it concerns, or None for all. Without `systems`, it concerns every home."""
+    """`up_to` is the newest release that it concerns, or None for all. Without `systems`, it concerns every home.
+
+    `setting` is the key that it recommends, if any.
+    """
 
     subject: str
     text: str
     up_to: str | None = None
     systems: tuple[System, ...] = ()
     see: tuple[str, ...] = ()
+    setting: str | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -66,7 +70,7 @@ class UpgradeNotes:
         released = max(earlier, default=self.releases[self.first_release])
         return [release for release, each in self.releases.items() if each == released]
 
-    def select(self, release: str, systems: Set[System]) -> list[Section]:
+    def select(self, release: str, systems: Set[System], present_settings: Set[str] = frozenset()) -> list[Section]:
         """Return the sections with the notes for an upgrade from that release, of a home with those systems."""
         order = list(self.releases)
         left_behind = order[order.index(release) : -1]
@@ -76,6 +80,8 @@ class UpgradeNotes:
         for section in self.sections:
             notes = []
             for note in section.notes:
+                if note.setting in present_settings:
+                    continue
                 concerns_release = note.up_to is None or note.up_to in left_behind
                 concerns_home = not note.systems or not systems.isdisjoint(note.systems)
                 if concerns_release and (concerns_home or section.name in FOR_EVERY_HOME):

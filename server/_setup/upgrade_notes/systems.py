@@ -29,7 +29,7 @@ _BUILT_IN: Final[dict[str, set[System]]] = {
 async def systems_of(config: Config) -> frozenset[System]:
     """Return the kinds of system in the configuration, the journal and its archives."""
     try:
-        configured = {name: _kind_of(config, name) for name in config.settings.intent}
+        configured = {name: kind_of(config, name) for name in config.settings.intent}
         names: set[str] = set()
         for journal in (config.journal, *archive_folder(config).glob("*.db")):
             names |= await read_without_migrating(journal, system_names) or set()
@@ -46,7 +46,8 @@ async def systems_of(config: Config) -> frozenset[System]:
     return frozenset(systems)
 
 
-def _kind_of(config: Config, name: str) -> System:
+def kind_of(config: Config, name: str) -> System:
+    """Return the kind of system that `[intent.NAME]` configures. Raises ConfigError."""
     connector = connector_name(config, name)
     if connector in (System.DATABASE, System.KUBERNETES):
         return System(connector)

@@ -14,6 +14,7 @@ from rich.text import Text
 from _remit.error_codes import ErrorCode
 from execution.store.opening import REVISIONS
 from server._setup.upgrade_notes.notes import Section, System, load_notes
+from server._setup.upgrade_notes.settings import present_settings
 from server._setup.upgrade_notes.systems import EVERY_SYSTEM, systems_of
 from server.cli.output import text_line
 from server.configuration.loader import (
@@ -91,9 +92,11 @@ def choose_notes(config: Config | None, schema: str | None, release: str | None,
         candidates = notes.releases_with(schema)
         release = candidates[0]
     systems: frozenset[System] = EVERY_SYSTEM
+    settings: frozenset[str] = frozenset()
     if config is not None and not every_note:
         systems = asyncio.run(systems_of(config))
-    sections = notes.select(release, systems)
+        settings = present_settings(config)
+    sections = notes.select(release, systems, settings)
     if not sections and candidates:
         remark = "The journal is up to date. For the notes of an upgrade that is done, add --from RELEASE."
         return NotesReport(release=release, remarks=[remark])

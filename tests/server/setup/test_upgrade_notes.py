@@ -17,8 +17,10 @@ from server._setup.upgrade_notes.announcement import LOG_NAME
 from server._setup.upgrade_notes.notes import FILE, FOR_EVERY_HOME, Note, Section, System, UpgradeNotes, load_notes
 from server.cli.main import run
 from tests.repo.tree import ROOT, anchors
+from tests.server.wrapping.conftest import WrapDesk
 from tests.support.desk import furnish
 from tests.support.upgrade_notes import announced_releases
+from tests.testbeds.tools_mcp import Upstream, tool
 
 WRITTEN = tomllib.loads(FILE.read_text(encoding="utf-8"))
 RELEASES = WRITTEN.pop("releases")
@@ -184,3 +186,19 @@ def test_a_configured_system_gets_the_notes_of_its_kind(tmp_path, section, syste
     printed = [note["text"] for note in desk.remit("upgrade", "--from", "0.1.0").document["notes"]]
     kinds = [{"wordpress", system}.intersection(note.get("systems", [system])) for note in NOTES]
     assert printed == [text for text, shared in zip(TEXTS, kinds, strict=True) if shared]
+
+
+def test_a_home_is_told_to_add_only_the_settings_that_it_lacks(tmp_path):
+    def recommended():
+        notes = desk.remit("upgrade", "--from", "0.12.0").document["notes"]
+        return {note["setting"] for note in notes} - {None}
+
+    desk = WrapDesk(tmp_path / "home")
+    desk.modes("notes", command=Upstream(tmp_path / "server", tool("save")).command)
+    with closing(sqlite3.connect(tmp_path / "shop.db")) as shop:
+        shop.execute("CREATE TABLE item (id integer PRIMARY KEY)")
+    assert desk.remit("wrap", "shop", "--database", str(tmp_path / "shop.db"), "--yes").code == 0
+    assert recommended() == set()
+    for key in ("stale_writes", "mask_credentials", "read_arguments_days"):
+        desk.rewrite(f"\n{key} =", f"\n# {key} =")
+        assert key in recommended()
