@@ -39,14 +39,25 @@ ingress:
   # nginx's own limits, 1 MB and 60 seconds, would cut off large calls and slow reads. Other controllers ignore these.
   annotations:
     nginx.ingress.kubernetes.io/proxy-body-size: 32m
-    nginx.ingress.kubernetes.io/proxy-read-timeout: "600"
+    nginx.ingress.kubernetes.io/proxy-read-timeout: "675"
     nginx.org/client-max-body-size: 32m
-    nginx.org/proxy-read-timeout: 600s
+    nginx.org/proxy-read-timeout: 675s
 
 # The volume holds the keys and the journal, a SQLite file. It must be block storage, not NFS.
+# A backup needs free space of 1.25 times the journal's size there, so keep the journal below a third of it.
 storage:
   size: 10Gi
   className: ""
+
+# More variables for the pod, such as those that `variables` under [backup] names.
+extraEnv: []
+extraEnvFrom: []
+# More volumes, such as one for the daily backups or for secrets' scripts (defaultMode: 0550).
+extraVolumes: []
+extraVolumeMounts: []
+podAnnotations: {}
+# For a cloud role, such as eks.amazonaws.com/role-arn.
+serviceAccountAnnotations: {}
 
 resources:
   requests: {cpu: 250m, memory: 1Gi}

@@ -7,6 +7,8 @@ from server.agent_api.arguments import QUERY_TOOL
 
 READ_S_MAX: Final = 600
 """The gateway ends a read after twice its server's `timeout_s`, which is at most 300."""
+PROXY_TIMEOUT_S: Final = 675
+"""What a reverse proxy must wait: the longest read, the time to receive its request, and a margin."""
 SITE_READ_S_MAX: Final = 60
 """The gateway ends a read of a WordPress site, or a preview, before this."""
 _READING_ARGUMENTS: Final = ("post", "search", "read", "category", "tag", "for_edit", "preview")

@@ -10,7 +10,9 @@ import yaml
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-from server.transport._slow_reads import READ_S_MAX
+from server.cli._run.shared_server.messages import _proxy_configurations
+from server.configuration._team import TeamSection
+from server.transport._slow_reads import PROXY_TIMEOUT_S, READ_S_MAX
 from server.transport.http_guard import REQUEST_S_MAX
 from tests.repo.tree import ROOT, text
 from tests.support.availability import require_service
@@ -75,3 +77,35 @@ def test_the_chart_serves_metrics_only_on_request_and_only_on_the_pods_address(t
 def test_the_chart_refuses_metrics_on_the_port_behind_the_ingress(tmp_path):
     objects, error = render_chart(tmp_path, metrics={"enabled": True, "port": 8780})
     assert (objects, "another port" in error) == ({}, True)
+
+
+def test_every_proxy_waits_as_long_as_the_manual_says():
+    assert PROXY_TIMEOUT_S > REQUEST_S_MAX + READ_S_MAX
+    nginx = _proxy_configurations(TeamSection(url="https://remit.example.org"))["nginx"]
+    for source in (nginx, text("deploy/chart/values.yaml"), text("docs/guides/several-machines.md")):
+        assert set(re.findall(r"proxy.read.timeout\D+(\d+)", source)) == {str(PROXY_TIMEOUT_S)}
+
+
+@pytest.mark.services
+def test_the_chart_takes_more_volumes_variables_and_annotations(tmp_path):
+    volume = {"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}
+    mount = {"name": "backups", "mountPath": "/backups"}
+    variable, source = {"name": "AWS_REGION", "value": "eu-west-1"}, {"secretRef": {"name": "bucket"}}
+    objects, error = render_chart(
+        tmp_path,
+        extraVolumes=[volume],
+        extraVolumeMounts=[mount],
+        extraEnv=[variable],
+        extraEnvFrom=[source],
+        podAnnotations={"example.org/count": 1},
+        serviceAccountAnnotations={"example.org/role": "backups"},
+    )
+    assert error == ""
+    pod = objects["Deployment"]["spec"]["template"]
+    assert pod["metadata"]["annotations"]["example.org/count"] == "1"
+    assert volume in pod["spec"]["volumes"]
+    for container in (*pod["spec"]["containers"], *pod["spec"]["initContainers"]):
+        assert mount in container["volumeMounts"]
+        assert variable in container["env"]
+        assert container["envFrom"] == [source]
+    assert objects["ServiceAccount"]["metadata"]["annotations"] == {"example.org/role": "backups"}

@@ -13,6 +13,12 @@ env:
   - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
   - {name: REMIT_METRICS_ADDRESS, value: "$(POD_IP):{{ .Values.metrics.port }}"}
   {{- end }}
+  {{- range .Values.extraEnv }}
+  - {{ toJson . }}
+  {{- end }}
+{{- with .Values.extraEnvFrom }}
+envFrom: {{ toJson . }}
+{{- end }}
 resources: {{ toJson .Values.resources }}
 securityContext:
   allowPrivilegeEscalation: false
@@ -24,5 +30,8 @@ volumeMounts:
   - {name: kubeconfig, mountPath: /etc/remit/cluster, readOnly: true}
   {{- if .Values.slackSecret }}
   - {name: slack, mountPath: /etc/remit/slack, readOnly: true}
+  {{- end }}
+  {{- range .Values.extraVolumeMounts }}
+  - {{ toJson . }}
   {{- end }}
 {{- end }}

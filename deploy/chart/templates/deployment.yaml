@@ -18,6 +18,9 @@ spec:
         prometheus.io/scrape: "true"
         prometheus.io/port: {{ quote .Values.metrics.port }}
         {{- end }}
+        {{- range $name, $value := .Values.podAnnotations }}
+        {{ quote $name }}: {{ quote $value }}
+        {{- end }}
     spec:
       serviceAccountName: {{ .Release.Name }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
@@ -74,4 +77,7 @@ spec:
         {{- with .Values.slackSecret }}
         - name: slack
           secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
         {{- end }}

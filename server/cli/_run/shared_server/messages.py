@@ -9,7 +9,7 @@ from server.configuration._system_limits import known_systems
 from server.configuration._team import TeamSection, reachable_host
 from server.configuration.loader import Config
 from server.configuration.settings import Settings
-from server.transport._slow_reads import READ_S_MAX
+from server.transport._slow_reads import PROXY_TIMEOUT_S
 from server.transport.mcp_server import MESSAGE_BYTES_MAX
 
 
@@ -59,7 +59,7 @@ def consequences(before: Config, after: Settings) -> Iterator[str]:
 def _proxy_configurations(team: TeamSection) -> dict[str, str]:
     """Return a Caddy command and an nginx location. nginx's own limits would cut off large calls and slow reads."""
     target = _address(reachable_host(team.host), team.port)
-    limits = f"client_max_body_size {MESSAGE_BYTES_MAX // 2**20}m; proxy_read_timeout {READ_S_MAX}s;"
+    limits = f"client_max_body_size {MESSAGE_BYTES_MAX // 2**20}m; proxy_read_timeout {PROXY_TIMEOUT_S}s;"
     return {
         "caddy": f"caddy reverse-proxy --from {team.url} --to {target}",
         "nginx": f"location / {{ proxy_pass http://{target}; {limits} }}",
