@@ -97,6 +97,12 @@ def lock_file(descriptor: int, *, wait: bool) -> None:
         fcntl.flock(descriptor, fcntl.LOCK_EX if wait else fcntl.LOCK_EX | fcntl.LOCK_NB)
 
 
+def share_file(descriptor: int) -> None:
+    """Make `lock_file` fail or wait until the file is closed. Any number of processes can do this at once."""
+    if sys.platform != "win32":
+        fcntl.flock(descriptor, fcntl.LOCK_SH)
+
+
 def retry_while_in_use(operation: Callable[[], _Result]) -> _Result:
     """Windows refuses to replace a file that another process is reading, and to open one that is being replaced."""
     for _ in range(0 if POSIX else _IN_USE_RETRIES):

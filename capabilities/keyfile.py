@@ -25,7 +25,9 @@ PRIVATE_MODE: Final = 0o600
 PUBLIC_MODE: Final = 0o644
 _TOKEN_FILE_BYTES_MAX: Final = 8192
 LINKS_MAX: Final = 40
+SCRIPT_START: Final = b"#!"
 _ROOT: Final = 0
+_MOUNTED_MODE: Final = 0o550
 _GROUP_OR_OTHERS: Final = 0o077
 _WRITABLE_BY_OTHERS: Final = 0o022
 
@@ -91,7 +93,28 @@ def follow_links(path: Path) -> Path:
 
 def is_mounted_secret(found: os.stat_result) -> bool:
     """Return whether a file is read-only, owned by root and closed to others, as Kubernetes and systemd mount them."""
-    return found.st_uid == _ROOT and not stat.S_IMODE(found.st_mode) & ~(stat.S_IRUSR | stat.S_IRGRP)
+    return found.st_uid == _ROOT and not stat.S_IMODE(found.st_mode) & ~_MOUNTED_MODE
+
+
+def is_script(path: Path) -> bool:
+    """Return whether a secret's file is executable and begins with `#!`. An unreadable file is not a script."""
+    try:
+        found = os.stat(path)
+        if not (platform.POSIX and stat.S_ISREG(found.st_mode) and found.st_mode & stat.S_IXUSR):
+            return False
+        with open(path, "rb") as file:
+            return file.read(len(SCRIPT_START)) == SCRIPT_START
+    except (OSError, ValueError):
+        return False
+
+
+def checked_script(path: Path) -> Path:
+    """Return the file to run for a secret. It must be private, and in a folder where nobody else can replace it."""
+    target = follow_links(path)
+    _check_folder(path)
+    _check_folder(target)
+    with _open_checked_file(path, _check_private):
+        return target
 
 
 def create_private_file(path: Path, content: bytes) -> None:

@@ -72,9 +72,39 @@ groups:
           description: >-
             Its command waits for a person's ruling. Run `remit review ls`, or open the console's inbox.
 
+      - alert: RemitBackupLate
+        # Only the complete home sees its own files, so one gateway that knows of a recent backup is enough.
+        expr: min without (instance, pod, node, pod_template_hash) (remit_backup_late) == 1
+        for: 1h
+        labels: {severity: critical}
+        annotations:
+          summary: Remit's daily backup is late
+          description: >-
+            A lost disk would now lose more than a day. Run `remit backup` in the complete home, and check the worker or
+            the scheduler that should run it.
+
+      - alert: RemitBackupFailed
+        expr: min without (instance, pod, node, pod_template_hash) (remit_backup_failed) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Remit's last backup failed
+          description: >-
+            Run `remit doctor` for the cause, and `remit backup` in the complete home to try again.
+
+      - alert: RemitDiskNearlyFull
+        expr: max without (instance, pod, node, pod_template_hash) (remit_disk_nearly_full) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of a Remit home is nearly full
+          description: >-
+            Remit cannot work once it is full, and backups fail earlier. `remit_disk_free_bytes` shows which gateway it
+            is. Free some space or enlarge the disk, and check it with `remit doctor`.
+
       - alert: RemitJournalLarge
-        # This is about half of the Helm chart's default volume. Set it to suit your disk.
-        expr: max without (instance, pod, node, pod_template_hash) (remit_journal_bytes) > 5e9
+        # The Helm chart's default volume has room for the backups of a journal of about 3.5 GB. Set it to suit your disk.
+        expr: max without (instance, pod, node, pod_template_hash) (remit_journal_bytes) > 2.5e9
         for: 15m
         labels: {severity: warning}
         annotations:

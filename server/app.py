@@ -26,10 +26,10 @@ from execution.store.incarnation import (
 from execution.store.writer import Store
 from execution.views.status import StatusReader
 from server._connections.database_clock import journal_clock
-from server._connections.journal import mark_postgresql, open_journal
+from server._connections.journal import check_loaded, open_journal, using_postgresql
 from server._connections.wakeups import OccasionalSender
 from server.configuration import _access_edits, _removed_people, _restored_people
-from server.configuration.loader import CONFIG_NAME, Config, ConfigError
+from server.configuration.loader import CONFIG_NAME, JOURNAL_COPY_MARKER, Config, ConfigError
 from server.configuration.settings import Settings
 from server.configuration.windows import parse_windows
 from server.installation import Installation, throttle_rules
@@ -62,6 +62,8 @@ async def open_installation(config: Config, *, skip_invalid_intents: bool = Fals
     `skip_invalid_intents` is for commands that inspect the home or take access away, so they also work before the
     people of a restored home are confirmed.
     """
+    if not skip_invalid_intents:
+        check_loaded(config)
     async with _open_installation(config, _establish_identity, skip_invalid_intents) as at:
         if _removed_people.remembered(config.home).change_count:
             from server.jobs._removal_watch import require_confirmation_if_due
@@ -115,7 +117,7 @@ async def _open_installation(
         if config.uses_postgresql:
             from server.intents import sharing
 
-            mark_postgresql(config.home)
+            cleanup.enter_context(using_postgresql(config.home))
             await sharing.download_intent_files(config, store)
         catalog = build_catalog(config, skip_invalid=skip_invalid_intents)
         at = Installation(
@@ -162,6 +164,9 @@ async def _establish_identity(config: Config, store: Store, clock: SystemClock, 
     known = await store.hot(stored_identity)
     if known is not None:
         _check_identity(config, known)
+    if config.has_journal_copy:  # it cannot run, and is frozen once it has been loaded
+        await _reapply_erasures(config, store, clock)
+        return await _identity_as_stored(config, store, clock, ids)
     incarnation = ids.new("inc")
     if (guard := attach_home(store, config.home, ids.new("host"))) is not None:
         from server.jobs.restore_check import RestoreCheck
@@ -178,6 +183,7 @@ async def _establish_identity(config: Config, store: Store, clock: SystemClock, 
         from execution.engine.after_restore import freeze_after_restore
         from execution.policy.restrictions import freeze_everything, lost_events_act_id
 
+        (config.home / JOURNAL_COPY_MARKER).unlink(missing_ok=True)  # the restored home has stayed on SQLite
         if config.settings.team.is_shared:
             _restored_people.mark_copied(config.home)
         if await store.hot(

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final, Protocol, Self
 
-from execution.api.model import secret_fields
+from execution.api.model import Secret, Unavailable, secret_fields
 from execution.api.user_code import UserCodeError, call_user_code, catch_user_errors
 from execution.core.outcomes import Unprepared
 
@@ -29,6 +29,22 @@ class Connectable(Protocol):
     def version(self) -> int | str: ...
     @property
     def connect(self) -> Callable[[Any], object] | None: ...
+
+
+class SecretPending(Unavailable):
+    """A secret's first value is still being fetched. Async callers can `wait`, and then read it again."""
+
+    def __init__(self, wait: Callable[[], Awaitable[None]]) -> None:
+        super().__init__(cause="The script of one of its secrets is still running.")
+        self.wait = wait
+
+
+async def _secret_value(secret: Secret) -> str:
+    try:
+        return secret.get()
+    except SecretPending as pending:
+        await pending.wait()
+    return secret.get()
 
 
 class Clients:
@@ -59,7 +75,8 @@ class Clients:
         async with self._locks[slot]:
             with catch_user_errors(label):
                 fields = secret_fields(None if settings is None else type(settings))
-                secrets = [secret.get() for name in fields if (secret := getattr(settings, name)) is not None]
+                present = [secret for name in fields if (secret := getattr(settings, name)) is not None]
+                secrets = [await _secret_value(secret) for secret in present]
             opened = self._opened[slot]
             if self._secrets.get(slot) != secrets:
                 opened.append(await call_user_code(label, partial(intent.connect, settings), threads=threads))

@@ -116,6 +116,16 @@ class Secret:
         """Read the current value."""
         return self._value if isinstance(self._value, str) else self._value()
 
+    async def renew(self, refused: str) -> bool:
+        """Call this when the system has refused a value. Returns whether `get` now has another one to try.
+
+        If the secret's file is a script, it is run again first.
+        """
+        renew = getattr(self._value, "renew", None)
+        if renew is not None and self.get() == refused:
+            await renew()
+        return self.get() != refused
+
     def __repr__(self) -> str:
         return "Secret(...)"
 

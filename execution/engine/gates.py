@@ -30,7 +30,7 @@ from execution.core._decisions.apply import (
     void_approvals,
 )
 from execution.core._decisions.decide import StepDecision
-from execution.core._decisions.outage import is_unavailable
+from execution.core._decisions.outage import LOGIN_REFUSALS, is_unavailable
 from execution.core._decisions.schedules import signed_renewal_ms
 from execution.core._plans.groups import is_group, link_of
 from execution.core.command import Approval, StepContext, plan_hash, receipt_json
@@ -141,6 +141,10 @@ def _report_read_to_throttle(leased: LeasedSaga, command_id: str, result: object
         leased.report_to_throttle(command_id, Absent())
     elif is_unavailable(result.code):
         leased.report_to_throttle(command_id, result)
+    if isinstance(result, CannotTell) and result.code in LOGIN_REFUSALS:
+        # Most checks have no throttle, but the retry may need a renewed secret.
+        root = leased.saga.root
+        leased.env.pace.on_result(f"{root.object_kind}/{root.site}", result.code, False)
 
 
 def _retry_in_outage(leased: LeasedSaga, draft: UnitOfWork, command_id: str, failure: CannotTell) -> bool:

@@ -1,11 +1,13 @@
-"""Writes a running SQLite home to one file, and makes a home from such a file.
+"""Writes a running home to one file, and makes a home from such a file.
 
-A backup is a gzipped tar file. Its first member lists the SHA-256 of every other, and the home's symbolic links. It has
-no `remit.db.incarnation`, so Remit always recognizes a restored journal and freezes writes.
+A backup is a gzipped tar file, which may be encrypted with age. Its first member lists the SHA-256 of every other, and
+the home's symbolic links. It has no `remit.db.incarnation`, so Remit always recognizes a restored journal and freezes
+writes. A PostgreSQL journal is in it as a SQLite file too.
 """
 
 from __future__ import annotations
 
+import errno
 import hashlib
 import io
 import os
@@ -17,22 +19,35 @@ import tomllib
 import zlib
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, suppress
+from functools import partial
 from itertools import count
 from pathlib import Path, PurePosixPath
-from typing import Final, Literal
+from typing import Any, BinaryIO, Final, Literal
 
 from pydantic import BaseModel
 
 from _remit import files as _files
 from _remit import platform
 from _remit.error_codes import ErrorCode
-from capabilities.keyfile import PRIVATE_MODE, sync_to_disk
+from capabilities.keyfile import PRIVATE_MODE, is_mounted_secret, sync_to_disk
+from execution.store._drivers import high_water
 from execution.store._maintenance import erased, snapshot
 from execution.text.timestamps import format_timestamp
+from server._backup import encryption, kept_journal, workspace
 from server._backup.export_home import _file_settings
-from server.configuration.loader import CONFIG_NAME, DATABASE_NAME, Config
-from server.exits import CommandFailed
+from server._connections.journal import check_loaded, is_using_postgresql, mark_postgresql
+from server.configuration.home_role import exported_role
+from server.configuration.loader import (
+    CONFIG_NAME,
+    DATABASE_NAME,
+    JOURNAL_COPY_MARKER,
+    POSTGRESQL_MARKER,
+    Config,
+    database_from_environment,
+)
+from server.exits import CommandFailed, ExitCode
 from server.intents.loading import SERVER_BYTES_MAX
+from server.jobs._backups.status import backup_suffix
 from server.jobs.archive import archive_folder
 from server.machine import SystemClock
 
@@ -41,7 +56,10 @@ MANIFEST_BYTES_MAX: Final = 64 * 1024 * 1024
 _PREFIX: Final = "home/"
 _INCARNATION: Final = f"{DATABASE_NAME}.incarnation"
 _LEFT_OUT: Final = (
-    "backups",
+    workspace.FOLDER,
+    JOURNAL_COPY_MARKER,
+    high_water.FILE_NAME,
+    high_water.LOCK_NAME,
     _INCARNATION,
     f"{_INCARNATION}.new",
     "installed-clients",
@@ -70,66 +88,170 @@ class Manifest(BaseModel, frozen=True):
     to_provide: list[str]
 
 
-def back_up(config: Config, destination: Path, check: Check) -> tuple[Path, Manifest]:
-    """Write a backup to a new file, or into an existing folder. The file gets its name once it has been checked."""
-    if config.uses_postgresql:
-        fix = "Back up the database with pg_dump, and copy the home's files as usual."
-        raise CommandFailed("sqlite_required", "The journal of this home is in PostgreSQL.", fix)
+def back_up(config: Config, destination: Path, check: Check, *, encrypt: bool = True) -> tuple[Path, Manifest]:
+    """Write a backup to a new file, or into an existing folder. The file gets its name once it has been checked.
+
+    It is encrypted if the home has recipients. Only a copy that goes straight into another home turns that off.
+    """
+    _check_complete(config)
+    recipients = encryption.load_recipients(config.settings.backup.recipients if encrypt else ())
     home, now = config.home.resolve(), format_timestamp(SystemClock().now_ms())
     if destination.is_dir():
-        destination = _unused_path(destination / f"remit-backup-{now.replace(':', '')}", ".tar.gz")
+        suffix = backup_suffix(config) if encrypt else ".tar.gz"
+        destination = _unused_path(destination / f"remit-backup-{now.replace(':', '')}", suffix)
     target = destination.parent.resolve(strict=True) / destination.name
-    if os.path.lexists(target):
-        raise CommandFailed("exists", f"{target} already exists.", "Choose a new file, or name a folder.")
-    if target.is_relative_to(home) and not target.is_relative_to(home / "backups"):
+    _check_unused(target)
+    if target.is_relative_to(home) and not target.is_relative_to(home / workspace.FOLDER):
         raise CommandFailed(ErrorCode.USAGE, f"{target} is inside the home.", "Name a file or folder outside it.")
-    with tempfile.TemporaryDirectory(prefix=".remit-backup-", dir=target.parent) as scratch:
-        copy, packed, unpacked = (Path(scratch, name) for name in ("copy", "packed", "unpacked"))
+    content_bytes = _content_bytes(config)
+    with workspace.open_workspace(home, target.parent, content_bytes, is_encrypted=bool(recipients)) as scratch:
+        copy, packed, unpacked = (scratch / name for name in ("copy", "packed", "unpacked"))
         manifest = _copy_home(config, copy, now)
-        _pack(copy, manifest, packed)
+        with workspace.new_file(home, packed) as file:
+            _pack(copy, manifest, file)
         shutil.rmtree(copy)
         _unpack(packed, unpacked)
         check(unpacked)
-        packed.rename(target)
+        shutil.rmtree(unpacked)
+        _deliver(home, packed, target, recipients)
     sync_to_disk(target.parent)
     return target, manifest
 
 
+def _check_complete(config: Config) -> None:
+    check_loaded(config)
+    if role := exported_role(config.home):
+        problem = f"This is the exported home of a {role}, which lacks most keys and secrets."
+        raise CommandFailed(ErrorCode.USAGE, problem, "Back up the home that it was exported from.", ExitCode.USAGE)
+
+
+def _check_unused(target: Path) -> None:
+    if os.path.lexists(target):
+        raise CommandFailed("exists", f"{target} already exists.", "Choose a new file, or name a folder.")
+
+
+def _content_bytes(config: Config) -> int:
+    """Return about how large the copy of the home will be."""
+    home = config.home.resolve()
+    total = 0
+    for path in (*_entries(home, home), home / f"{DATABASE_NAME}-wal"):
+        with suppress(FileNotFoundError):
+            total += path.lstat().st_size
+    if config.uses_postgresql:
+        from execution.store._maintenance.postgresql_copy import journal_bytes
+
+        return total + journal_bytes(str(config.journal))
+    if config.database.is_symlink():
+        total += config.database.stat().st_size
+    return total
+
+
+def _deliver(home: Path, packed: Path, target: Path, recipients: list[Any]) -> None:
+    """Write the destination once and in order, which is all that a mounted bucket can do."""
+    _check_unused(target)  # another backup may have taken the name meanwhile
+    if not recipients:
+        try:
+            packed.rename(target)
+        except OSError as error:
+            if error.errno != errno.EXDEV:
+                raise OSError(error.errno, error.strerror, str(target)) from None
+        else:
+            return
+    unfinished = target.with_name(f"{packed.parent.name}.partial")
+    try:
+        with packed.open("rb") as source, workspace.new_file(home, unfinished) as file:
+            if recipients:
+                encryption.encrypt(source, file, recipients)
+            else:
+                shutil.copyfileobj(source, file)
+        unfinished.rename(target)
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, str(target)) from None
+    finally:
+        with suppress(OSError):
+            unfinished.unlink()
+
+
 def restore(
-    backup: Path, home: Path, check: Check, *, replace: bool, prepare: Prepare | None = None
+    backup: Path,
+    home: Path,
+    check: Check,
+    *,
+    replace: bool,
+    prepare: Prepare | None = None,
+    identity: Path | None = None,
+    home_only: bool = False,
 ) -> tuple[Manifest, Path | None]:
-    """Make a home from a backup. Also returns where the previous home was moved. A failure changes nothing."""
+    """Make a home from a backup. Also returns where the previous home was moved. A failure changes nothing.
+
+    `identity` is the private key for an encrypted backup. With `home_only`, the journal that has survived is kept.
+    """
     home = home.resolve()
     occupied = home.exists() and any(home.iterdir())
-    if occupied and not (home / CONFIG_NAME).exists() and not (home / DATABASE_NAME).exists():
-        raise CommandFailed("home_exists", f"{home} is not empty, and is not a home.", "Name a new folder with --home.")
-    if occupied and not replace:
-        fix = "Name a new folder with --home, or add --replace to move this home aside."
-        raise CommandFailed("home_exists", f"{home} already exists.", fix)
+    if occupied:
+        _check_replaceable(home, replace=replace)
     home.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix=".remit-restore-", dir=home.parent) as scratch:
-        manifest = _unpack(backup, copy := Path(scratch, "home"))
+        manifest = _open_backup(backup, copy := Path(scratch, "home"), identity)
         check(copy)
         if occupied:
             _check_stopped(home)
-        is_replaced = occupied and _is_same_installation(home, manifest)
+        replaced = home if occupied and _is_same_installation(home, manifest) else None
+        is_postgresql = (copy / JOURNAL_COPY_MARKER).exists() or database_from_environment() is not None
+        if home_only and not is_postgresql:
+            _keep_sqlite_journal(home, copy, is_same_installation=replaced is not None)
         if prepare is not None:
-            prepare(copy, home if is_replaced else None)
-        if is_replaced:
+            prepare(copy, replaced)
+        if replaced is not None:
             _keep_later_records(home, copy)
-        previous = home.rename(_unused_path(home.with_name(f"{home.name}.before-restore"))) if occupied else None
-        try:
-            copy.rename(home)
-        except OSError:
-            if previous:
-                previous.rename(home)
-            raise
+            if home_only:
+                kept_journal.keep_archives(home, copy)
+        if is_postgresql:
+            (kept_journal.use_postgresql_journal if home_only else kept_journal.mark_journal_copy)(copy)
+        previous = _put_in_place(copy, home, occupied=occupied)
     sync_to_disk(home.parent)
     return manifest, previous
 
 
+def _check_replaceable(home: Path, *, replace: bool) -> None:
+    if not any((home / name).exists() for name in (CONFIG_NAME, DATABASE_NAME, POSTGRESQL_MARKER)):
+        raise CommandFailed("home_exists", f"{home} is not empty, and is not a home.", "Name a new folder with --home.")
+    if not replace:
+        fix = "Name a new folder with --home, or add --replace to move this home aside."
+        raise CommandFailed("home_exists", f"{home} already exists.", fix)
+
+
+def _open_backup(backup: Path, copy: Path, identity: Path | None) -> Manifest:
+    if not backup.is_file() or not encryption.is_encrypted(backup):  # a pipe can be read only once
+        return _unpack(backup, copy)
+    packed = copy.with_name("packed")
+    with packed.open("xb") as file:
+        encryption.decrypt(backup, file, identity)
+    manifest = _unpack(packed, copy, shown_as=backup)
+    packed.unlink()
+    return manifest
+
+
+def _keep_sqlite_journal(home: Path, copy: Path, *, is_same_installation: bool) -> None:
+    kept_journal.use_sqlite_journal(home, copy)
+    if not is_same_installation or not kept_journal.is_own_journal(copy):
+        problem = f"The journal in {home} belongs to another installation than the backup."
+        raise CommandFailed(ErrorCode.USAGE, problem, "Use a backup of this home.", ExitCode.USAGE)
+
+
+def _put_in_place(copy: Path, home: Path, *, occupied: bool) -> Path | None:
+    previous = home.rename(_unused_path(home.with_name(f"{home.name}.before-restore"))) if occupied else None
+    try:
+        copy.rename(home)
+    except OSError:
+        if previous:
+            previous.rename(home)
+        raise
+    return previous
+
+
 def _check_stopped(home: Path) -> None:
-    if snapshot.is_open_elsewhere(home / DATABASE_NAME):
+    if snapshot.is_open_elsewhere(home / DATABASE_NAME) or is_using_postgresql(home):
         fix = "Stop `remit up` and every other Remit process of this home, then run this command again."
         raise CommandFailed("already_running", f"Remit is running in {home}.", fix)
 
@@ -141,7 +263,7 @@ def _is_same_installation(home: Path, manifest: Manifest) -> bool:
 
 def _keep_later_records(home: Path, copy: Path) -> None:
     """Keep what the newer home knows: which content was erased, and that the backup lacks its latest events."""
-    for name in (name for name in (erased.FILE_NAME, _INCARNATION) if (home / name).exists()):
+    for name in (name for name in (erased.FILE_NAME, _INCARNATION, high_water.FILE_NAME) if (home / name).exists()):
         (copy / name).touch(mode=PRIVATE_MODE)
         with (copy / name).open("ab") as file:
             file.write((home / name).read_bytes())
@@ -163,7 +285,7 @@ def _copy_home(config: Config, copy: Path, now: str) -> Manifest:
         copy.mkdir(mode=0o700)
         for path in (path for path in first if path.is_relative_to(home)):
             _copy_file(path, copy / path.relative_to(home))
-        snapshot.copy_database(config.database, copy / DATABASE_NAME)
+        _copy_journal(config, copy)
         folders, links = [], {}
         for path in _entries(home, home):
             name = path.relative_to(home)
@@ -184,6 +306,18 @@ def _copy_home(config: Config, copy: Path, now: str) -> Manifest:
     )
 
 
+def _copy_journal(config: Config, copy: Path) -> None:
+    if not config.uses_postgresql:
+        snapshot.copy_database(Path(config.journal), copy / DATABASE_NAME)
+        return
+    from execution.store._maintenance.postgresql_copy import copy_journal
+
+    copy_journal(str(config.journal), copy / DATABASE_NAME, partial(workspace.check_room, config.home, copy))
+    # The markers are in the file, so that a home which was unpacked by hand is as safe as a restored one.
+    mark_postgresql(copy)
+    kept_journal.mark_journal_copy(copy)
+
+
 def _entries(folder: Path, home: Path) -> Iterator[Path]:
     for path in sorted(folder.iterdir()):
         is_side_file = path.name.endswith(snapshot.SIDE_SUFFIXES) and Path(str(path).rpartition("-")[0]).is_file()
@@ -199,6 +333,8 @@ def _copy_file(source: Path, target: Path) -> None:
         snapshot.copy_database(source, target)
     else:
         shutil.copy(source, target)
+        if is_mounted_secret(source.stat()):  # a restored file is Remit's own, so its group may not read it
+            target.chmod(target.stat().st_mode & stat.S_IRWXU)
 
 
 def named_paths(config: Config) -> list[Path]:
@@ -207,6 +343,22 @@ def named_paths(config: Config) -> list[Path]:
     named = [*_file_settings(settings.model_dump()), settings.gateway.jwks, settings.checkpoints.file]
     named += [section.file for section in settings.intent.values()]
     return [*map(config.path, filter(None, named)), archive_folder(config)]
+
+
+def databases_left_out(config: Config) -> list[str]:
+    """Return the sections whose tables Remit writes, and that are not in a SQLite file of the home."""
+    settings = config.settings
+    sections: dict[str, Any] = {f"service.{name}": section for name, section in settings.service.items()}
+    if settings.publications is not None:
+        sections["publications"] = settings.publications
+    if settings.monitoring is not None and settings.monitoring.kind == "sql":
+        sections["monitoring"] = settings.monitoring
+    left_out = []
+    for name, section in sections.items():
+        scheme, _, file = (section.url or "").replace("{home}", str(config.home)).partition(":///")
+        if not (scheme.startswith("sqlite") and Path(file).resolve().is_relative_to(config.home.resolve())):
+            left_out.append(name)
+    return sorted(left_out)
 
 
 def _outside_paths(config: Config, links: list[Path]) -> list[str]:
@@ -224,18 +376,16 @@ def _digest(path: Path) -> str:
         return hashlib.file_digest(file, "sha256").hexdigest()
 
 
-def _pack(copy: Path, manifest: Manifest, packed: Path) -> None:
-    packed.touch(mode=PRIVATE_MODE)
+def _pack(copy: Path, manifest: Manifest, packed: BinaryIO) -> None:
     listing, head = manifest.model_dump_json(indent=2).encode(), tarfile.TarInfo(MANIFEST_NAME)
     head.size, head.mode = len(listing), PRIVATE_MODE
-    with tarfile.open(packed, "w:gz", compresslevel=3) as archive:
+    with tarfile.open(fileobj=packed, mode="w:gz", compresslevel=3) as archive:
         archive.addfile(head, io.BytesIO(listing))
         for name in sorted(manifest.files):
             archive.add(copy / name, _PREFIX + name)
-    sync_to_disk(packed)
 
 
-def _unpack(backup: Path, home: Path) -> Manifest:
+def _unpack(backup: Path, home: Path, *, shown_as: Path | None = None) -> Manifest:
     """Write only what the manifest lists, and the links last, so that nothing is written outside `home`."""
     with backup.open("rb") as packed:
         try:
@@ -243,7 +393,7 @@ def _unpack(backup: Path, home: Path) -> Manifest:
                 manifest = _extract(archive, home)
         except (tarfile.TarError, zlib.error, EOFError, ValueError) as error:
             cause = str(error) if type(error) is ValueError else "it is incomplete or has another format"
-            message = f"{backup} is not an intact Remit backup: {cause}."
+            message = f"{shown_as or backup} is not an intact Remit backup: {cause}."
             raise CommandFailed("backup_damaged", message, "Use another file that `remit backup` wrote.") from None
     return manifest
 

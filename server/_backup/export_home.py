@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from adapters.upstream import sign_ins
-from capabilities.keyfile import PRIVATE_MODE, replace_file
+from capabilities.keyfile import PRIVATE_MODE, is_script, replace_file
 from server._access.tokens import connector_secret_file
 from server.configuration._urls import has_password
 from server.configuration.home_role import MANIFEST_NAME
@@ -61,7 +61,7 @@ def export_home(config: Config, role: str, target: Path) -> ExportedHome:
     if config.settings.database is None:  # a forgotten variable must not start an empty SQLite journal
         _write_exported_file(target, POSTGRESQL_MARKER, b"")
     for name in sorted(contents, key=lambda name: name == CONFIG_NAME):  # last, because running processes reload it
-        _write_exported_file(target, name, contents[name])
+        _write_exported_file(target, name, contents[name], is_executable=is_script(config.path(name)))
     warnings = [*_local_system_warnings(config), *_directory_warnings(config)] if role == "worker" else []
     if config.settings.sso is not None:
         warnings.append("Single sign-on works within one home. People who use it have no access in this copy.")
@@ -114,10 +114,10 @@ def _is_file_in(home: Path, name: str) -> bool:
     return not os.path.normpath(name).startswith(("/", "~", "../")) and (home / name).is_file()
 
 
-def _write_exported_file(target: Path, name: str, content: bytes) -> None:
+def _write_exported_file(target: Path, name: str, content: bytes, *, is_executable: bool = False) -> None:
     for folder in reversed(Path(name).parents):
         (target / folder).mkdir(mode=0o700, exist_ok=True)
-    replace_file(target / name, content, mode=PRIVATE_MODE)
+    replace_file(target / name, content, mode=0o700 if is_executable else PRIVATE_MODE)
 
 
 def _sections_with_credentials(config: Config) -> Iterator[str]:

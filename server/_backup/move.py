@@ -18,6 +18,7 @@ from execution.store._commands import acts
 from execution.store._drivers import history
 from execution.store.connection import Connection
 from server._access.signing import ActingOperator
+from server._connections.journal import check_loaded
 from server._repair.apply_act import apply_signed_act
 from server.configuration._removed_people import remembered
 from server.configuration._restored_people import accept_copy
@@ -41,6 +42,7 @@ async def confirm_move(who: ActingOperator, reason: str) -> MoveConfirmation:
     If this is interrupted, running it again finishes it: the freeze is lifted last.
     """
     at, current = who.at, who.at.identity.incarnation
+    check_loaded(at.config)
     await _check_checkpoints(at)
     if await incarnation.has_changed(at.store):  # nothing has opened the moved home yet, so nothing is suspended
         if await at.store.hot(incarnation.has_lost_events):

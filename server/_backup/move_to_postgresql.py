@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
 import tomlkit
 
@@ -14,11 +15,20 @@ from _remit.error_codes import ErrorCode
 from capabilities.keyfile import replace_file
 from execution.store._drivers.engine import database_url, display_name
 from server._access.signing import ActingOperator
+from server._backup.kept_journal import use_postgresql_journal
 from server._connections.journal import mark_postgresql
 from server.app import open_installation
 from server.configuration._secret_files import save_secret
 from server.configuration._urls import has_password
-from server.configuration.loader import CONFIG_NAME, DATABASE_URL_VARIABLE, Config, load_config, read_database_url
+from server.configuration.loader import (
+    CONFIG_NAME,
+    DATABASE_URL_VARIABLE,
+    JOURNAL_COPY_MARKER,
+    Config,
+    ConfigError,
+    load_config,
+    read_database_url,
+)
 from server.configuration.settings import DatabaseSection
 from server.exits import CommandFailed, ExitCode
 from server.installation import Installation
@@ -29,7 +39,10 @@ URL_FILE: Final = "secrets/database.url"
 
 def target_url(config: Config, given: str | None) -> str:
     """Return the URL from the command line or the configuration. Raises CommandFailed, ConfigError, StoreError."""
-    configured = config.journal_url()
+    if given and config.has_journal_copy and config.database_override is None:
+        configured = None  # it names the database that was lost
+    else:
+        configured = replace(config, has_journal_copy=False).journal_url()
     url = read_database_url(DatabaseSection.model_construct(url=given), config.home, "URL") if given else configured
     if url is None:
         fix = f"Pass the postgresql:// URL of an empty database, or export it as {DATABASE_URL_VARIABLE}."
@@ -56,17 +69,24 @@ def move_journal(
     if not config.database.exists() or not config.database.stat().st_size:
         fix = "Choose the home that has it with --home. A home that already uses PostgreSQL needs no move."
         raise CommandFailed("no_sqlite_journal", f"There is no SQLite journal at {config.database}.", fix)
+    is_restore = config.has_journal_copy
     with open_transfer(config.database, url) as transfer:
         needs_copy = transfer.check()
     if needs_copy:
         asyncio.run(_record_move_act(config, url, acting))
-    with open_transfer(config.database, url) as transfer:
+    with open_transfer(config.database, url, is_restore=is_restore) as transfer:
         if transfer.check():
             transfer.stage(UlidGenerator().new("move"), SystemClock().now_ms(), report)
             transfer.retire()
         rows = transfer.activate(on_migration)
     mark_postgresql(config.home)
-    _append_database_config(config, url)
+    if is_restore and config.settings.database is not None:
+        _replace_database_config(config, url)
+    else:
+        _append_database_config(config, url)
+    (config.home / JOURNAL_COPY_MARKER).unlink(missing_ok=True)
+    if is_restore:  # the backup still has it, and erasures would never reach this copy
+        use_postgresql_journal(config.home)
     asyncio.run(_check_new_configuration(load_config(config.home)))
     return rows
 
@@ -84,15 +104,37 @@ async def _check_new_configuration(config: Config) -> None:
         pass
 
 
+def _url_keys(config: Config, url: str) -> dict[str, str]:
+    if config.database_override is not None and config.database_override.url_file:
+        return {"url_file": config.database_override.url_file}
+    if has_password(url):
+        return {"url_file": save_secret(config.home, ("database", "url_file"), URL_FILE, f"{url}\n".encode())}
+    return {"url": url}
+
+
+def _replace_database_config(config: Config, url: str) -> None:
+    """Make `[database]` of a restored home name the new database, unless it does already."""
+    with suppress(ConfigError):  # its file or variable may have been lost too
+        configured = replace(config, has_journal_copy=False, database_override=None).journal_url()
+        if configured is not None and configured.value == url:
+            return
+    keys = _url_keys(config, url)
+    path = (config.home / CONFIG_NAME).resolve()
+    raw = path.read_bytes()
+    encoding = files.encoding_of(raw)
+    document: Any = tomlkit.parse(files.decode(raw, path))
+    for key in ("url", "url_file", "url_env"):
+        document["database"].pop(key, None)
+    document["database"].update(keys)
+    mark = "\ufeff" if raw.decode(encoding).startswith("\ufeff") else ""
+    replace_file(path, (mark + tomlkit.dumps(document)).encode(encoding), mode=path.stat().st_mode & 0o777)
+
+
 def _append_database_config(config: Config, url: str) -> None:
     """Append `[database]` to remit.toml, keeping its encoding and line endings."""
     if config.settings.database is not None:
         return
-    section = {"url": url}
-    if config.database_override is not None and config.database_override.url_file:
-        section = {"url_file": config.database_override.url_file}
-    elif has_password(url):
-        section = {"url_file": save_secret(config.home, ("database", "url_file"), URL_FILE, f"{url}\n".encode())}
+    section = _url_keys(config, url)
     path = (config.home / CONFIG_NAME).resolve()
     raw = path.read_bytes()
     encoding = files.encoding_of(raw)

@@ -13,8 +13,11 @@ def follow_rotations(url: str, read: Callable[[], ConfigSecret | None]) -> None:
     """Make connections to `url` take a new login from `read` after a failure. Raises StoreUnusable for a bad URL."""
 
     def read_database_url() -> str | None:
+        from server.configuration._secret_scripts import renewing  # only a failed connection gets here
+
         try:
-            found = read()
+            with renewing():
+                found = read()
         except ConfigError:
             return None
         return None if found is None else found.value

@@ -5,10 +5,13 @@ An empty journal knows none of the earlier commands, so it would run repeated pr
 
 from __future__ import annotations
 
-from contextlib import suppress
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
+from _remit import platform
 from execution.store._drivers.engine import display_name
 from execution.store.errors import StoreUnusable
 from execution.store.opening import is_used, open_store, read_without_migrating
@@ -47,6 +50,44 @@ def mark_postgresql(home: Path) -> None:
     """Record that the home's journal is in PostgreSQL."""
     with suppress(OSError), (home / POSTGRESQL_MARKER).open("x") as marker:  # a read-only home cannot use SQLite
         marker.write(_MARKER_TEXT)
+
+
+@contextmanager
+def using_postgresql(home: Path) -> Iterator[None]:
+    """Mark the home, and let `is_using_postgresql` see that this process has it open."""
+    mark_postgresql(home)
+    try:
+        descriptor = os.open(home / POSTGRESQL_MARKER, os.O_RDONLY)
+    except OSError:  # the home is read-only
+        descriptor = None
+    try:
+        if descriptor is not None:
+            with suppress(OSError):  # some mounted volumes have no locks
+                platform.share_file(descriptor)
+        yield
+    finally:
+        if descriptor is not None:
+            os.close(descriptor)
+
+
+def is_using_postgresql(home: Path) -> bool:
+    """Whether a process has this home open with a PostgreSQL journal. The database is not contacted."""
+    with suppress(FileNotFoundError), (home / POSTGRESQL_MARKER).open("rb") as marker:
+        try:
+            platform.lock_file(marker.fileno(), wait=False)
+        except BlockingIOError:
+            return True
+    return False
+
+
+def check_loaded(config: Config) -> None:
+    """Raise StoreUnusable if the home has only a restored copy of its journal."""
+    if config.has_journal_copy:
+        raise StoreUnusable(
+            "this home was restored, and its journal has not been loaded into PostgreSQL",
+            "run `remit move-to-postgresql URL` with an empty database."
+            " If the journal has survived, restore the backup again with --home-only",
+        )
 
 
 def _was_on_sqlite(config: Config) -> bool:

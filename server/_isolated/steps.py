@@ -74,7 +74,7 @@ def inspect_home(home: Path) -> dict[str, str]:
 
 def export_home(home: Path) -> None:
     with tempfile.TemporaryDirectory() as scratch:
-        file, _ = backup.back_up(load_config(home), Path(scratch), lambda copy: None)
+        file, _ = backup.back_up(load_config(home), Path(scratch), lambda copy: None, encrypt=False)
         with file.open("rb") as packed:
             shutil.copyfileobj(packed, sys.stdout.buffer)
 

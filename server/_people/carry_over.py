@@ -40,7 +40,15 @@ from server.configuration._client_secrets import SECRET_KEYS
 from server.configuration._removed_people import public_keys
 from server.configuration._restored_people import has_several_people, is_unconfirmed
 from server.configuration._sso import memberships
-from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError, load_settings_as_written
+from server.configuration.loader import (
+    CONFIG_BYTES_MAX,
+    CONFIG_NAME,
+    JOURNAL_COPY_MARKER,
+    POSTGRESQL_MARKER,
+    Config,
+    ConfigError,
+    load_settings_as_written,
+)
 from server.configuration.roles import OperatorRole
 from server.configuration.settings import Settings
 from server.exits import CommandFailed
@@ -85,6 +93,8 @@ def carry_over(copy: Path, previous: Path | None) -> None:
     limited = keep_system_limits(backup, replaced.config) if replaced.config and replaced.may_be_later else []
     if replaced.config is not None or is_team:
         shutil.rmtree(copy / INVITATIONS_FOLDER, ignore_errors=True)  # any of them may have been cancelled
+    if replaced.config is not None:
+        _take_backup_settings(copy, replaced.config)
     take_edits(copy)  # the audit trail gets the original changes instead
     settings = load_settings_as_written(copy)
     gone = (set(backup.settings.operator) - set(settings.operator)) - _names_in(ended.removals.values())
@@ -107,10 +117,23 @@ def carry_over(copy: Path, previous: Path | None) -> None:
 
 
 def _load(home: Path) -> Config | None:
+    """Only the home's SQLite file is read, because a restore never opens a live PostgreSQL journal."""
     try:
-        return Config(home=home, settings=load_settings_as_written(home), log_level="info", token_file=None)
+        settings = load_settings_as_written(home)
     except ConfigError:
         return None
+    return Config(home=home, settings=settings, log_level="info", token_file=None, has_journal_copy=True)
+
+
+def _take_backup_settings(copy: Path, later: Config) -> None:
+    """Keep the next backup from being unencrypted, or readable with a key that was removed."""
+    section = _document(later.home).get("backup")
+
+    def edit_document(document: Any, settings: Settings) -> None:
+        document["backup"] = section
+
+    if section is not None and section != _document(copy).get("backup"):
+        edit_config(copy, edit_document)
 
 
 def _read_journal(config: Config, work: Callable[[Connection], T]) -> T | None:
@@ -131,6 +154,8 @@ def _read_replaced(home: Path, backup: Config) -> _Replaced:
         return _Replaced(config=config, ended=ended, is_later=has_acts and trail.keys() <= ended.trail.keys())
 
     source = config or replace(backup, home=home)
+    if (home / POSTGRESQL_MARKER).exists() and not (home / JOURNAL_COPY_MARKER).exists():
+        return _Replaced(config=config)  # any SQLite file there is from before the move
     replaced = _read_journal(source, read_journal) or _Replaced(config=config)
     if replaced.is_later or replaced.ended is None:
         return replaced

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import socket
 from collections.abc import AsyncIterator, Coroutine
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
@@ -16,9 +16,10 @@ from execution.ports.alerts import Alert
 from execution.store._drivers.reachability import find_outage
 from execution.store.errors import StoreUnavailable, UnknownCommit
 from server._connections.database_logins import follow_rotations
+from server._connections.journal import using_postgresql
 from server._processes.worker_health import reset_watchdog
 from server.app import open_installation
-from server.configuration.loader import Config, ConfigError
+from server.configuration.loader import POSTGRESQL_MARKER, Config, ConfigError
 from server.installation import Installation
 from server.machine import SystemClock, UlidGenerator
 
@@ -92,7 +93,10 @@ class JournalWait:
     async def _until_reachable(self) -> None:
         if self.config.uses_postgresql:
             follow_rotations(str(self.config.journal), self.config.journal_url)
-            await self._unless_stopped(self._retry_until_reachable())
+            # A process that waits for a lost database is running too, so its home must not be replaced.
+            is_marked = (self.config.home / POSTGRESQL_MARKER).exists()
+            with using_postgresql(self.config.home) if is_marked else nullcontext():
+                await self._unless_stopped(self._retry_until_reachable())
 
     async def _find_outage(self) -> StoreUnavailable | None:
         return await find_outage(str(self.config.journal)) if self.config.uses_postgresql else None

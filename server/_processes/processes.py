@@ -23,6 +23,7 @@ from server._children.sandbox_process import running_sandbox
 from server._connections.bus import open_bus
 from server._processes.journal_wait import JournalWait, StartAbandoned
 from server._processes.worker_health import WorkerHealth
+from server.configuration._secret_scripts import never_block_this_loop
 from server.configuration.loader import TOKEN_FILE_VARIABLE, Config, ConfigError
 from server.installation import Installation
 from server.jobs._idle import idle_poll
@@ -100,7 +101,7 @@ async def _build_metrics_app(at: Installation, tools: GatewayTools) -> ASGIApp:
     from server.transport.http_guard import RequestGuard, allowed_hosts_and_origins
     from server.transport.metrics import Metrics, metrics_app
 
-    metrics = Metrics(at.store, at.clock, at.tenant, lambda: tools.deduplicated, catalog=at.catalog)
+    metrics = Metrics(at.store, at.clock, at.tenant, lambda: tools.deduplicated, catalog=at.catalog, config=at.config)
     await metrics.begin()
     return metrics_app(metrics, RequestGuard(allowed_hosts_and_origins(at.config.settings.metrics), "metrics"))
 
@@ -162,7 +163,7 @@ async def run_console(config: Config, listener: socket.socket) -> None:
     stop = stop_on_signals()
     wait = JournalWait(config=config, stop=stop, listener=listener)
     with suppress(StartAbandoned):
-        async with _start_process(wait) as at:
+        async with _start_process(wait, for_sign_in=True) as at:
             pages = asyncio.create_task(serve(console_app(at), listener, stop), name="console")
             accounts = asyncio.create_task(watch_accounts(config.home, stop), name="single sign-on")
             await _until_one_ends([pages, accounts], stop)
@@ -178,7 +179,7 @@ async def run_worker(config: Config, formatter: JsonFormatter, *, health_listene
 
 
 @asynccontextmanager
-async def _start_process(wait: JournalWait) -> AsyncIterator[Installation]:
+async def _start_process(wait: JournalWait, *, for_sign_in: bool = False) -> AsyncIterator[Installation]:
     from server.doctor.files import refuse_if_writable_by_others
 
     config = wait.config
@@ -186,7 +187,20 @@ async def _start_process(wait: JournalWait) -> AsyncIterator[Installation]:
     with tracing(config.settings.traces.endpoint, network=_network_for_spans(config)):
         async with wait.installation() as at:
             warn_at_start(config)
+            await _start_shared_scripts(config, for_sign_in=for_sign_in)
             yield at
+
+
+async def _start_shared_scripts(config: Config, *, for_sign_in: bool) -> None:
+    """Fetch the secrets that are not one system's. From then on, no secret's script holds up this process."""
+    with suppress(ConfigError):  # whatever needs one reports it
+        await asyncio.to_thread(config.bus_url)
+    with suppress(ConfigError):
+        await asyncio.to_thread(config.proxy_password)
+    never_block_this_loop()
+    if for_sign_in and config.settings.sso is not None:
+        with suppress(ConfigError):
+            config.secret("sso", "client_secret", config.settings.sso.client_secret_file, None)
 
 
 def _network_for_spans(config: Config) -> NetworkSettings | None:
@@ -297,6 +311,8 @@ def _background_jobs(at: Installation, ports: Ports, pace: Throttle) -> dict[str
     configured.
     """
     from server._setup.upgrade import alert_about_stranded
+    from server.jobs._backups.disk import DiskWatch
+    from server.jobs._daily_backup import back_up_periodically
     from server.jobs._outcomes import send_outcomes
     from server.jobs.alerts import AlertSender
     from server.jobs.archive import archive_periodically
@@ -314,11 +330,9 @@ def _background_jobs(at: Installation, ports: Ports, pace: Throttle) -> dict[str
         "outcomes": partial(send_outcomes, at),
         "alert retries": people.retry_unsent,
         "left": partial(alert_about_stranded, at, everybody),
+        "backups": partial(back_up_periodically, at, people),
+        "disk": DiskWatch(at, people).run,
     }
-    if at.config.settings.team.is_shared and not at.config.uses_postgresql:
-        from server.jobs._daily_backup import back_up_periodically
-
-        watching["backups"] = partial(back_up_periodically, at, people)
     days = at.config.settings.retention.older_than_days
     if days is not None:
         watching["archives"] = partial(archive_periodically, at, days)

@@ -14,7 +14,7 @@ from typing import Any, Final
 import tomlkit
 
 from _remit import files as _files
-from capabilities.keyfile import replace_file
+from capabilities.keyfile import is_script, replace_file
 from execution.core._calls.batches import is_amid_batches
 from execution.core._plans.groups import is_group
 from execution.core.command import Command, SagaState
@@ -130,6 +130,7 @@ def _own_files(config: Config, name: str) -> list[Path]:
             files = [stored.file for _, stored in sign_ins_of(config, other)]
             (own.extend if other == name else shared.update)(files)
     in_home = {path for path in own if path.resolve().is_relative_to(config.home.resolve())}
+    in_home -= {path for path in in_home if is_script(path)}  # the operator wrote it
     return sorted(path for path in in_home - shared if not is_in_use(config.home, path, except_by=("intent", name)))
 
 

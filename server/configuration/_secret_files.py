@@ -15,10 +15,13 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from _remit import files
+from capabilities.keyfile import SCRIPT_START, is_script
 from server.configuration.loader import (
     CONFIG_BYTES_MAX,
     DATABASE_URL_FILE_VARIABLE,
     TOKEN_FILE_VARIABLE,
+    Config,
+    ConfigError,
     environment_variable,
     load_settings_as_written,
 )
@@ -30,7 +33,13 @@ _FILE_VARIABLES: Final = (DATABASE_URL_FILE_VARIABLE, TOKEN_FILE_VARIABLE)
 
 
 def choose_secret_file(home: Path, setting: Setting, usual: str, content: bytes) -> str:
-    """Return the file that may hold this setting's secret: `usual`, or else the first of `usual.2`, `usual.3`..."""
+    """Return the file that may hold this setting's secret: `usual`, or else the first of `usual.2`, `usual.3`...
+
+    If the setting names a script that prints this secret, that is returned, and the caller must not write to it.
+    """
+    named = dict(_configured_values(home)).get(setting)
+    if named and is_script(home / os.path.expanduser(named)) and _prints(home, setting, named, content):
+        return named
     numbered = (f"{usual}.{number}" for number in itertools.count(2))
     return next(name for name in itertools.chain([usual], numbered) if _may_write(home, setting, name, content))
 
@@ -40,16 +49,22 @@ def save_secret(home: Path, setting: Setting, usual: str, content: bytes) -> str
     from server.configuration._sso.memberships import write_private_file  # most commands save no secret
 
     name = choose_secret_file(home, setting, usual, content)
-    if not (home / name).is_symlink():  # a link is chosen only if it already leads to this secret
+    if needs_writing(home, name):
         write_private_file(home, name, content)
     return name
+
+
+def needs_writing(home: Path, name: str) -> bool:
+    """A link or a script is chosen only if it already gives the secret."""
+    file = home / os.path.expanduser(name)
+    return not (file.is_symlink() or is_script(file))
 
 
 def delete_unused_secret(home: Path, name: str | None, usual: str) -> None:
     """Delete a file that remit.toml no longer names. One that Remit did not choose for `usual` stays."""
     if name is None or not re.fullmatch(rf"{re.escape(usual)}(\.\d+)?", name):
         return
-    if not is_in_use(home, home / name):
+    if not is_script(home / name) and not is_in_use(home, home / name):
         (home / name).unlink(missing_ok=True)
 
 
@@ -68,6 +83,9 @@ def is_in_use(home: Path, file: Path, *, except_by: Setting | None = None) -> bo
 
 def _may_write(home: Path, setting: Setting, name: str, content: bytes) -> bool:
     file = home / name
+    # Some writers keep a file's mode, so text from a form must not become the content of an executable one.
+    if is_script(file) or (content.startswith(SCRIPT_START) and os.access(file, os.X_OK)):
+        return False
     is_named_by_setting = _is_same_file(home, dict(_configured_values(home)).get(setting, ""), file)
     if is_named_by_setting and _holds(file, content):
         return True
@@ -77,6 +95,15 @@ def _may_write(home: Path, setting: Setting, name: str, content: bytes) -> bool:
         return False
     # Another program may read a file that nothing here names.
     return is_named_by_setting or not file.exists() or _holds(file, content)
+
+
+def _prints(home: Path, setting: Setting, script: str, content: bytes) -> bool:
+    config = Config(home=home, settings=load_settings_as_written(home), log_level="info", token_file=None)
+    try:
+        secret = config.secret(".".join(setting[:-1]), setting[-1].removesuffix("_file"), script, None)
+    except ConfigError:
+        return False
+    return secret.value.encode() == content.strip()
 
 
 def _holds(file: Path, content: bytes) -> bool:

@@ -39,9 +39,9 @@ class TeamSection(ConfigSection):
     rules: Literal["all", "short", "none"] = "short"
     """Approval rules that may apply to people's agents. `short` ones name the agent and last at most an hour."""
     backup_folder: str = Field(default=DAILY_FOLDER, min_length=1)
-    """Folder for the daily backups of a SQLite home. `remit backup FOLDER --daily` sets it."""
+    """Folder for the daily backups, unless `[backup]` sets `folder`."""
     backups_kept: int = Field(default=7, ge=0, le=366)
-    """Number of daily backups to keep. 0 turns them off."""
+    """Number of daily backups to keep, unless `[backup]` sets `kept`. 0 turns them off."""
 
     @property
     def is_shared(self) -> bool:

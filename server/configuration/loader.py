@@ -26,7 +26,7 @@ from _remit import import_path as _import_path
 from adapters.transport.network import NetworkSettings, Proxy, tls_context
 from capabilities.errors import KeyFileError
 from capabilities.file_cache import cache_until_changed
-from capabilities.keyfile import read_private_file, read_secret
+from capabilities.keyfile import checked_script, is_script, read_private_file, read_secret
 from server.configuration import _isolation, _known_homes, _removed_people
 from server.configuration.connectors import with_connectors
 from server.configuration.listeners import ConfigSection
@@ -49,6 +49,7 @@ _CLOSED_HOME_FIX: Final = (
 CONFIG_NAME: Final = "remit.toml"
 DATABASE_NAME: Final = "remit.db"
 POSTGRESQL_MARKER: Final = "journal-in-postgresql"
+JOURNAL_COPY_MARKER: Final = "journal-to-load"
 DATABASE_URL_VARIABLE: Final = "REMIT_DATABASE_URL"
 DATABASE_URL_FILE_VARIABLE: Final = "REMIT_DATABASE_URL_FILE"
 BUS_URL_VARIABLE: Final = "REMIT_BUS_URL"
@@ -77,11 +78,21 @@ class ConfigError(Exception):
         self.fix = fix
 
 
+class SecretScriptError(ConfigError):
+    """A secret's script has no value, but may get one without any change to the configuration."""
+
+    def __init__(self, where: str, path: Path, cause: Exception) -> None:
+        fix = "Run it as Remit's user to see why. It must print the secret on one line, without asking for anything."
+        super().__init__(where, f"the script {path} {cause}", fix)
+        self.cause = cause
+
+
 @dataclass(frozen=True, slots=True)
 class ConfigSecret:
     """A secret that is hidden from logs, errors and `repr`."""
 
     value: str = field(repr=False)
+    is_from_script: bool = field(default=False, repr=False, compare=False)
 
     def __str__(self) -> str:
         return "[secret]"
@@ -99,6 +110,8 @@ class Config:
     """Sandbox timings that were left in sections for real systems and are not in force, by section."""
     database_override: DatabaseSection | None = None
     """The environment's replacement for `[database]`."""
+    has_journal_copy: bool = False
+    """The home was restored, and its SQLite file waits to be loaded into PostgreSQL. No other journal is opened."""
 
     @property
     def database(self) -> Path:
@@ -108,20 +121,22 @@ class Config:
     @property
     def uses_postgresql(self) -> bool:
         """Whether the journal is configured to be in PostgreSQL."""
-        return (self.database_override or self.settings.database) is not None
+        return not self.has_journal_copy and (self.database_override or self.settings.database) is not None
 
     @property
     def journal(self) -> str | Path:
         """The journal's SQLite file, or its PostgreSQL URL, which may contain a password. Raises ConfigError."""
         if (url := self.journal_url()) is not None:
             return url.value
-        if (self.home / POSTGRESQL_MARKER).exists():
+        if not self.has_journal_copy and (self.home / POSTGRESQL_MARKER).exists():
             fix = f"Export {DATABASE_URL_VARIABLE}, or set url_file under [database] in {CONFIG_NAME}."
             raise ConfigError(str(self.home), "the journal of this home is in PostgreSQL, but no URL is set", fix)
         return self.database
 
     def journal_url(self) -> ConfigSecret | None:
         """Return the URL of a PostgreSQL journal. Raises ConfigError."""
+        if self.has_journal_copy:
+            return None
         if self.database_override is not None:
             return read_database_url(self.database_override, self.home)
         section = self.settings.database
@@ -131,6 +146,8 @@ class Config:
 
     def bus_url(self) -> ConfigSecret | None:
         """Return the URL of the bus, if one is set. Raises ConfigError."""
+        if self.has_journal_copy:  # the bus may be the live journal's database
+            return None
         if url := os.environ.get(BUS_URL_VARIABLE, "").strip():
             return ConfigSecret(url)
         section = self.settings.bus
@@ -292,7 +309,7 @@ class Config:
         path = self.path(file or "")
         if section.startswith("intent.") and (document := _key_document(path)):
             return ConfigSecret(document)
-        return _secret_from_file(where, f"{key}_file", path)
+        return _secret_from_file(where, f"{key}_file", path, self.home, section)
 
 
 def find_home(option: Path | None) -> Path:
@@ -366,14 +383,21 @@ def load_config(
     if address := os.environ.get(_METRICS_ADDRESS_VARIABLE):
         settings = _with_metrics_at(settings, address)
     named, own = token_file or os.environ.get(TOKEN_FILE_VARIABLE), settings.gateway.token_file
+    override = database_from_environment()
     return Config(
         home=home,
         settings=settings,
         ignored_timings=ignored_timings,
-        database_override=database_from_environment(),
+        database_override=override,
+        has_journal_copy=_has_journal_copy(home, is_database_set=(override or settings.database) is not None),
         log_level=_log_level(settings),
         token_file=_absolute_path(named) if named else None if own is None else home / own,
     )
+
+
+def _has_journal_copy(home: Path, *, is_database_set: bool) -> bool:
+    """A restored SQLite home counts only while the environment names a PostgreSQL database."""
+    return os.path.exists(home / JOURNAL_COPY_MARKER) and (is_database_set or (home / POSTGRESQL_MARKER).exists())
 
 
 def _with_metrics_at(settings: Settings, address: str) -> Settings:
@@ -414,7 +438,7 @@ def read_database_url(section: DatabaseSection, home: Path, where: str = "enviro
         case None, str(file), None:
             if ":/" in file:  # the error for a missing file would show the password
                 raise ConfigError(where, "a URL is set where a file name is expected", "Name a file that contains it.")
-            url = _secret_from_file(where, "url_file", home / Path(file).expanduser())
+            url = _secret_from_file(where, "url_file", home / Path(file).expanduser(), home, "database")
         case None, None, str(variable) if variable.isidentifier():
             url = _secret_from_environment(where, "url_env", variable)
         case _:
@@ -447,7 +471,11 @@ def folder_from_environment(variable: str) -> Path | None:
 def service_environment(config: Config, *, credentials: bool) -> dict[str, str]:
     """Return the environment of a child of `remit up`. Without `credentials`, those of external systems are removed."""
     external = config.settings.model_dump(exclude={"database", "bus"})
-    removed = {OPERATOR_KEY_VARIABLE, "PYTHONPATH", *(() if credentials else _secret_variables(external))}
+    removed = {OPERATOR_KEY_VARIABLE, "PYTHONPATH"}
+    if not credentials:
+        removed.update(_secret_variables(external))
+        if not config.uses_postgresql:  # otherwise the journal's login may need them too
+            removed.update(config.settings.backup.variables)
     kept = {name: value for name, value in os.environ.items() if name not in removed}
     return child_environment(kept | {LOG_LEVEL_VARIABLE: "debug" if config.log_level == "debug" else "info"})
 
@@ -589,8 +617,24 @@ def _key_document(path: Path) -> str | None:
     return text if is_document and "PRIVATE KEY-----" in text else None
 
 
-def _secret_from_file(where: str, key: str, path: Path) -> ConfigSecret:
+def _secret_from_script(where: str, path: Path, home: Path, section: str, *, ascii_only: bool) -> ConfigSecret:
+    """The script gets the whole environment, from which a password manager takes its own settings."""
+    from server.configuration._secret_scripts import Launch, ScriptFailed, script_value
+
+    checked_script(path)
     try:
+        value = script_value(Launch(path, home if home.is_dir() else path.parent, os.environ), section)
+    except ScriptFailed as error:
+        raise SecretScriptError(where, path, error) from None
+    if ascii_only and not (value.isascii() and value.isprintable()):
+        raise SecretScriptError(where, path, ScriptFailed("printed a character that an HTTP header cannot hold"))
+    return ConfigSecret(value, is_from_script=True)
+
+
+def _secret_from_file(where: str, key: str, path: Path, home: Path, section: str) -> ConfigSecret:
+    try:
+        if is_script(path):
+            return _secret_from_script(f"{where}, {key}", path, home, section, ascii_only=key in _HEADER_SECRETS)
         return ConfigSecret(read_secret(path, ascii_only=key in _HEADER_SECRETS, bytes_max=SECRET_BYTES_MAX))
     except KeyFileError as error:
         raise ConfigError(f"{where}, {key}", *describe_key_file_error(error)) from None

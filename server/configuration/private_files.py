@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import os
 import shlex
+from pathlib import Path
 from typing import Final
 
 from capabilities.errors import KeyFileCode, KeyFileError
+from capabilities.keyfile import is_script
 
 _KEY: Final = "Use an unencrypted Ed25519 key in PEM format, such as `remit init` creates."
 _WORDS: Final = {
@@ -38,4 +40,6 @@ def describe_key_file_error(error: KeyFileError) -> tuple[str, str]:
         problem, fix = "does not exist", "Create the file, or correct its path."
     elif error.field == "folder":
         problem, fix = "is in a directory that anyone can write to", "Run `chmod o-w` on that directory."
+    elif is_script(Path(error.path)):
+        fix = fix.replace("chmod 600", "chmod 700").replace("0440", "0550")
     return f"{error.path} {error.problem or problem}", fix.format(path=shlex.quote(error.path))

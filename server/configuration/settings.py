@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import re
+from contextlib import suppress
 from datetime import datetime
 from typing import Annotated, Any, Final, Literal
 
@@ -734,6 +735,44 @@ class RetentionSection(ConfigSection):
     """Days to keep each read's arguments, such as its SQL, and its row count. 0 means one hour. New homes set 30."""
 
 
+def _validate_recipient(text: str) -> str:
+    from server.configuration._recipients import parse_recipient  # most homes have none
+
+    with suppress(ImportError):  # only the host that makes backups needs the extra, and they fail without it
+        parse_recipient(text.strip())
+    return text.strip()
+
+
+class BackupSection(ConfigSection):
+    """How backups are encrypted, carried off the machine and scheduled."""
+
+    recipients: tuple[Annotated[str, AfterValidator(_validate_recipient)], ...] = Field(default=(), max_length=100)
+    """Public age or SSH keys to encrypt each backup to. Any one private key opens it. Needs the `encryption` extra."""
+    command: tuple[str, ...] = ()
+    """Program and arguments that carry a backup away, with `{file}` for its path. Its failure fails the backup."""
+    variables: tuple[Annotated[str, Field(pattern=r"^[A-Za-z_][A-Za-z0-9_]*$")], ...] = ()
+    """Environment variables that `command` gets besides PATH, HOME and the locale, such as `AWS_PROFILE`."""
+    timeout_s: float = Field(default=1_800.0, gt=0, le=43_200)
+    """Time allowed for `command`."""
+    daily: bool | None = None
+    """Make a backup each day, and alert when one is late. If unset, only a shared server with a SQLite journal does."""
+    folder: str | None = Field(default=None, min_length=1)
+    """Folder for the daily backups, instead of `backup_folder` under `[team]`. `remit backup --daily` sets it."""
+    kept: int | None = Field(default=None, ge=0, le=366)
+    """Number of daily backups to keep, instead of `backups_kept` under `[team]`. With 0 and `daily = true`, Remit
+    leaves the backups to your own scheduler, and only alerts.
+    """
+
+    @field_validator("command")
+    @classmethod
+    def _require_file(cls, command: tuple[str, ...]) -> tuple[str, ...]:
+        if command and not any("{file}" in word for word in command[1:]):
+            raise ValueError("list the program and each argument separately, and put {file} where the path goes")
+        if any("\0" in word for word in command):
+            raise ValueError("an argument contains a NUL character")
+        return command
+
+
 class AlertsSection(ConfigSection):
     """Alerts that an operator is needed. Each message covers everything new since the previous one."""
 
@@ -842,6 +881,8 @@ class Settings(ConfigSection):
     """Automatic audits."""
     retention: RetentionSection = RetentionSection()
     """Archiving of finished commands."""
+    backup: BackupSection = BackupSection()
+    """Encrypted, off-site and daily backups."""
     alerts: AlertsSection = AlertsSection()
     """Alerts for operators."""
     checkpoints: CheckpointsSection = CheckpointsSection()

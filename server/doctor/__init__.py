@@ -40,7 +40,7 @@ from server.doctor import (
     systems,
 )
 from server.doctor._advice import with_hardening_as_notes
-from server.doctor._backups import check_backups, check_personal_backups
+from server.doctor._backups import check_backups, check_last_backup, check_personal_backups
 from server.doctor.report import CheckResult, DoctorReport, label_symptoms
 from server.installation import Installation
 from server.machine import SystemClock
@@ -80,7 +80,7 @@ async def _check_home(home: Path, *, offline: bool) -> DoctorReport:
             content += label_symptoms("tokens", await check_rules(at))
             content += label_symptoms("keys", await key_sets.check_key_set_changes(at))
             content += label_symptoms("keys", await key_sets.check_signing_key_revocation(at))
-            content += label_symptoms("backups", await check_personal_backups(at))
+            content += label_symptoms("backups", (*await check_personal_backups(at), *await check_last_backup(at)))
             content += label_symptoms("workers", await fleet.check_workers(at, offline=offline))
             if config.settings.sso is not None:
                 from server.doctor._sso import check_sso
@@ -162,7 +162,7 @@ async def _check_systems(at: Installation, *, offline: bool) -> DoctorReport:
         skipped = Symptom(code="no_worker_here", detail="run `remit doctor` on a worker to check the external systems")
         return replace(report, checked=(*recorded, CheckResult("systems", skipped)))
     try:
-        outside = build_adapters(at)
+        outside = build_adapters(at, requires_scripts=True)
     except ConfigError as error:
         return replace(report, checked=(*recorded, CheckResult("systems", _unusable_journal_symptom(error))))
     try:

@@ -15,6 +15,7 @@ from typing import Final
 from _remit import files as _files
 from _remit import hide_home
 from _remit.error_codes import ErrorCode
+from capabilities.keyfile import is_script
 from execution.ports import Severity, Symptom
 from server._clients.config import McpHost
 from server._clients.files import config_file_of
@@ -211,6 +212,8 @@ def _check_clients(config: Config) -> Iterator[Symptom]:
 
 def _secret_values(config: Config) -> Iterator[str]:
     for source in known_secret_sources(config):
+        if source.file and is_script(config.path(source.file)):  # `remit up` must not wait for it
+            continue
         with suppress(ConfigError):
             yield source.read().value
 

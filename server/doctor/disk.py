@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import errno
-import shutil
 import statistics
 import tempfile
 from pathlib import Path
@@ -12,6 +11,7 @@ from typing import Final
 from _remit import platform
 from execution.ports import Clock, Severity, Symptom
 from server.configuration.loader import DATABASE_NAME
+from server.jobs._backups.disk import disk_room
 
 MOUNTS: Final = platform.MOUNTS
 SYNCS: Final = 8
@@ -91,9 +91,10 @@ def check_filesystem(home: Path) -> Symptom:
 
 
 def _check_free_space(home: Path) -> Symptom:
-    free = shutil.disk_usage(home).free
+    room = disk_room(home)
+    free = room.free_bytes
     detail = f"{free // (1024 * 1024)} MiB free"
-    if free < ROOM_LOW_BYTES:
+    if free < ROOM_LOW_BYTES or room.is_nearly_full:
         severity = Severity.PROBLEM if free < ROOM_OUT_BYTES else Severity.WARNING
         return Symptom(
             code="little_room", severity=severity, detail=detail, fix="Free some space on the disk that holds the home."

@@ -21,14 +21,15 @@ from execution.store._maintenance.diagnostics import WAL_BYTES_MAX, Backlog, Fil
 from execution.store.connection import Connection
 from execution.store.errors import StoreError, StoreUnusable
 from execution.store.incarnation import has_changed
-from execution.store.opening import HEAD
+from execution.store.opening import HEAD, read_without_migrating
 from execution.text.timestamps import format_age
 from execution.views.wait_reason import KEEP_OLDER_VERSION
 from server._access.freezes import describe_origin, describe_scope, freezes_widest_first, lift_command
 from server._permissions.operators import known_operators
 from server._setup.upgrade import format_counts
+from server.configuration.home_role import exported_role
 from server.doctor.open_files import FileHolder, processes_holding
-from server.doctor.report import FROZEN, NO_WORKER
+from server.doctor.report import ARCHIVES_ABSENT, FROZEN, NO_WORKER
 from server.installation import Installation
 from server.jobs.archive import archive_folder
 
@@ -126,7 +127,7 @@ async def content_symptoms(at: Installation) -> tuple[Symptom, ...]:
         *(() if at.config.uses_postgresql else (_check_durability(settings["synchronous"], at),)),
         _check_history(changed, at),
         *_check_size(at, await at.store.read(diagnostics.used_bytes)),
-        *_check_archives(at, kept),
+        *await _check_archives(at, kept),
         *_check_erasures(*erasures),
         _check_clock(waits.clock_high_ms, now_ms),
         *_check_absence(absence, now_ms),
@@ -176,14 +177,26 @@ def _check_size(at: Installation, used_bytes: int) -> Iterator[Symptom]:
     yield Symptom(code="journal_large", severity=Severity.NOTE, detail=detail, fix=fix)
 
 
-def _check_archives(at: Installation, kept: Mapping[str, int]) -> Iterator[Symptom]:
-    """Check that the archives are in their expected location."""
-    absent = [file for file in kept if not (archive_folder(at.config) / file).exists()]
-    if absent:
-        fix = f"Copy these archives back to {archive_folder(at.config)}. They hold the only details of old commands."
-        yield Symptom(code="archives_absent", severity=Severity.NOTE, detail=", ".join(absent), fix=fix)
-    elif kept:
-        yield Symptom(code="archives_there", detail=f"{len(kept)}, with {sum(kept.values())} events")
+async def _check_archives(at: Installation, kept: Mapping[str, int]) -> list[Symptom]:
+    """Check that the archives are here and up to date. A restored one can lack what was archived after the backup."""
+    folder = archive_folder(at.config)
+    absent = [file for file, events in kept.items() if await _events_in(folder / file) < events]
+    if not absent:
+        detail = f"{len(kept)}, with {sum(kept.values())} events"
+        return [Symptom(code="archives_there", detail=detail)] if kept else []
+    fix = f"Copy the latest version of these archives to {folder}. They hold the only details of old commands."
+    if at.config.uses_postgresql:
+        fix += " The host that wrote one may still have it."
+    # An exported home is expected to have only its own.
+    severity = Severity.NOTE if exported_role(at.config.home) else Severity.WARNING
+    return [Symptom(code=ARCHIVES_ABSENT, severity=severity, detail=", ".join(absent), fix=fix)]
+
+
+async def _events_in(archive: Path) -> int:
+    try:
+        return await read_without_migrating(archive, archives.count_events) or 0
+    except StoreError:
+        return 0
 
 
 def _check_erasures(listed: int, back: int) -> Iterator[Symptom]:

@@ -15,6 +15,7 @@ WAITING: Final = "commands_waiting"
 NO_WORKER: Final = "no_worker"
 CLIENT_BROKEN: Final = "client_entry_broken"
 FAILING: Final = "system_unavailable"
+ARCHIVES_ABSENT: Final = "archives_absent"
 UNTESTED: Final = "credentials_not_tested"
 _ORDER: Final = (Severity.PROBLEM, Severity.WARNING, Severity.NOTE, Severity.FINE)
 
@@ -118,6 +119,10 @@ class DoctorReport:
             return f"{works}, but a freeze is stopping writes."
         if CLIENT_BROKEN in codes:
             return f"{works}, but a client cannot reach it."
+        if any(
+            each.symptom.code == ARCHIVES_ABSENT and each.symptom.severity is Severity.WARNING for each in self.checked
+        ):
+            return f"Commands can run, but archives of old commands are missing ({warnings})."
         if UNTESTED in codes:
             return f"{works}, but the credentials of custom intents were not tested."
         return f"{works}."

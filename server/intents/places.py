@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import difflib
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
@@ -14,7 +15,7 @@ from pydantic import BaseModel, ValidationError, create_model
 from execution.api import model as api
 from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.catalog import Place
-from server.configuration.loader import CONFIG_NAME, Config, ConfigError, ConfigSecret
+from server.configuration.loader import CONFIG_NAME, Config, ConfigError, ConfigSecret, SecretScriptError
 from server.configuration.policy import risk_minimum_of
 from server.configuration.settings import PlaceSection
 from server.intents.loading import CONNECTOR_KEY, connector_name, load_connector, load_intent, load_server
@@ -51,11 +52,24 @@ class _SecretReader:
     def __call__(self) -> str:
         try:
             self._last = self._source.read()
+        except SecretScriptError as error:
+            if self._last is None:
+                from server.intents._scripted_secrets import as_unavailable
+
+                raise as_unavailable(error) from None
         except ConfigError:
             if self._last is None:
                 raise
         hide_in_logs([self._last])
         return self._last.value
+
+    async def renew(self) -> None:
+        """Run the secret's script again, if it has one. `Secret.renew` calls this."""
+        if self._last is not None and self._last.is_from_script:
+            from server.configuration._secret_scripts import renewing
+
+            with renewing():
+                await asyncio.to_thread(self)
 
 
 def places_of(config: Config, intent: api.Intent | WrappedServer) -> dict[str, Place]:

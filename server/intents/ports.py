@@ -6,6 +6,7 @@ A gateway without a worker never imports it. Each adapter is imported only if th
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from types import MappingProxyType
@@ -20,11 +21,13 @@ from execution.core.quiescence import Bounds
 from execution.ports import Artifacts, Clock, Ports
 from execution.store._commands import artifacts
 from execution.store.writer import Store
-from server.configuration.loader import CONFIG_NAME, Config, ConfigError, ConfigSecret
+from server.configuration._secret_scripts import never_block_this_loop
+from server.configuration.loader import CONFIG_NAME, Config, ConfigError, ConfigSecret, SecretScriptError
 from server.configuration.sandbox_timings import time_scale_of
 from server.configuration.settings import CloudflareSection, MailSection, TimeBoundedSection
 from server.installation import Installation
 from server.intents._cipher import HomeCipher
+from server.intents._scripted_secrets import with_stand_ins
 from server.intents.places import secret_sources
 from server.intents.rotation import SecretReader, rotating_adapter, sub_adapter
 
@@ -90,30 +93,35 @@ def worker_systems(at: Installation) -> ExternalSystems:
     """Build the adapters for a worker, and create the sandbox's tables if they are missing. Raises ConfigError."""
     if at.config.settings.sandbox.start:
         make_tables(at.config)
+    never_block_this_loop()
     return build_adapters(at)
 
 
-def build_adapters(at: Installation) -> ExternalSystems:
-    """Build the adapters without creating anything. Each follows changes to its secrets. Raises ConfigError."""
+def build_adapters(at: Installation, *, requires_scripts: bool = False) -> ExternalSystems:
+    """Build the adapters without creating anything. Each follows changes to its secrets. Raises ConfigError.
+
+    A secret's script that has no value holds up only its adapter's calls, unless `requires_scripts` makes it an error.
+    """
     config, settings, notify = at.config, at.config.settings, at.config.settings.notify
+    building = config if requires_scripts else with_stand_ins(config)
 
     def with_secret_rotation(build: Callable[[], A], *secrets: SecretReader) -> A:
         return rotating_adapter(build, config.proxy_password, *secrets)
 
     sites = {
-        name: with_secret_rotation(partial(_wordpress_adapter, config, name), partial(config.site_password, name))
+        name: with_secret_rotation(partial(_wordpress_adapter, building, name), partial(config.site_password, name))
         for name in settings.site
     }
     caches = {
         name: with_secret_rotation(
-            partial(_cache_adapter, config, name, site.cloudflare), partial(config.cloudflare_token, name)
+            partial(_cache_adapter, building, name, site.cloudflare), partial(config.cloudflare_token, name)
         )
         for name, site in settings.site.items()
         if site.cloudflare
     }
     webhooks = {
         name: with_secret_rotation(
-            partial(_webhook_adapter, config, at.clock, name),
+            partial(_webhook_adapter, building, at.clock, name),
             partial(config.webhook_url, name),
             partial(config.webhook_secret, name),
         )
@@ -121,17 +129,17 @@ def build_adapters(at: Installation) -> ExternalSystems:
         if notify[name].is_webhook
     }
     services = {
-        name: with_secret_rotation(partial(_service_adapter, config, name), partial(config.service_url, name))
+        name: with_secret_rotation(partial(_service_adapter, building, name), partial(config.service_url, name))
         for name in settings.service
     }
     repository = publications = monitoring = None
     if settings.github:
-        repository = with_secret_rotation(partial(github_adapter, config), config.github_token)
+        repository = with_secret_rotation(partial(github_adapter, building), config.github_token)
     if settings.publications:
-        publications = with_secret_rotation(partial(_publications_adapter, config), config.publications_url)
+        publications = with_secret_rotation(partial(_publications_adapter, building), config.publications_url)
     if settings.monitoring:
         monitoring = with_secret_rotation(
-            partial(_monitoring_adapter, config), config.monitoring_url, config.monitoring_key
+            partial(_monitoring_adapter, building), config.monitoring_url, config.monitoring_key
         )
     intents = {name: intent.ports() for name, intent in at.catalog.intents.items() if intent.ports}
     intents |= {f"propose_{name}": server.ports() for name, server in at.catalog.servers.items()}
@@ -144,7 +152,7 @@ def build_adapters(at: Installation) -> ExternalSystems:
         repository=repository,
         publications=publications,
         monitoring=monitoring,
-        mail=with_secret_rotation(partial(mail_adapter, config, at.clock, settings.mail), config.mail_password)
+        mail=with_secret_rotation(partial(mail_adapter, building, at.clock, settings.mail), config.mail_password)
         if settings.mail
         else None,
         recipients=MappingProxyType({name: found.recipients for name, found in notify.items() if found.recipients}),
@@ -185,9 +193,16 @@ def build_page_checker(config: Config) -> PageStatusChecker:
 
 
 def configured_secrets(config: Config) -> tuple[ConfigSecret, ...]:
-    """Return all configured secrets, so that logs can redact them. Raises ConfigError."""
+    """Return all configured secrets, so that logs can redact them. Raises ConfigError.
+
+    This starts the secrets' scripts. Those without a value yet are left out, and are redacted when they are used.
+    """
     readers = (*config.secret_readers(), *(source.read for source in secret_sources(config)))
-    return tuple(secret for read in readers if (secret := read()) is not None)
+    secrets = []
+    for read in readers:
+        with suppress(SecretScriptError):
+            secrets.append(read())
+    return tuple(secret for secret in secrets if secret is not None)
 
 
 def configured_bounds(timed: TimeBoundedSection, scale: float = 1.0) -> Bounds:

@@ -18,7 +18,7 @@ from execution.core.definition import UnsafeDefinition
 from execution.core.follow_up import STEP_RUN, STEP_RUN_INTENT
 from execution.policy.risk import RiskMinimum
 from execution.sagas._publish_settings import PublishSettings, SiteRules
-from server.configuration.loader import CONFIG_NAME, Config, ConfigError
+from server.configuration.loader import CONFIG_NAME, Config, ConfigError, SecretScriptError
 from server.configuration.policy import risk_minimum_of
 from server.configuration.settings import RequirementsSection, SiteSection
 
@@ -122,12 +122,19 @@ def _built_in_intents(config: Config) -> list[_BuiltIn]:
     ]
 
 
+def _site_secrets(config: Config, site: str) -> list[str]:
+    try:
+        return [config.site_password(site).value]
+    except SecretScriptError:  # no request is sent without it
+        return []
+
+
 def _load_publishing(config: Config) -> CatalogEntry:
     from execution.sagas.publishing._site.reads import site_reads
     from execution.sagas.publishing.saga import publish_intent
 
     settings = publish_settings(config)
-    reads = site_reads(lambda site: [config.site_password(site).value]) if settings.sites else ()
+    reads = site_reads(partial(_site_secrets, config)) if settings.sites else ()
     return replace(publish_intent(settings), grant="publish", reads=reads, added_steps=_load_article_steps)
 
 

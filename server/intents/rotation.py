@@ -5,6 +5,7 @@ each call and the adapter is rebuilt if they changed. The engine retries after a
 continues whether the file is replaced before or after the old secret is revoked.
 
 A request that is already prepared stays with the adapter that prepared it, so nothing changes after a fence.
+While a secret's script has no value yet, the adapter's attributes can be read, but its calls wait or are refused.
 """
 
 from __future__ import annotations
@@ -12,17 +13,22 @@ from __future__ import annotations
 import asyncio
 import inspect
 import logging
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final, Generic, TypeVar, cast
 
-from server.configuration.loader import ConfigError, ConfigSecret
+from execution.api.clients import SecretPending
+from execution.api.model import Unavailable
+from server.configuration.loader import ConfigError, ConfigSecret, SecretScriptError
+from server.intents._scripted_secrets import as_unavailable
 from server.observability.logs import hide_in_logs
 
 A = TypeVar("A")
 SecretReader = Callable[[], ConfigSecret | None]
 RETIRED_MAX: Final = 4
 """Replaced adapters stay open for this many rotations, so that their requests can finish."""
+_REQUIRE_SECRETS: Final = "_require_secrets"
 
 log = logging.getLogger("remit.server")
 
@@ -30,18 +36,22 @@ log = logging.getLogger("remit.server")
 def rotating_adapter(build: Callable[[], A], *readers: SecretReader) -> A:
     """Return the adapter that `build` makes, rebuilt whenever one of the secrets changes. Raises ConfigError."""
     rotation = _AdapterRotation(build, readers)
-    return cast(A, _Forwarder(rotation.current, aclose=rotation.aclose))
+    return cast(A, _Forwarder(rotation.current, rotation.require_secrets, aclose=rotation.aclose))
 
 
 def sub_adapter(adapter: object, attribute: str) -> Any:
     """Return a sub-adapter of a rotating adapter, such as a site's media library, that follows its rotations."""
-    return _Forwarder(partial(getattr, adapter, attribute))
+    require_secrets = vars(adapter).get(_REQUIRE_SECRETS, lambda: None)
+    return _Forwarder(partial(getattr, adapter, attribute), require_secrets)
 
 
 class _AdapterRotation(Generic[A]):
     def __init__(self, build: Callable[[], A], readers: tuple[SecretReader, ...]) -> None:
         self._build, self._readers = build, readers
-        self._secrets = self._read_secrets()
+        self._secrets: tuple[ConfigSecret, ...] | None = None
+        with suppress(SecretScriptError):
+            self._secrets = self._read_secrets()
+            hide_in_logs(self._secrets)
         self._adapters = [build()]
         self._closing: set[asyncio.Task[None]] = set()
         self._problem = ""
@@ -51,12 +61,24 @@ class _AdapterRotation(Generic[A]):
         try:
             if (secrets := self._read_secrets()) != self._secrets:
                 self._replace_adapter(secrets)
+            hide_in_logs([each for each in secrets if each.is_from_script])  # only recent ones stay hidden
             self._problem = ""
         except ConfigError as error:
-            if str(error) != self._problem:
+            if self._secrets is not None and str(error) != self._problem:
                 log.warning("still using the previous secret: %s. %s", error, error.fix)
             self._problem = str(error)
         return self._adapters[-1]
+
+    def require_secrets(self) -> None:
+        """Raise Unavailable while the adapter has stand-ins for its secrets."""
+        if self._secrets is not None:
+            return
+        try:
+            self._replace_adapter(self._read_secrets())
+        except SecretScriptError as error:
+            raise as_unavailable(error) from None
+        except ConfigError:
+            raise Unavailable(condition="login_refused", cause="One of its secrets is not valid.") from None
 
     async def aclose(self) -> None:
         await asyncio.gather(*self._closing, *map(_close_adapter, self._adapters))
@@ -78,8 +100,9 @@ class _AdapterRotation(Generic[A]):
 class _Forwarder:
     """Passes every call and attribute access to the object that `target` returns at that moment."""
 
-    def __init__(self, target: Callable[[], object], **overrides: object) -> None:
+    def __init__(self, target: Callable[[], object], require_secrets: Callable[[], None], **overrides: object) -> None:
         self.__target = target
+        self._require_secrets = require_secrets
         # Methods must be real attributes: since Python 3.12, isinstance() with a Protocol ignores __getattr__.
         methods = (name for name, _ in inspect.getmembers(type(target()), inspect.isfunction) if name[0] != "_")
         vars(self).update({name: partial(self.__call, name) for name in methods}, **overrides)
@@ -93,7 +116,18 @@ class _Forwarder:
         return getattr(self.__target(), name)
 
     def __call(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
+        try:
+            self._require_secrets()
+        except SecretPending as pending:
+            if not inspect.iscoroutinefunction(getattr(self.__target(), name)):
+                raise
+            return self.__call_after(pending.wait, partial(self.__call, name, *args, **kwargs))
         return getattr(self.__target(), name)(*args, **kwargs)
+
+    @staticmethod
+    async def __call_after(wait: Callable[[], Awaitable[None]], call: Callable[[], Awaitable[Any]]) -> Any:
+        await wait()
+        return await call()
 
 
 async def _close_adapter(adapter: object) -> None:

@@ -26,6 +26,7 @@ from server._conditions import findings
 from server._conditions.findings import WORDPRESS, Explanation
 from server._conditions.reporting import clear_change, report_change
 from server.installation import Installation
+from server.intents._scripted_secrets import renew_after_refusal
 
 FIRST_AFTER_S: Final = 3.0
 """Keeps the servers from competing with Remit's own start."""
@@ -85,6 +86,7 @@ class ServerWatch:
 
     def notice_result(self, throttle: str, code: str, is_read: bool) -> None:
         """Look at a system soon if a request contradicts its recorded condition. `code` is empty after a success."""
+        renew_after_refusal(self._at.catalog, throttle, code)
         watched = self._watched.get(reported_as(self._at.catalog, throttle))
         if watched is None or code == (watched.report.code if watched.report else ""):
             return

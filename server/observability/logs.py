@@ -43,6 +43,8 @@ _NOISY: Final = (
     "mail.log",
     "uvicorn.error",
 )
+SCRIPT_VALUES_MAX: Final = 256
+"""A script can print a new token every five minutes, so only the most recently used are kept."""
 
 
 class JsonFormatter(logging.Formatter):
@@ -51,10 +53,16 @@ class JsonFormatter(logging.Formatter):
     def __init__(self) -> None:
         super().__init__()
         self._secrets: set[str] = set()
+        self._from_scripts: tuple[str, ...] = ()
 
     def hide(self, secrets: Iterable[ConfigSecret]) -> None:
         """Redact these values from all later log records."""
-        self._secrets = self._secrets | {secret.value for secret in secrets if len(secret.value) >= SECRET_CHARS_MIN}
+        for secret in (each for each in secrets if len(each.value) >= SECRET_CHARS_MIN):
+            if not secret.is_from_script:
+                self._secrets = self._secrets | {secret.value}
+            elif self._from_scripts[-1:] != (secret.value,):
+                others = [each for each in self._from_scripts if each != secret.value]
+                self._from_scripts = (*others[-SCRIPT_VALUES_MAX:], secret.value)
 
     def format(self, record: logging.LogRecord) -> str:
         at = datetime.fromtimestamp(record.created, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
@@ -75,7 +83,7 @@ class JsonFormatter(logging.Formatter):
         return json.dumps(line, ensure_ascii=True)
 
     def _redact_and_truncate(self, text: str) -> str:
-        secrets = sorted(self._secrets, key=len, reverse=True)
+        secrets = sorted({*self._secrets, *self._from_scripts}, key=len, reverse=True)
         for secret in secrets:
             text = text.replace(secret, HIDDEN)
         text = redact(text)
@@ -144,7 +152,10 @@ def tracing(endpoint: str | None, *, network: NetworkSettings | None = None) -> 
 
         fix = "Install the extra `traces`, or remove the endpoint."
         raise ConfigError("traces.endpoint", "OpenTelemetry's SDK is not installed", fix) from None
-    provider = TracerProvider(resource=Resource.create({"service.name": "remit"}))
+    resource = Resource.create()  # this reads OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES
+    if str(resource.attributes["service.name"]).startswith("unknown_service"):
+        resource = resource.merge(Resource({"service.name": "remit"}))
+    provider = TracerProvider(resource=resource)
     session = CollectorSession(network or DIRECT)
     exporter = RedactingExporter(OTLPSpanExporter(endpoint=endpoint, timeout=EXPORT_S_MAX, session=session))
     provider.add_span_processor(BatchSpanProcessor(exporter))

@@ -35,6 +35,9 @@ from execution.store._maintenance.diagnostics import Backlog, wal_bytes
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from server.agent_api.errors import KNOWN_CODES, standard_refusal
+from server.configuration.loader import Config
+from server.jobs._backups.status import load_record
+from server.transport._backup_gauges import BackupGauges
 from server.transport._outage_gauges import OutageFacts, OutageGauges, read_outage_facts
 from server.transport.http_guard import HttpRefused, RequestGuard, as_asgi_app, require_method
 
@@ -53,7 +56,7 @@ _CODES: Final = frozenset({*KNOWN_CODES, *CredentialCode, *ScopeCode})
 class Metrics:
     """The metrics of one journal. `deduplicated` counts duplicate proposals to this process.
 
-    `catalog` is needed to report failing systems.
+    `catalog` is needed to report failing systems, and `config` to report on backups and the disk.
     """
 
     def __init__(
@@ -64,6 +67,7 @@ class Metrics:
         deduplicated: Callable[[], int],
         *,
         catalog: Catalog | None = None,
+        config: Config | None = None,
     ) -> None:
         self._catalog = catalog
         self._scraping = asyncio.Lock()
@@ -76,6 +80,7 @@ class Metrics:
         self._registry = CollectorRegistry()
         self._gauges = _create_gauges(self._registry)
         self._outages = OutageGauges(self._registry)
+        self._backups = None if config is None else BackupGauges(self._registry, config)
         self._found = Histogram(
             "remit_reconcile_seconds",
             "Time from a lost response until its outcome was established.",
@@ -110,6 +115,8 @@ class Metrics:
             self._count_events(read.happened)
             self._update_gauges(read.stands, read.unfinished, now_ms)
             self._outages.update(outages, now_ms)
+            if self._backups is not None:
+                await asyncio.to_thread(self._backups.update, await self._store.read(load_record), now_ms)
             return generate_latest(self._registry)
 
     def _read_journal(self, conn: Connection, now_ms: int) -> tuple[StoreMetrics, OutageFacts]:

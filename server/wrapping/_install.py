@@ -22,7 +22,7 @@ from adapters.upstream.sign_ins import StoredSignIn
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.api.model import secret_fields
 from server.authoring.workspace import check_name, usage_error
-from server.configuration._secret_files import choose_secret_file, delete_unused_secret
+from server.configuration._secret_files import choose_secret_file, delete_unused_secret, needs_writing
 from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError, load_config
 from server.exits import CommandFailed
 from server.intents._wrapped.compiler import WrappedServer
@@ -136,7 +136,8 @@ def _save_secret_with_undo(undo: ExitStack, home: Path, name: str, key: str, val
     """Return the file that `KEY_file` must name."""
     text = f"{value}\n"
     file = choose_secret_file(home, ("intent", name, f"{key}_file"), f"secrets/{name}.{key}", text.encode())
-    write_with_undo(undo, home / file, text)
+    if needs_writing(home, file):
+        write_with_undo(undo, home / file, text)
     return file
 
 

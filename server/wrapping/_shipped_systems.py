@@ -22,7 +22,7 @@ from execution.api.model import Intent
 from execution.api.redaction import secrets_of
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.ports import Severity
-from server.configuration._secret_files import Setting, choose_secret_file
+from server.configuration._secret_files import Setting, choose_secret_file, needs_writing
 from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, load_config, parse_settings
 from server.exits import CommandFailed
 from server.intents._shipped.setups import Setup, SetupTest, is_edited
@@ -73,7 +73,8 @@ def _save_in_home(undo: ExitStack, home: Path, setting: Setting, value: str) -> 
     *_, section, key = setting
     text = f"{value}\n"
     file = choose_secret_file(home, setting, f"secrets/{section}.{key.removesuffix('_file')}", text.encode())
-    write_with_undo(undo, home / file, text)
+    if needs_writing(home, file):
+        write_with_undo(undo, home / file, text)
     return file
 
 

@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import os
+import re
 import uuid
 from contextlib import AsyncExitStack
 from types import SimpleNamespace
@@ -18,6 +19,7 @@ from execution.store._drivers.engine import database_url
 from execution.store._drivers.postgresql import connection_parameters
 from server._connections.bus import _bus_connector, bus_server, open_bus
 from server.configuration.loader import ConfigError, ConfigSecret
+from tests.repo.tree import ROOT
 from tests.support.services import free_port
 from tests.support.waiting import until
 from tests.testbeds import nats_server
@@ -280,3 +282,15 @@ async def test_a_timer_can_wake_the_worker_from_outside_any_task():
     await asyncio.sleep(0)
     assert errors == []
     assert await bus.next() == due
+
+
+@services
+async def test_the_subjects_in_the_manual_are_all_that_nats_must_allow(join, caplog):
+    manual = (ROOT / "docs/guides/several-machines.md").read_text()
+    subjects = re.findall(r"`([\w$.]+\.[*>])`", manual)
+    permissions = {"publish": subjects, "subscribe": subjects}
+    users = [{"user": "remit", "password": "a-password", "permissions": permissions}]
+    with nats_server.private_nats({"authorization": {"users": users}}) as server:
+        settings = {"url": server.url.replace("//", "//remit:a-password@")}
+        await delivers_again(await join(settings, consume=False), await join(settings))
+        assert "Violation" not in (server.folder / "nats.log").read_text()

@@ -7,6 +7,7 @@ from typing import Any
 
 import anyio
 import pytest
+from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
 from tests.cluster.deployment import configure
 from tests.e2e.http_world import http_agent, reachable, token_of
@@ -95,3 +96,14 @@ async def test_export_sends_a_context_only_with_writes_to_a_named_server(
     traced = [(each.get("name"), each["_meta"]["traceparent"][3:35]) for each in sent if "traceparent" in str(each)]
     assert traced == ([("make", TRACE)] if send_to else [])
     assert "tracestate" not in requests.read_text()
+
+
+@pytest.mark.parametrize(("variables", "name"), [({}, "remit"), ({"OTEL_SERVICE_NAME": "remit-eu"}, "remit-eu")])
+async def test_the_service_has_the_name_from_the_environment(home: Home, variables: dict, name: str) -> None:
+    with collecting() as (endpoint, received):
+        configure(home.path, traces={"endpoint": endpoint})
+        with reachable(home, "--no-worker", **variables) as at:
+            async with http_agent(at.mcp, token_of(home)) as writer:
+                await writer.propose(wait_seconds=0)
+    [spans, *_] = ExportTraceServiceRequest.FromString(received[0]).resource_spans
+    assert {each.key: each.value.string_value for each in spans.resource.attributes}["service.name"] == name

@@ -26,8 +26,8 @@ GROWTH_BYTES = 4_000_000
 def shortened_rules(journal_bytes):
     """Shorten each wait, and lower the two limits. A busy machine can fail one scrape, which must raise no alert."""
     text = RULES.read_text()
-    assert text.count("> 86400") == text.count("> 5e9") == 1
-    rules = yaml.safe_load(text.replace("> 86400", "> 1").replace("> 5e9", f"> {journal_bytes}"))
+    assert text.count("> 86400") == text.count("> 2.5e9") == 1
+    rules = yaml.safe_load(text.replace("> 86400", "> 1").replace("> 2.5e9", f"> {journal_bytes}"))
     for rule in rules["groups"][0]["rules"]:
         if "for" in rule:
             rule["for"] = "15s" if rule["alert"] == "RemitJournalUnreachable" else "2s"

@@ -44,7 +44,7 @@ def test_promtool_accepts_the_rules_and_each_alert_names_a_command():
     assert checked.returncode == 0, checked.stdout
     [group] = yaml.safe_load(RULES.read_text())["groups"]
     alerts = [rule for rule in group["rules"] if "alert" in rule]
-    assert len(alerts) == 7
+    assert len(alerts) == 10
     assert all("`remit " in rule["annotations"]["description"] for rule in alerts)
 
 

@@ -1,5 +1,6 @@
 """A private NATS server with JetStream on loopback that a test may kill and wipe."""
 
+import json
 import shutil
 import tempfile
 from contextlib import ExitStack, contextmanager
@@ -12,24 +13,29 @@ PROGRAM = shutil.which("nats-server", path=SYSTEM_PATH)
 
 
 @contextmanager
-def private_nats():
+def private_nats(configuration=None):
     with ExitStack() as cleanup:
-        server = Nats(cleanup)
+        server = Nats(cleanup, configuration)
         server.start()
         yield server
 
 
 class Nats:
-    def __init__(self, cleanup):
+    def __init__(self, cleanup, configuration=None):
         self._cleanup = cleanup
         self.folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="remit-nats-")))
         self.port = free_port()
         self.url = f"nats://127.0.0.1:{self.port}"
+        self._options = []
+        if configuration:
+            (self.folder / "nats.conf").write_text(json.dumps(configuration))
+            self._options = ["-c", self.folder / "nats.conf"]
 
     def start(self):
         log = self.folder / "nats.log"
         log.unlink(missing_ok=True)
-        self.process = Child([PROGRAM, "-a", "127.0.0.1", "-p", self.port, "-js", "-sd", self.folder / "data"], log)
+        command = [PROGRAM, "-a", "127.0.0.1", "-p", self.port, "-js", "-sd", self.folder / "data", *self._options]
+        self.process = Child(command, log)
         self._cleanup.callback(self.process.stop)
         self.process.wait_for(lambda: "Server is ready" in log.read_text())
 

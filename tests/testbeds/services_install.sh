@@ -8,7 +8,7 @@ set -euo pipefail
 PACKAGES=(
   php8.2-gd php8.2-cli php8.2-fpm php8.2-mysql php8.2-xml php8.2-mbstring php8.2-curl
   mariadb-server nginx-light curl jq bzip2 unzip zstd
-  postgresql pgbouncer sqlite3 redis-server nats-server haproxy prometheus libfaketime
+  postgresql pgbouncer sqlite3 redis-server nats-server haproxy prometheus libfaketime age
   systemd chromium-headless-shell chromium-driver python3 python3-venv iproute2 buildah debootstrap
   bubblewrap socat
 )

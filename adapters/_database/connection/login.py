@@ -19,11 +19,22 @@ def guarded_login(
     """Return a `connect` that raises Unavailable. Open connections stay usable while it backs off."""
     errors = Errors.of(settings.kind)(settings)
     backoff = LoginBackoff()
+    password = settings.writer_password if is_writer else settings.reader_password
+
+    async def connect_across_rotation() -> _Connection:
+        tried = password.get() if password else ""
+        try:
+            return await connect()
+        except errors.driver_error as error:
+            is_refused = errors.obstacle(error) is Obstacle.PASSWORD
+            if not (is_refused and password and await password.renew(tried)):
+                raise
+        return await connect()
 
     async def log_in() -> _Connection:
         backoff.raise_if_waiting()
         try:
-            connection = await connect()
+            connection = await connect_across_rotation()
         except errors.driver_error as error:
             message = translate(error, settings).message
             failure = _explain(errors.obstacle(error), message, settings, is_writer=is_writer)

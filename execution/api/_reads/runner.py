@@ -12,6 +12,7 @@ import re
 from collections import defaultdict
 from collections.abc import Collection, Mapping
 from contextlib import suppress
+from copy import copy
 from functools import partial
 from typing import Any, Final
 
@@ -155,15 +156,26 @@ class ReadRunner:
         try:
             result = await operation.run(self._ports, ReadRequest(place=read.place, arguments=arguments, scopes=scopes))
             self._env.pace.on_result(operation.throttle(read.place), "", True)
-            return _success_columns(result, secrets)
+            return _success_columns(result, _with_current(secrets, operation, read.place))
         except (ReadFailed, Unprepared) as error:
             self._env.pace.on_result(operation.throttle(read.place), error.code, True)
             if error.code == ErrorCode.RATE_LIMITED:  # the system asked all of its callers to wait
                 asked = CannotTell(code=error.code, retry_after_s=error.retry_after_s)
                 self._env.pace.record_result(operation.throttle(read.place), asked)
+            secrets = _with_current(secrets, operation, read.place)
             return _failure_columns(
                 ReadFailed(REDACTED) if contains_secret(_failure_columns(error), secrets) else error
             )
+
+
+def _with_current(earlier: Collection[str], operation: ReadOperation, place: str) -> Collection[str]:
+    """A secret can be fetched or renewed during a read. The copy keeps the list's class, which says how to mask."""
+    current = operation.secrets(place) if operation.secrets else ()
+    if set(current) <= set(earlier):
+        return earlier
+    merged = copy(current) if isinstance(current, list) else list(current)
+    merged.extend(earlier)
+    return merged
 
 
 def _success_columns(result: Mapping[str, Any], secrets: Collection[str]) -> dict[str, str]:

@@ -341,6 +341,11 @@ def accept_server(conn: Connection, *, generation: int = 0, proven: bool = False
     _save_witness(conn, replace(server, backup_s=_backup_label_s(conn, server), generation=generation, proven=proven))
 
 
+def forget_server(conn: Connection) -> None:
+    """Make the next check treat the journal as loaded from a dump, whichever server it is on."""
+    _save_witness(conn, ServerWitness(generation=stored_witness(conn).generation))
+
+
 def accept_move(conn: Connection) -> None:
     """Accept the server on an operator's word. A home that can prove a loss still freezes the journal."""
     accept_server(conn, generation=stored_witness(conn).generation)

@@ -6,6 +6,7 @@ login and the TLS settings are adopted. The server, database and schema stay, so
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -71,7 +72,7 @@ async def connect_async(url: URL, attempt: Callable[[], Awaitable[T]]) -> T:
     try:
         return await attempt()
     except OperationalError:
-        if _reread_url(url) == tried:
+        if await asyncio.to_thread(_reread_url, url) == tried:  # the source may be a slow script
             raise
     return await attempt()
 

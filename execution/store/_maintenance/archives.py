@@ -152,6 +152,11 @@ def event_counts_by_file(conn: Connection) -> Mapping[str, int]:
     return {row.file: int(row.events) for row in conn.execute(counted)}
 
 
+def count_events(conn: Connection) -> int:
+    """Return how many events an archive holds."""
+    return conn.execute(select(func.count()).select_from(schema.EVENTS)).scalar_one()
+
+
 def count_verified_events(conn: Connection, events: Sequence[MerkleLeaf]) -> int:
     """Count the archive's events that match the hashes kept in the journal."""
     kept = leaves.leaves_at(conn, [event.position for event in events])

@@ -57,10 +57,14 @@ BUSY_WAIT_MS: Final = 1_000
 
 @dataclass(frozen=True, slots=True)
 class JournalTransfer:
-    """Connections to both journals. No other process can open the source."""
+    """Connections to both journals. No other process can open the source.
+
+    With `is_restore`, the source is a backup, so the target is left to be frozen like any restored journal.
+    """
 
     source: Connection
     target: Connection
+    is_restore: bool = False
 
     def check(self) -> bool:
         """Return whether the copy has yet to be made. Raises StoreUnusable if the target cannot be used."""
@@ -85,7 +89,7 @@ class JournalTransfer:
                     for rows in self._copy_table(table):
                         done += rows
                         report(done, total)
-            history.accept_server(self.target)
+            self._record_server()
             self.target.execute(update(VERSION_TABLE).values(version_num=STAGED))
 
     def retire(self) -> None:
@@ -110,12 +114,18 @@ class JournalTransfer:
                 copied_schema = self._record_version_of_copy()
                 if copied_schema != HEAD:
                     upgrade(self.target)
-                history.accept_server(self.target)
+                self._record_server()
             present = set(inspect(self.source).get_table_names())
             rows = {table.name: _count_rows(self.source, table) for table in TABLES if table.name in present}
         if copied_schema != HEAD and on_migration is not None:
             on_migration(copied_schema)
         return rows
+
+    def _record_server(self) -> None:
+        if self.is_restore:
+            history.forget_server(self.target)
+        else:
+            history.accept_server(self.target)
 
     def _record_version_of_copy(self) -> str:
         """Give the copy the schema version of the release that made it."""
@@ -170,14 +180,15 @@ class JournalTransfer:
 
 
 @contextmanager
-def open_transfer(source: Path, target: str) -> Iterator[JournalTransfer]:
+def open_transfer(source: Path, target: str, *, is_restore: bool = False) -> Iterator[JournalTransfer]:
     """Connect to both databases. Raises StoreError, also if another process has the source open."""
     try:
         with ExitStack() as stack:
             engines = [writer_engine(database_url(each)) for each in (source, target)]
             for engine in engines:
                 stack.callback(engine.dispose)
-            transfer = JournalTransfer(*(stack.enter_context(engine.connect()) for engine in engines))
+            origin, copy = (stack.enter_context(engine.connect()) for engine in engines)
+            transfer = JournalTransfer(origin, copy, is_restore)
             lock_out_others(transfer.source, source, BUSY_WAIT_MS)
             yield transfer
     except DBAPIError as error:

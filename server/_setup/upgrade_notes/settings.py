@@ -15,9 +15,10 @@ from server.intents.loading import server_text
 def present_settings(config: Config) -> frozenset[str]:
     """Return the keys that are set, to any value, in every table that should have them."""
     try:
-        return frozenset(key for key, tables in _expected_in(config) if all(key in table for table in tables))
+        expected = dict(_expected_in(config))
     except (ConfigError, ValueError):
         return frozenset()
+    return frozenset(key for key, tables in expected.items() if tables and all(key in table for table in tables))
 
 
 def _expected_in(config: Config) -> Iterator[tuple[str, list[set[str]]]]:

@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from server.cli.options import HomeOption, JsonOption, OperatorOption, ReasonOption, acting_operator
+from server.cli.options import HomeOption, JsonOption, OperatorOption, ReasonOption, acting_operator, with_home
 from server.cli.output import Output, text_line
 from server.configuration.roles import OperatorVerb
 
@@ -60,11 +60,14 @@ def move_to_postgresql(
     """Move the journal from SQLite to PostgreSQL. Unfinished commands continue there.
 
     Stop Remit first. The copy is verified before the SQLite file is retired. If the move is interrupted, run it again.
+    After `remit restore`, this loads the backup's journal into the empty database.
     """
     from execution.store._drivers.engine import display_name
     from server._backup.move_to_postgresql import move_journal, target_url
     from server._setup.upgrade_notes.announcement import announce_migration
+    from server.cli._backup.restore import FREEZE_STEPS
     from server.cli.progress import progress_bar
+    from server.configuration._restored_people import is_unconfirmed
     from server.configuration.loader import load_config
 
     config = load_config(home)
@@ -78,10 +81,18 @@ def move_to_postgresql(
             lambda schema: announce_migration(config.home, schema),
         )
     name = display_name(target)
+    steps = [
+        "Start Remit as before. Commands, approvals and tokens continue where they were.",
+        f"{config.database} is retired. Delete it once you have made a new backup.",
+        "Remit makes daily backups of this journal only after `remit backup FOLDER --daily`.",
+    ]
+    if config.has_journal_copy:
+        steps = ["If other hosts share the journal, give them its URL, as with `remit export-home`."]
+        if is_unconfirmed(config.home):
+            steps.append("Run `remit people confirm-restore` to check who has access.")
+        steps = [with_home(step, home) for step in (*steps, *FREEZE_STEPS)]
     Output(as_json).show(
         {"journal": name, "rows": rows, "retired": str(config.database)},
         text_line(f"The journal is in {name}: {sum(rows.values()):,} rows copied and verified.", "bold green"),
-        text_line("Start Remit as before. Commands, approvals and tokens continue where they were."),
-        text_line(f"{config.database} is retired. Delete it once PostgreSQL is backed up."),
-        text_line("Remit makes no backups from now on. Schedule pg_dump, and a copy of the home with its keys."),
+        *map(text_line, steps),
     )

@@ -19,7 +19,7 @@ from adapters._database.setup import preparation
 from adapters._database.setup.plan import Plan, Request, Setup, SetupError
 from adapters._database.setup.replica import verify_replica, with_replica
 from adapters._database.setup.url import parse_target
-from execution.api.model import Secret
+from execution.api.model import Secret, Unavailable
 from server.authoring.workspace import usage_error
 from server.cli._questions import confirm
 from server.cli._wrap.connector import save_connector, saved_settings
@@ -293,6 +293,8 @@ def _is_readable(secret: Secret | None) -> bool:
         return bool(secret and secret.get())
     except ConfigError:
         return False
+    except Unavailable as error:  # a new password in a file would silently replace the operator's script
+        raise CommandFailed(ErrorCode.SECRET_UNREADABLE, error.cause, error.fix) from None
 
 
 def _existing_logins(options: DatabaseOptions, *, is_read_only: bool) -> list[tuple[str, str | None]]:

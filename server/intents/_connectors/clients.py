@@ -112,7 +112,7 @@ class ConnectorClients(Clients):
             for name in secret_fields(type(settings)):
                 if (secret := getattr(settings, name)) is not None:
                     secret.get()
-        except ConfigError:
+        except (ConfigError, Unavailable):
             return False
         return True
 

@@ -52,6 +52,8 @@ async def _run_read(
         client = await ports.intents[f"propose_{system}"].client(request.place)
     except UserCodeError:
         raise ReadFailed(ErrorCode.SECRET_UNREADABLE, "An operator must run `remit doctor`.") from None
+    except Unavailable as error:
+        raise _unavailable(system, error, secrets_of(settings)) from None
     call = Call(
         args=args,
         client=client,

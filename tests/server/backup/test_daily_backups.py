@@ -6,14 +6,11 @@ import os
 from server._processes.processes import _background_jobs
 from server.app import open_installation
 from server.configuration.loader import load_config
-from server.jobs._daily_backup import DAY_MS, back_up_if_due, daily_backups
+from server.jobs._backups.status import DAY_MS, daily_backups
+from server.jobs._daily_backup import back_up_if_due
 from tests.support.access.code_flow import desk as desk
+from tests.support.backups import Alerts
 from tests.support.desk import Desk
-
-
-class Alerts(list):
-    async def alert(self, alert):
-        self.append(alert)
 
 
 def findings(desk):

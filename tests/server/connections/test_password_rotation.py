@@ -11,6 +11,8 @@ from execution.store.incarnation import clock_high_ms, record_tick
 from server._connections.bus import bus_server
 from server.app import open_installation
 from server.configuration.loader import load_config
+from tests.cluster.deployment import configure
+from tests.support.backups import write_script
 from tests.support.desk import Desk
 from tests.support.engine.postgresql import Database
 
@@ -103,3 +105,15 @@ async def test_bus_rereads_its_url_file_after_a_password_rotation(desk, database
         bus.rotate("hunter2")
         async with connect() as channel:
             assert channel.sender.info.dbname == bus.name
+
+
+async def test_the_journals_url_can_come_from_a_script_that_an_export_keeps(desk, database, tmp_path, monkeypatch):
+    monkeypatch.delenv("REMIT_DATABASE_URL_FILE")
+    write_script(desk.home / "secrets/database.url", f"cat {database.file}")
+    configure(desk.home, database={"url_file": "secrets/database.url"})
+    assert (await desk.asks("export-home", "worker", str(tmp_path / "worker"))).code == 0
+    async with open_installation(load_config(tmp_path / "worker")) as at:
+        for number, use in enumerate([write, read], start=2):
+            database.write(f"hunter{number}")
+            database.rotate(f"hunter{number}")
+            await use(at)

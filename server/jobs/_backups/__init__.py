@@ -1,0 +1,1 @@
+"""What the daily backup and its alerts build on: the record of backups, the operator's command and the disk."""
