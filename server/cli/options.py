@@ -5,7 +5,9 @@ from __future__ import annotations
 import os
 import re
 import shlex
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import closing, contextmanager
+from contextvars import ContextVar
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 
@@ -16,10 +18,14 @@ from server.cli._typer_internals import get_current_context
 
 if TYPE_CHECKING:
     from server._access.signing import ActingOperator
+    from server.cli._open_home import OpenHome
+    from server.configuration.loader import Config
     from server.configuration.roles import OperatorVerb
     from server.installation import Installation
 
 T = TypeVar("T")
+
+_open_home: Final[ContextVar[OpenHome | None]] = ContextVar("open_home", default=None)
 
 HomeOption = Annotated[
     Path | None,
@@ -56,17 +62,50 @@ def with_installation(
     import asyncio
 
     from server.app import open_installation
-    from server.configuration.loader import load_config
-    from server.observability.logs import start_logging
 
-    config = load_config(home)
-    start_logging("warning" if config.log_level == "info" else config.log_level, plain=plain_logs)
+    if opened := _open_home.get():
+        _open_home.set(None)
+        return opened.run_last(work)
+    config = _load_config_and_start_logging(home, plain_logs=plain_logs)
 
     async def open_and_run() -> T:
         async with open_installation(config, skip_invalid_intents=urgent) as installation:
             return await work(installation)
 
     return asyncio.run(open_and_run())
+
+
+@contextmanager
+def keeping_home_open(home: Path | None, work: Callable[[Installation], Awaitable[T]]) -> Iterator[T]:
+    """Yield the result of `work`, and keep the home open for the next `with_installation` in the block.
+
+    A home that only urgent commands can open is closed again, so that the next one decides whether to report that.
+    """
+    from execution.store.errors import StoreUnusable
+    from server.cli._open_home import OpenHome
+    from server.configuration.loader import ConfigError
+    from server.exits import CommandFailed
+
+    with closing(OpenHome(_load_config_and_start_logging(home))) as opened:
+        try:
+            result = opened.run_first(work)
+        except (ConfigError, CommandFailed, StoreUnusable):
+            result = with_installation(home, work, urgent=True)
+        else:
+            _open_home.set(opened)
+        try:
+            yield result
+        finally:
+            _open_home.set(None)
+
+
+def _load_config_and_start_logging(home: Path | None, *, plain_logs: bool = False) -> Config:
+    from server.configuration.loader import load_config
+    from server.observability.logs import start_logging
+
+    config = load_config(home)
+    start_logging("warning" if config.log_level == "info" else config.log_level, plain=plain_logs)
+    return config
 
 
 _TAKES_HOME: Final = re.compile(

@@ -8,9 +8,12 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
-from server.cli.options import with_installation
+from server.cli.options import keeping_home_open, with_installation
+
+if TYPE_CHECKING:
+    from server.installation import Installation
 
 _KINDS: Final = {"command": "cmd", "review_id": "rev", "decision_id": "dec", "decision": "dec"}
 """The kind of ID that a parameter of each name holds."""
@@ -21,13 +24,26 @@ def accepting_short_names(name: str, run: Callable[..., Any]) -> Callable[..., A
     """Wrap the function of the command `name`."""
 
     def call_with_full_ids(**arguments: Any) -> Any:
-        for parameter, kind in _KINDS.items():
-            typed = arguments.get(parameter)
-            if isinstance(typed, str) and typed and not _FULL_ID.fullmatch(typed):
-                from server._history.names import resolve_id
-
-                work = partial(resolve_id, kind=kind, typed=typed, took_effect=name.endswith("withdraw"))
-                arguments[parameter] = with_installation(arguments["home"], work, urgent=True)
-        return run(**arguments)
+        short = {parameter: arguments[parameter] for parameter in _KINDS if _is_short(arguments.get(parameter))}
+        if not short:
+            return run(**arguments)
+        resolve = partial(_full_ids, short=short, took_effect=name.endswith("withdraw"))
+        if "decision" in short:  # `remit up` takes this option, and must not fork with an open journal
+            return run(**arguments | with_installation(arguments["home"], resolve, urgent=True))
+        with keeping_home_open(arguments["home"], resolve) as full_ids:
+            return run(**arguments | full_ids)
 
     return call_with_full_ids
+
+
+def _is_short(typed: object) -> bool:
+    return isinstance(typed, str) and typed != "" and not _FULL_ID.fullmatch(typed)
+
+
+async def _full_ids(at: Installation, short: dict[str, str], *, took_effect: bool) -> dict[str, str]:
+    from server._history.names import resolve_id
+
+    return {
+        parameter: await resolve_id(at, _KINDS[parameter], typed, took_effect=took_effect)
+        for parameter, typed in short.items()
+    }
