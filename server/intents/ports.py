@@ -198,11 +198,11 @@ def configured_secrets(config: Config) -> tuple[ConfigSecret, ...]:
     This starts the secrets' scripts. Those without a value yet are left out, and are redacted when they are used.
     """
     readers = (*config.secret_readers(), *(source.read for source in secret_sources(config)))
-    secrets = []
+    found = []
     for read in readers:
         with suppress(SecretScriptError):
-            secrets.append(read())
-    return tuple(secret for secret in secrets if secret is not None)
+            found.append(read())
+    return tuple(secret for secret in found if secret is not None)
 
 
 def configured_bounds(timed: TimeBoundedSection, scale: float = 1.0) -> Bounds:

@@ -43,6 +43,7 @@ AMBIENT_ALLOWED: Final = {
     "adapters/public_pages.py": "a parameter that leads past a cache; nothing depends on its value",
     "adapters/wordpress/public_site.py": "a cache-busting parameter; nothing depends on its value",
     "execution/store/_drivers/pool.py": "how long a connection has been idle or awaited; no result depends on it",
+    "server/configuration/_secret_scripts.py": "the time limit of a real process, in a thread without a clock",
     "execution/simulation/": "a composition root of its own: chance is seeded, time is virtual",
     "adapters/sandbox/": "the sandbox stands for the world outside, which has clocks of its own",
 }

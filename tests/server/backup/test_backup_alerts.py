@@ -158,4 +158,4 @@ def test_each_gauge_fires_its_rule(tmp_path, name, gauge):
         ],
     }
     (tmp_path / "test.yaml").write_text(yaml.safe_dump({"rule_files": [str(RULES)], "tests": [test]}))
-    subprocess.run(["promtool", "test", "rules", tmp_path / "test.yaml"], check=True)
+    assert subprocess.run(["promtool", "test", "rules", tmp_path / "test.yaml"], check=False).returncode == 0
