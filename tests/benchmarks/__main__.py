@@ -6,6 +6,8 @@ import platform
 import sqlite3
 import sys
 import tempfile
+import time
+import traceback
 from functools import partial
 from pathlib import Path
 
@@ -94,13 +96,25 @@ def main():
     with tempfile.TemporaryDirectory() as folder:
         machine = f"{os.cpu_count()} cores, load {os.getloadavg()[0]:.1f}, fdatasync {fsync_ms(Path(folder)):.2f} ms"
     print(f"{machine}, Python {platform.python_version()}, SQLite {sqlite3.sqlite_version}")
-    for name in names:
-        print(f"\n[{name}]")
+    failed = [name for name in names if not run_section(name)]
+    if failed:
+        sys.exit(f"\nThese sections failed: {' '.join(failed)}")
+
+
+def run_section(name):
+    """Return whether it ended without an error. The other sections go on, because a whole run takes so long."""
+    print(f"\n[{name}]")
+    began_s = time.monotonic()
+    try:
         with tempfile.TemporaryDirectory() as folder:
-            try:
-                SECTIONS[name](Path(folder))
-            except Unavailable as error:
-                print(f"  not measured: {error}")
+            SECTIONS[name](Path(folder))
+    except Unavailable as error:
+        print(f"  not measured: {error}")
+    except Exception:  # noqa: BLE001 (it is printed, and fails the run at its end)
+        traceback.print_exc(file=sys.stdout)
+        return False
+    print(f"  ({time.monotonic() - began_s:.0f} s)")
+    return True
 
 
 if __name__ == "__main__":
