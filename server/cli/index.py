@@ -90,7 +90,7 @@ SECTIONS: Final = {
         "export-home": CommandIndexEntry("_backup.export_home", "Copy the files that one role needs on another host."),
     },
     "Upgrade and move": {
-        "backup": CommandIndexEntry("_backup.backup", "Write the home and its journal to one file, and check it."),
+        "backup": CommandIndexEntry("_backup.backup", "Write the home and journal to one checked file."),
         "restore": CommandIndexEntry("_backup.backup", "Check a backup and make a home from it."),
         "upgrade": CommandIndexEntry("_setup.setup", "Check whether it is safe to upgrade to this release."),
         "migrate": CommandIndexEntry("_setup.setup", "Migrate the database to this release's schema."),

@@ -41,7 +41,7 @@ def backup(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Write the home and its journal to one file, and check it.
+    """Write the home and journal to one checked file.
 
     Remit can keep running. The file contains your keys and secrets. It is encrypted if `backup.recipients` is set in
     remit.toml, and `backup.command` carries it away.
