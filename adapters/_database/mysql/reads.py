@@ -48,6 +48,11 @@ _SHOWABLE: Final = re.compile(
     r"((full|extended|global|session) )*(tables|table status|columns|fields|index|indexes|keys|create (table|view)"
     r"|databases|schemas|variables|status|engines|collation|character|charset)\b"
 )
+_SESSION_LISTS: Final = {("information_schema", "processlist"), ("performance_schema", "processlist")}
+_OWN_SESSIONS: Final = (
+    "Without the PROCESS privilege, Remit's reader sees only its own sessions in processlist, so a busy server may "
+    "look idle. Tell the user."
+)
 _VECTOR: Final = 242
 _NEVER_TEXT: Final = (FIELD_TYPE.BIT, FIELD_TYPE.GEOMETRY, _VECTOR)
 _WARNINGS_MAX: Final = 3
@@ -115,6 +120,8 @@ class MysqlReader(Reader):
             result = await self._result(session, explain.of(sql) if explain else sql, is_screened=is_masked)
         except Rejected as error:
             raise _reworded(error, is_masked=is_masked) from error.__cause__
+        if any((schema.lower(), name.lower()) in _SESSION_LISTS for schema, name in text.qualified_names()):
+            result = with_notes(result, [_OWN_SESSIONS])
         if explain or session.is_running:
             return result
         (warned,) = await session.finish(["SHOW WARNINGS"])

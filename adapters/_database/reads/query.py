@@ -10,7 +10,7 @@ from adapters._database.connection.session import Session
 from adapters._database.privacy.known_secrets import KnownSecrets
 from adapters._database.privacy.masks import with_pseudonyms
 from adapters._database.privacy.secret_sources import finder_of
-from adapters._database.reads.denials import explain_denial, explain_effects
+from adapters._database.reads.denials import explain_denial, explain_effects, selects_all_columns
 from adapters._database.reads.diagnostics import Explain, shown_name
 from adapters._database.reads.masking import without_credentials
 from adapters._database.reads.null_tests import read_with_null_tests
@@ -19,7 +19,7 @@ from adapters._database.reads.replica import query_reader, with_lag_note
 from adapters._database.reads.results import Result, with_notes
 from adapters._database.rows.hidden_errors import without_secret_values, without_setting_values
 from adapters._database.settings import Settings
-from adapters._database.statement.administration import ADMINISTRATION
+from adapters._database.statement.administration import about_administration
 from adapters._database.statement.text import tokenize
 from adapters._database.tools import Query
 from remit import Call, ErrorCode, Rejected
@@ -53,12 +53,7 @@ async def run_query(call: Call[Query, Database]) -> dict[str, Any]:
         return result
     except Rejected as error:
         advice = _advice(error, sql, database.settings, is_diagnostic=explain is not None)
-        if not advice and _may_use_left_out(error):
-            advice = await explain_denial(database, sql, error.message, is_certain=_is_denial(error))
-        if not advice and error.code in (ErrorCode.READ_ONLY, ErrorCode.PERMISSION_DENIED):
-            advice = await explain_effects(database, sql)
-        if not advice and error.code == ErrorCode.READ_ONLY:
-            advice = ONLY_QUERIES
+        advice = advice or await _advice_from_catalog(error, sql, database)
         raise Rejected(error.code, f"{error.message.rstrip('.')}. {advice}" if advice else error.message) from None
 
 
@@ -94,6 +89,19 @@ async def _read(reader: Reader, session: Session, sql: str, explain: Explain | N
         raise Rejected(error.code, f"{error.message} {_NO_LEFT_OUT} {note}") from None
 
 
+async def _advice_from_catalog(error: Rejected, sql: str, database: Database) -> str:
+    advice = ONLY_QUERIES if error.code == ErrorCode.READ_ONLY else ""
+    is_certain = _is_denial(error)
+    may_have_effects = error.code in (ErrorCode.READ_ONLY, ErrorCode.PERMISSION_DENIED)
+    if may_have_effects and (effects := await explain_effects(database, sql)):
+        advice = effects
+        # The function may be what was denied, as in `SELECT setval(…, max(id)) FROM users`.
+        is_certain &= selects_all_columns(tokenize(sql, database.settings.kind))
+    if _may_use_left_out(error):
+        return await explain_denial(database, sql, error.message, is_certain=is_certain) or advice
+    return advice
+
+
 def _may_use_left_out(error: Rejected) -> bool:
     """Beside pseudonyms, a left-out column seems not to exist."""
     return _is_denial(error) or _NO_LEFT_OUT in error.message
@@ -107,7 +115,7 @@ def _advice(error: Rejected, sql: str, settings: Settings, *, is_diagnostic: boo
     with suppress(Rejected):
         text = tokenize(sql, settings.kind)
         if text and text.at(0) not in _QUERY_STARTS and not is_diagnostic:
-            return ADMINISTRATION.get(text.at(0), ONLY_QUERIES)
+            return about_administration(text) or ONLY_QUERIES
     if "data-modifying" in error.message:
         return ONLY_QUERIES
     return ""

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Set
 from dataclasses import dataclass, replace
 from typing import Final
 
-from adapters._database.statement.administration import ADMINISTRATION
+from adapters._database.statement.administration import ADMINISTRATION, about_administration
 from adapters._database.statement.text import Fragment, tokenize
 from adapters._database.tools import Action as Action
 from remit import ErrorCode, Rejected
@@ -28,6 +28,7 @@ ADVICE: Final = {
         "Remit cannot show beforehand which rows a routine changes. Propose its INSERT, UPDATE and DELETE statements.",
     ),
 }
+_ONLY_ROWS: Final = "Remit runs only INSERT, UPDATE and DELETE. If those cannot do it, give the SQL to a person."
 _LOCK_STRENGTHS: Final = ("update", "no", "share", "key")
 
 
@@ -144,7 +145,7 @@ def find_write(text: Fragment, advice: Mapping[str, str] = ADVICE) -> tuple[Frag
     if verb in ACTIONS and text.at(start + 1) == "or" and text.at(start + 2) == "replace":
         verb = "replace"
     if verb not in ACTIONS:
-        instead = advice.get(verb, "Remit runs only INSERT, UPDATE and DELETE.")
+        instead = about_administration(text) or advice.get(verb, _ONLY_ROWS)
         message = f"{verb.upper()[:40] or 'This statement'} is refused. {instead}"
         if verb == "select":
             raise OnlyQuery(message, text.calls)

@@ -34,6 +34,7 @@ from execution.text._phrases import OffPage, join_phrases, with_review_hint
 from execution.text._plurals import plural
 from execution.views._plans.groups import CallState, load_group
 from execution.views._results.change_lists import plan_sum
+from execution.views._results.connector_status import is_for_a_person
 from execution.views._results.read_back import notices_of
 from execution.views._results.responses import step_results
 from execution.views._results.tool_calls import is_connector_call
@@ -102,6 +103,10 @@ _NOT_ROLLED_BACK: Final = "Approval rules started it, so nothing was rolled back
 _CORRECT: Final = (
     "Correct the call at fault and propose the whole plan again. To try exactly the same calls again, set the plan's "
     "`repeat_of` to this command_id."
+)
+_WITHOUT_STATEMENT: Final = (
+    "No tool of Remit runs the refused statement. Give the SQL to a person who can run it, and propose any other "
+    "calls without it."
 )
 _CONTINUE: Final = (
     "Check the current state. Then propose a plan of only the calls that are still needed. A call that was sent needs "
@@ -334,6 +339,8 @@ def _after_stop(view: CommandView, saga: SagaState, group: GroupView, problems: 
         sentences.append(f"Its system was {describe_outage(failed.error_code)} for longer than Remit retries.")
     is_correctable = bool(problems) and not stopped and not was_given_up
     advice = _advice_after_partial_run(group) if is_partial else _CORRECT if is_correctable else None
+    if is_correctable and not is_partial and is_for_a_person(view):
+        advice = _WITHOUT_STATEMENT
     if is_correctable and not is_partial and any(call.undoes for call in group.calls):
         advice = _advice_after_refused_undo(group)
     if is_correctable and code in READ_AGAIN:

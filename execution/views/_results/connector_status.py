@@ -62,9 +62,14 @@ def with_connector_status(view: CommandView, saga: SagaState, catalog: Catalog) 
     else:
         code = OffPage(f" with {view.error_code}")  # a page quotes the system's message instead
         view = view.with_outcome(phrase("was refused{code}, and nothing was changed", code=code))
-    if any(_FOR_A_PERSON in (each.text or "") for each in view.messages):
+    if is_for_a_person(view):
         return replace(view, next_action="stop", revision_advice=_NEEDS_PERSON)
     return replace(view, next_action="fix_input", revision_advice=_CORRECT)
+
+
+def is_for_a_person(view: CommandView) -> bool:
+    """Whether the command, or a call of the plan, was refused for a statement that only a person can run."""
+    return any(_FOR_A_PERSON in (each.text or "") for each in view.messages)
 
 
 def _sum(saga: SagaState) -> str:
