@@ -63,7 +63,8 @@ class ToolChoice:
 
 def tool_fingerprint(tool: SourceTool) -> dict[str, str]:
     """Hash each part of a tool, so that a change by the server can be told from an edit by the operator."""
-    return {"name": tool.name, **{part: text_digest(canonical(getattr(tool, part)))[:16] for part in PARTS}}
+    parts = (*PARTS, "unsupported") if tool.unsupported else PARTS
+    return {"name": tool.name, **{part: text_digest(canonical(getattr(tool, part)))[:16] for part in parts}}
 
 
 def tool_choices(server: str, tools: Sequence[SourceTool] | None, tables: Mapping[str, Any]) -> list[ToolChoice]:
@@ -75,9 +76,9 @@ def tool_choices(server: str, tools: Sequence[SourceTool] | None, tables: Mappin
         choice = found[name] = ToolChoice(name=name, mode=table["mode"], upstream_name=upstream_name)
         tool = listed.get(upstream_name)
         if tool and seen and (now := tool_fingerprint(tool)) != seen and not _is_only_reordered(tool, table):
-            changed = ", ".join(part for part in PARTS if seen.get(part) != now[part])
+            changed = ", ".join(part for part in PARTS if seen.get(part) != now[part]) or "how it is called"
             choice.suggested = max(choice.mode, suggest(tool).mode, key=("read", "ask", "off").index)
-            choice.tool, choice.mode, choice.note = tool, "off", f"changed on the server: {changed}"
+            choice.tool, choice.mode, choice.note = tool, "off", tool.unsupported or f"changed on the server: {changed}"
         elif tool is None and seen and tools is not None and "tool" in table:
             choice.mode, choice.note = "off", "no longer on the server"
     known, in_browser = {choice.upstream_name for choice in found.values()}, controls_browser(listed.values())

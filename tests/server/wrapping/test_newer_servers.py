@@ -62,6 +62,16 @@ def test_a_tool_that_is_only_for_an_mcp_app_stays_off(desk, tmp_path):
     assert desk.modes("charts", command=upstream.command) == {"get_view": "off", "get_chart": "read"}
 
 
+def test_setup_turns_off_a_tool_of_an_mcp_app_once_in_an_earlier_file(desk, tmp_path):
+    view = tool("get_view", read_only=True)
+    upstream = Upstream(tmp_path / "server", view)
+    assert desk.modes("charts", command=upstream.command) == {"get_view": "read"}
+    upstream.offer(view | {"_meta": {"ui": {"visibility": ["app"]}}})
+    assert desk.modes("charts") == {"get_view": "off"}
+    assert desk.modes("charts", "--read", "get_view") == {"get_view": "read"}
+    assert desk.modes("charts") == {"get_view": "read"}
+
+
 def test_a_picture_is_delivered_after_a_refused_request():
     picture = {"type": "image", "data": "AAAA", "mimeType": "image/png"}
     response = CallResponse(
