@@ -84,6 +84,11 @@ def is_described(call: PairedCall, path: FieldPath) -> bool:
     return described.types - {"null"} != {"array"} or is_described(call, (*path, _ITEMS))
 
 
+def takes_only_ids(described: SchemaField | None) -> bool:
+    """Whether the argument's format or description mentions an ID, and no other way to name an object."""
+    return described is not None and [keys for word, keys in _HINTED_KEYS if word.search(described.hint)] == [ID_KEYS]
+
+
 def _is_untyped(described: SchemaField) -> bool:
     return {"boolean", "object", "string"} <= described.types
 
@@ -149,7 +154,12 @@ def _as_scalar(path: FieldPath, stored: Mapping[str, Any], described: SchemaFiel
         raise UnknownForm
     for pattern, keys in _HINTED_KEYS:
         if (hint := pattern.search(described.hint)) and (found := values_at(stored, [hint[0], *keys])):
+            is_aside = "name" in keys and re.search(r"[.;]\s", described.hint[: hint.start()])
+            if is_aside and ids and isinstance(ids[0], str):
+                raise UnknownForm  # a later sentence may mention a name for another reason
             return str(found[0])
+    if takes_only_ids(described):
+        raise UnknownForm
     # A text is no place for an ID that the server itself returns as a number.
     if ids and isinstance(ids[0], str):
         return ids[0]

@@ -15,11 +15,17 @@ from typing import Any, Final
 from execution.core._calls.readings import REPLACEMENT_CHARACTER
 from server.intents._pairs.call import LEFT_OUT, PairedCall, with_value
 from server.intents._pairs.omitted_references import is_omitted_reference, omitted_argument
-from server.intents._pairs.request_forms import UnknownForm, in_request_form, is_described, with_listed_types
+from server.intents._pairs.request_forms import (
+    UnknownForm,
+    in_request_form,
+    is_described,
+    takes_only_ids,
+    with_listed_types,
+)
 from server.intents._pairs.state import ObjectState
 from server.intents._pairs.unsent import instructions
 from server.intents.declared._fields.labels import listed
-from server.intents.declared._fields.references import as_list, is_empty, plain_name, snake_case
+from server.intents.declared._fields.references import as_list, is_empty, plain_name, snake_case, value_shaped_like
 from server.intents.declared._fields.times import DATE
 from server.intents.declared._fields.values import WrittenField
 from server.intents.declared._objects.renames import MAY_RENAME
@@ -161,11 +167,21 @@ def _earlier_argument(call: PairedCall, written: WrittenField) -> Any:
         return written.as_argument()
     if not written.is_reference:
         return in_request_form(call, written.path, written.stored, written.sent)
-    # A call that clears a reference does not show its form. Tools are made for models, and usually take names.
-    if is_empty(written.sent) and call.method and is_described(call, written.path):
+    # A call that clears a reference does not show its form, and a word may be an ID or a name.
+    # Tools are made for models, and usually take names.
+    is_id = _is_named_by_words(written) and takes_only_ids(call.schema.get(written.path))
+    if (is_empty(written.sent) or is_id) and call.method and is_described(call, written.path):
         is_list = isinstance(written.sent, list)
         return in_request_form(call, written.path, as_list(written.stored) if is_list else written.stored)
     return with_listed_types(call, written.path, written.as_argument())
+
+
+def _is_named_by_words(written: WrittenField) -> bool:
+    """Whether the call has sent texts that look like none of the stored objects' IDs."""
+    sent = as_list(written.sent)
+    if written.has_former_rules or not sent or any(not isinstance(each, str) or each.isdecimal() for each in sent):
+        return False
+    return not any(value_shaped_like(each, sent[0]) for each in as_list(written.stored))
 
 
 def _restore_field(plan: Restore, call: PairedCall, written: WrittenField) -> bool:

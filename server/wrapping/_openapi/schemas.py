@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from server.intents.declared._fields.references import ID_KEYS, TYPE_KEYS, plain_name
+from server.intents.declared._fields.references import ID_KEYS, TYPE_KEYS, plain_name, snake_case
 from server.wrapping._openapi.document import OpenApiDocument
 
 INLINED_MAX: Final = 50
@@ -174,8 +174,9 @@ def _nested_place(document: OpenApiDocument, schema: Any, depth: int) -> _Place:
     types = {name for name in fields if plain_name(name) in TYPE_KEYS}
     is_only_reference = fields.keys() <= read_only | types
     ids = {name for name in read_only if plain_name(name) in ID_KEYS and (name in required or is_only_reference)}
-    if not ids:
-        return _Place(depth)
+    if not ids:  # it may have another name, such as `serviceId`, or any name if nothing else can be sent
+        named = {name for name in read_only if is_only_reference or snake_case(name).rpartition("_")[2] in ID_KEYS}
+        return _Place(depth, frozenset(named.intersection(required)))
     kept = frozenset(ids | types.intersection(required))
     return _Place(depth, kept, kept if is_only_reference else frozenset())
 

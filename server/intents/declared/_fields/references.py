@@ -14,7 +14,7 @@ _TITLE_KEYS: Final = ("title", "summary", "subject", "login", "username", "name"
 _UUID: Final = re.compile(r"(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _OPAQUE_ID: Final = re.compile(r"\d+|(?=.*\d)[\w:-]{16,}")
 _SHORT_ID: Final = re.compile(r"(?=.*\d)[\w:-]+|[A-Z]{6,}")
-_ID_PREFIX: Final = re.compile(r"^[A-Za-z]+[_:-]")
+_ID_PREFIX: Final = re.compile(r"^[A-Za-z]+(?:[_:-]|(?=\d+$))")
 _URL: Final = re.compile(r"(https?:/)?/[^/]+/.")
 
 

@@ -10,6 +10,7 @@ from server.intents._pairs.restore import plan_restore
 from server.intents._pairs.state import ROUND_TRIP, ObjectState
 from server.intents._pairs.terms import Terms
 from server.wrapping._openapi.missing_ids import seems_to_lack_ids
+from server.wrapping._openapi.schemas import _Place
 from tests.server.intents.declared.conftest import api as api
 from tests.server.wrapping.conftest import desk as desk
 from tests.server.wrapping.profiled import approved, plan, serving, undo
@@ -17,6 +18,7 @@ from tests.support.wrapping.one_resource import page_of
 from tests.support.wrapping.paired_calls import call_with, saved
 
 TEXT = {"type": "string"}
+AN_ID = TEXT | {"description": "The user's ID."}
 NUMBER = {"type": "integer"}
 ANN = {"gid": "12", "name": "Ann"}
 BOB = {"gid": "13", "name": "Bob"}
@@ -48,7 +50,7 @@ def put(body, request="PUT /tasks/${args.id}", **properties):
         (TEXT, {"gid": "12", "name": "13"}, "12"),
         (NUMBER, NUMBERED, 12),
         (TEXT, NUMBERED | {"login": "ann"}, "ann"),
-        (TEXT | {"description": "The user's ID."}, NUMBERED | {"login": "ann"}, "12"),
+        (AN_ID, NUMBERED | {"login": "ann"}, "12"),
         (TEXT | {"description": "An email address."}, ANN | {"email": "a@x.example"}, "a@x.example"),
         (TEXT | {"format": "uri"}, TENANT, TENANT["url"]),
         (listing(NUMBER), [NUMBERED], [12]),
@@ -73,6 +75,9 @@ def test_an_omitted_reference_goes_back_in_the_form_of_the_schema(schema, stored
         (TEXT, "bob", NUMBERED | {"login": "ann"}, {"id": 13, "login": "bob"}, "ann"),
         (TEXT, "PQ77AB2", {"id": "PX4T9QA", "name": "Ann"}, {"id": "PQ77AB2", "name": "Bob"}, "PX4T9QA"),
         (TEXT, "/users/13", {"@id": "/users/12", "name": "Ann"}, {"@id": "/users/13", "name": "Bob"}, "/users/12"),
+        (TEXT, "u7", {"id": "u12", "name": "Ann"}, {"id": "u7", "name": "Bob"}, "u12"),
+        (AN_ID, "PQ77AB2", NUMBERED | {"uid": "PX4T9QA"}, {"id": 13, "uid": "PQ77AB2"}, "PX4T9QA"),
+        (AN_ID, "bob", {"id": "ann", "name": "Ann Lee"}, {"id": "bob", "name": "Bob"}, "ann"),
         ({"type": ["string", "null"]}, None, ANN, None, "12"),
         (listing(NUMBER), [], [NUMBERED], [], [12]),
         (
@@ -96,6 +101,15 @@ def test_a_sent_reference_goes_back_in_that_form(schema, sent, stored, now, rest
     call = put({"owner": sent}, "PATCH /tasks/${args.id}", owner=schema)
     assert plan_restore(saved(call, {"owner": stored})).arguments["body"] == {"owner": restored}
     assert ObjectState(call, {"owner": now}).readings()[ROUND_TRIP].value is True
+
+
+@pytest.mark.parametrize(
+    ("schema", "stored"),
+    [(AN_ID, {"user_id": "12", "username": "ann"}), (TEXT | {"description": "The owner. Shown by the title."}, ANN)],
+)
+def test_a_name_is_not_sent_where_the_api_may_take_an_id(schema, stored):
+    restore = plan_restore(saved(put({"notes": "New"}, owner=schema), {"notes": "Old", "owner": stored}))
+    assert restore.unwritable == ["owner"]
 
 
 def wrapped_in(name, members, request, **others):
@@ -216,12 +230,22 @@ async def test_a_nested_read_only_id_can_be_sent(desk, api, monkeypatch, is_inli
         assert (await agent.propose(*edit(service={"type": "service"})))["code"] == "invalid_argument"
 
 
+@pytest.mark.parametrize(
+    ("name", "others"), [("serviceId", {"title": TEXT}), ("service_uuid", {"title": TEXT}), ("sid", {}), ("href", {})]
+)
+async def test_a_nested_read_only_id_can_have_any_name(desk, api, name, others):
+    await wrap_tasks(desk, api, service=record([name], **{name: READ_ONLY}, created=READ_ONLY, **others))
+    table = tomllib.loads((desk.home / "intents/work.toml").read_text())["tools"]["update_task"]
+    service = json.loads(table["input_schema"])["properties"]["body"]["properties"]["task"]["properties"]["service"]
+    assert list(service["properties"]) == [name, *others]
+
+
 async def test_an_earlier_file_gets_the_ids_by_the_step_that_doctor_names(desk, api, monkeypatch):
     def table():
         return tomllib.loads((desk.home / "intents/work.toml").read_text())["tools"]["update_task"]
 
     with monkeypatch.context() as earlier:
-        earlier.setattr("server.wrapping._openapi.schemas.ID_KEYS", ())
+        earlier.setattr("server.wrapping._openapi.schemas._nested_place", lambda _, __, depth: _Place(depth))
         await wrap_tasks(desk, api, schemas=SCHEMAS, **NESTED)
     assert "schema_lacks_ids" in (await desk.asks("doctor")).stdout
     await wrap_tasks(desk, api, schemas=SCHEMAS, **NESTED)
