@@ -1,5 +1,6 @@
 """A home that a release made gets the upgrade notes for that release and its systems."""
 
+import re
 import sqlite3
 import subprocess
 import tomllib
@@ -25,12 +26,14 @@ def number(release):
     return tuple(map(int, release.split(".")))
 
 
-def notes_for(release, systems):
+def notes_for(release, systems, desk):
+    """A home needs no note on a setting that it has, nor on one for single sign-on if it lacks that."""
+    needless = {"sign_in_every_s", *re.findall(r"(?m)^(\w+) = ", desk.settings.read_text())}
     texts = []
     for section in WRITTEN.values():
         for note in section["notes"]:
             is_recent = number(note.get("up_to", release)) >= number(release)
-            if is_recent and systems.intersection(note.get("systems", systems)):
+            if is_recent and note.get("setting") not in needless and systems.intersection(note.get("systems", systems)):
                 texts.append(" ".join(note["text"].split()))
     return texts
 
@@ -66,8 +69,8 @@ def test_a_released_home_gets_every_note_that_applies(
     systems = {"wordpress", "database"}  # `remit init` adds a sandbox site
 
     printed = printed_notes(desk)
-    assert printed == notes_for(oldest_with_its_schema, systems)
-    assert set(printed) >= set(notes_for(version, systems))
+    assert printed == notes_for(oldest_with_its_schema, systems, desk)
+    assert set(printed) >= set(notes_for(version, systems, desk))
     assert any(known_fault in text for text in printed)
     assert any("make it private" in text for text in printed)
     assert not any("StatefulSets" in text or "remit wrap wechat" in text for text in printed)
@@ -76,4 +79,4 @@ def test_a_released_home_gets_every_note_that_applies(
         assert announced_releases(desk.home, capfd.readouterr().err) == [oldest_with_its_schema]
     assert printed_notes(desk) == []
     assert printed_notes(desk, "--from", oldest_with_its_schema) == printed
-    assert printed_notes(desk, "--from", version) == notes_for(version, systems)
+    assert printed_notes(desk, "--from", version) == notes_for(version, systems, desk)

@@ -39,7 +39,8 @@ def _expected_in(config: Config) -> Iterator[tuple[str, list[set[str]]]]:
     yield "mask_credentials", [*places_of(System.DATABASE, System.KUBERNETES), *server_files]
     yield "wait_ready_s", places_of(System.KUBERNETES)
     yield "read_arguments_days", [settings.retention.model_fields_set]
-    yield "sign_in_every_s", [settings.sso.model_fields_set] if settings.sso else []
+    # A home without [sso] needs no note, because `remit sso setup` writes the key.
+    yield "sign_in_every_s", [settings.sso.model_fields_set if settings.sso else {"sign_in_every_s"}]
 
 
 def _server_file(config: Config, name: str) -> dict[str, Any]:

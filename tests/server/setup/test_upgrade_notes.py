@@ -16,6 +16,7 @@ from execution.store.opening import HEAD, REVISIONS
 from server._setup.upgrade_notes.announcement import LOG_NAME
 from server._setup.upgrade_notes.notes import FILE, FOR_EVERY_HOME, Note, Section, System, UpgradeNotes, load_notes
 from server.cli.main import run
+from server.configuration.loader import load_config
 from tests.repo.tree import ROOT, anchors
 from tests.server.wrapping.conftest import WrapDesk
 from tests.support.desk import furnish
@@ -185,7 +186,8 @@ def test_a_configured_system_gets_the_notes_of_its_kind(tmp_path, section, syste
     desk.settings.write_text(f"{desk.settings.read_text()}\n[intent.other]\n{section}\n")
     printed = [note["text"] for note in desk.remit("upgrade", "--from", "0.1.0").document["notes"]]
     kinds = [{"wordpress", system}.intersection(note.get("systems", [system])) for note in NOTES]
-    assert printed == [text for text, shared in zip(TEXTS, kinds, strict=True) if shared]
+    expected = [text for text, shared in zip(TEXTS, kinds, strict=True) if shared]
+    assert printed == [text for text in expected if "`sign_in_every_s =" not in text]
 
 
 def test_a_home_is_told_to_add_only_the_settings_that_it_lacks(tmp_path):
@@ -202,3 +204,12 @@ def test_a_home_is_told_to_add_only_the_settings_that_it_lacks(tmp_path):
         assert key not in recommended()
         desk.rewrite(f"\n{key} =", f"\n# {key} =")
         assert key in recommended()
+
+
+def test_only_a_home_with_single_sign_on_is_told_to_limit_its_sign_ins(tmp_path):
+    desk = home_with_schema(tmp_path, "0016")
+    assert "sign_in_every_s" not in desk.remit("upgrade", "--from", "0.1.0").stdout
+    with desk.settings.open("a") as settings:
+        settings.write('\n[sso]\nissuer = "https://login.example.org"\nclient_id = "remit"\n')
+    assert load_config(desk.home).settings.sso
+    assert "sign_in_every_s" in desk.remit("upgrade", "--from", "0.1.0").stdout
