@@ -61,6 +61,9 @@ def key_text(raw: bytes, path: Path, code: KeyFileCode = KeyFileCode.MALFORMED_K
 def read_secret(path: Path, *, ascii_only: bool = False, bytes_max: int = PRIVATE_FILE_BYTES_MAX) -> str:
     """Return the single-line value in a private file. Also raises FileError, if the content is anything else."""
     text = files.decode(read_private_file(path, bytes_max=bytes_max), path)
+    if text.startswith(SCRIPT_START.decode()) and "\n" in text.strip():
+        fix = "To use it as a secret's script, save it as UTF-8 without a byte order mark, and run `chmod 700` on it."
+        raise files.FileError(path, "looks like a script, but cannot be run", fix)
     return files.single_value(text, path, ascii_only=ascii_only)
 
 

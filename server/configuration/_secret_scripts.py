@@ -199,8 +199,11 @@ def _new_run() -> Future[None]:
 
 def _run_script(launch: Launch) -> str:
     try:
+        with (script := checked_script(launch.path)).open("rb") as file:
+            if file.readline(OUTPUT_BYTES_MAX).endswith(b"\r\n"):
+                raise ScriptFailed("has Windows line endings (CRLF); save it with LF")
         process = subprocess.Popen(  # noqa: S603 (the operator's own private file)
-            [checked_script(launch.path)],
+            [script],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,

@@ -161,3 +161,20 @@ def test_logs_hide_the_recent_values_of_scripts_without_keeping_all():
     assert "a-password-from-a-file" not in line
     assert values[-2] not in line
     assert values[0] in line
+
+
+@pytest.mark.parametrize(
+    ("content", "mode", "advice"),
+    [
+        (b"#!/bin/sh\necho hunter2\n", 0o600, "chmod 700"),
+        (b"\xef\xbb\xbf#!/bin/sh\necho hunter2\n", 0o700, "byte order mark"),
+        (b"#!/bin/sh\r\necho hunter2\r\n", 0o700, "CRLF"),
+        (b"#!/usr/bin/env sh\r\necho hunter2\r\n", 0o700, "CRLF"),
+    ],
+)
+def test_a_script_that_was_saved_wrongly_is_told_what_to_change(desk, content, mode, advice):
+    (desk.home / NAME).write_bytes(content)
+    (desk.home / NAME).chmod(mode)
+    with pytest.raises(ConfigError) as raised:
+        password(desk)
+    assert advice in f"{raised.value} {raised.value.fix}"
