@@ -57,6 +57,7 @@ _PREFIX: Final = "home/"
 _INCARNATION: Final = f"{DATABASE_NAME}.incarnation"
 _LEFT_OUT: Final = (
     workspace.FOLDER,
+    workspace.SPARE_FOLDER,
     JOURNAL_COPY_MARKER,
     high_water.FILE_NAME,
     high_water.LOCK_NAME,
@@ -110,7 +111,8 @@ def back_up(config: Config, destination: Path, check: Check, *, encrypt: bool = 
         with workspace.new_file(home, packed) as file:
             _pack(copy, manifest, file)
         shutil.rmtree(copy)
-        _unpack(packed, unpacked)
+        with packed.open("rb") as file:
+            _unpack(file, unpacked, shown_as=packed)
         check(unpacked)
         shutil.rmtree(unpacked)
         _deliver(home, packed, target, recipients)
@@ -222,14 +224,13 @@ def _check_replaceable(home: Path, *, replace: bool) -> None:
 
 
 def _open_backup(backup: Path, copy: Path, identity: Path | None) -> Manifest:
-    if not backup.is_file() or not encryption.is_encrypted(backup):  # a pipe can be read only once
-        return _unpack(backup, copy)
-    packed = copy.with_name("packed")
-    with packed.open("xb") as file:
-        encryption.decrypt(backup, file, identity)
-    manifest = _unpack(packed, copy, shown_as=backup)
-    packed.unlink()
-    return manifest
+    with backup.open("rb") as source:  # a pipe can be opened only once
+        if not encryption.is_encrypted(source):
+            return _unpack(source, copy, shown_as=backup)
+        with tempfile.TemporaryFile(dir=copy.parent) as packed:
+            encryption.decrypt(source, packed, identity)
+            packed.seek(0)
+            return _unpack(packed, copy, shown_as=backup)
 
 
 def _keep_sqlite_journal(home: Path, copy: Path, *, is_same_installation: bool) -> None:
@@ -290,6 +291,8 @@ def _copy_home(config: Config, copy: Path, now: str) -> Manifest:
         for path in _entries(home, home):
             name = path.relative_to(home)
             with suppress(FileNotFoundError):  # a temporary file that has been renamed since
+                if path == home / DATABASE_NAME:  # copied above, even if it is a link
+                    continue
                 if path.is_symlink():
                     links[name.as_posix()] = os.readlink(path)
                 elif path.is_dir():
@@ -385,17 +388,15 @@ def _pack(copy: Path, manifest: Manifest, packed: BinaryIO) -> None:
             archive.add(copy / name, _PREFIX + name)
 
 
-def _unpack(backup: Path, home: Path, *, shown_as: Path | None = None) -> Manifest:
+def _unpack(packed: BinaryIO, home: Path, *, shown_as: Path) -> Manifest:
     """Write only what the manifest lists, and the links last, so that nothing is written outside `home`."""
-    with backup.open("rb") as packed:
-        try:
-            with tarfile.open(fileobj=packed, mode="r|*") as archive:
-                manifest = _extract(archive, home)
-        except (tarfile.TarError, zlib.error, EOFError, ValueError) as error:
-            cause = str(error) if type(error) is ValueError else "it is incomplete or has another format"
-            message = f"{shown_as or backup} is not an intact Remit backup: {cause}."
-            raise CommandFailed("backup_damaged", message, "Use another file that `remit backup` wrote.") from None
-    return manifest
+    try:
+        with tarfile.open(fileobj=packed, mode="r|*") as archive:
+            return _extract(archive, home)
+    except (tarfile.TarError, zlib.error, EOFError, ValueError) as error:
+        cause = str(error) if type(error) is ValueError else "it is incomplete or has another format"
+        message = f"{shown_as} is not an intact Remit backup: {cause}."
+        raise CommandFailed("backup_damaged", message, "Use another file that `remit backup` wrote.") from None
 
 
 def _extract(archive: tarfile.TarFile, home: Path) -> Manifest:

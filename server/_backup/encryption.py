@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
+from contextlib import suppress
+from io import BufferedReader
 from pathlib import Path
 from typing import Any, BinaryIO, Final
 
+from _remit import files
 from _remit.error_codes import ErrorCode
 from server.configuration._recipients import parse_recipient
 from server.exits import CommandFailed, ExitCode
 
 IDENTITY_BYTES_MAX: Final = 65_536
 _HEADER: Final = b"age-encryption.org/"
-_AGE_KEY: Final = "AGE-SECRET-KEY-"
+_PRIVATE_KEY: Final = re.compile(r"^AGE-SECRET-KEY-\w+|^-----BEGIN .+?^-----END [^\n]+", re.MULTILINE | re.DOTALL)
 _NO_MATCH: Final = "No matching keys"
 
 
@@ -29,21 +33,20 @@ def encrypt(source: BinaryIO, target: BinaryIO, recipients: list[Any]) -> None:
         _pyrage().encrypt_io(source, output, recipients)
 
 
-def is_encrypted(file: Path) -> bool:
+def is_encrypted(source: BufferedReader) -> bool:
     """Whether the file is in the age format, whatever its name."""
-    with file.open("rb") as stream:
-        head = stream.read(len(_HEADER))
-    return head == _HEADER
+    return source.peek(len(_HEADER)).startswith(_HEADER)
 
 
-def decrypt(file: Path, target: BinaryIO, identity_file: Path | None) -> None:
+def decrypt(source: BufferedReader, target: BinaryIO, identity_file: Path | None) -> None:
     """Decrypt a backup. After an error, the target may have a part of it. Raises CommandFailed, OSError."""
+    file = source.name
     if identity_file is None:
         fix = "Add --identity FILE, with the private key of one of its recipients."
         raise CommandFailed("identity_needed", f"{file} is encrypted.", fix, ExitCode.USAGE)
     pyrage = _pyrage()
     identities = _load_identities(identity_file)
-    with file.open("rb") as source, _Output(target) as output:
+    with _Output(target) as output:
         try:
             pyrage.decrypt_io(source, output, identities)
         except (pyrage.DecryptError, OSError) as error:
@@ -57,16 +60,20 @@ def decrypt(file: Path, target: BinaryIO, identity_file: Path | None) -> None:
 def _load_identities(file: Path) -> list[Any]:
     pyrage = _pyrage()
     with file.open("rb") as stream:  # it may be a pipe from a password manager
-        text = stream.read(IDENTITY_BYTES_MAX).decode("utf-8-sig", errors="replace")
-    lines = [line.strip() for line in text.splitlines() if line.strip()]
-    try:
-        if keys := [line for line in lines if line.startswith(_AGE_KEY)]:
-            return [pyrage.x25519.Identity.from_str(key) for key in keys]
-        return [pyrage.ssh.Identity.from_buffer("".join(f"{line}\n" for line in lines).encode())]
-    except pyrage.IdentityError:
+        raw = stream.read(IDENTITY_BYTES_MAX)
+    lines = raw.decode(files.encoding_of(raw), errors="replace").removeprefix("\ufeff").splitlines()
+    identities = []
+    for key in _PRIVATE_KEY.findall("\n".join(filter(None, map(str.strip, lines)))):
+        with suppress(pyrage.IdentityError):  # another key in the file may be the right one
+            if key.startswith("AGE"):
+                identities.append(pyrage.x25519.Identity.from_str(key))
+            else:
+                identities.append(pyrage.ssh.Identity.from_buffer(f"{key}\n".encode()))
+    if not identities:
         problem = f"{file} is neither an age identity nor an SSH private key without a passphrase."
         fix = "Name the private key. If it has a passphrase, open the backup with `age --decrypt` and restore that."
-        raise CommandFailed(ErrorCode.USAGE, problem, fix, ExitCode.USAGE) from None
+        raise CommandFailed(ErrorCode.USAGE, problem, fix, ExitCode.USAGE)
+    return identities
 
 
 def _pyrage() -> Any:

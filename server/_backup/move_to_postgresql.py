@@ -70,6 +70,7 @@ def move_journal(
         fix = "Choose the home that has it with --home. A home that already uses PostgreSQL needs no move."
         raise CommandFailed("no_sqlite_journal", f"There is no SQLite journal at {config.database}.", fix)
     is_restore = config.has_journal_copy
+    is_new_url = is_restore and not _is_configured(config, url)  # ask first, since a script's URL changes with time
     with open_transfer(config.database, url) as transfer:
         needs_copy = transfer.check()
     if needs_copy:
@@ -80,7 +81,7 @@ def move_journal(
             transfer.retire()
         rows = transfer.activate(on_migration)
     mark_postgresql(config.home)
-    if is_restore and config.settings.database is not None:
+    if is_new_url and config.settings.database is not None:
         _replace_database_config(config, url)
     else:
         _append_database_config(config, url)
@@ -112,12 +113,15 @@ def _url_keys(config: Config, url: str) -> dict[str, str]:
     return {"url": url}
 
 
-def _replace_database_config(config: Config, url: str) -> None:
-    """Make `[database]` of a restored home name the new database, unless it does already."""
+def _is_configured(config: Config, url: str) -> bool:
     with suppress(ConfigError):  # its file or variable may have been lost too
         configured = replace(config, has_journal_copy=False, database_override=None).journal_url()
-        if configured is not None and configured.value == url:
-            return
+        return configured is not None and configured.value == url
+    return False
+
+
+def _replace_database_config(config: Config, url: str) -> None:
+    """Make `[database]` of a restored home name the new database."""
     keys = _url_keys(config, url)
     path = (config.home / CONFIG_NAME).resolve()
     raw = path.read_bytes()

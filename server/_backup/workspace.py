@@ -20,6 +20,8 @@ from execution.store._drivers.high_water import give_to_owner
 from server.exits import CommandFailed
 
 FOLDER: Final = "backups"
+SPARE_FOLDER: Final = ".backup-workspace"
+"""Used instead of a `backups` folder that is a link or a mount, and so leads out of the home."""
 PREFIX: Final = ".remit-backup-"
 MIB: Final = 1024 * 1024
 RESERVE_BYTES: Final = 64 * MIB
@@ -46,6 +48,8 @@ def open_workspace(home: Path, destination: Path, content_bytes: int, *, is_encr
 @contextmanager
 def _in_home(home: Path, needed_bytes: int) -> Iterator[str]:
     parent = home / FOLDER
+    if parent.is_symlink() or os.path.ismount(parent):
+        parent = home / SPARE_FOLDER
     parent.mkdir(mode=0o700, exist_ok=True)
     give_to_owner(parent)
     lock = os.open(parent, os.O_RDONLY)

@@ -93,7 +93,7 @@ def carry_over(copy: Path, previous: Path | None) -> None:
     limited = keep_system_limits(backup, replaced.config) if replaced.config and replaced.may_be_later else []
     if replaced.config is not None or is_team:
         shutil.rmtree(copy / INVITATIONS_FOLDER, ignore_errors=True)  # any of them may have been cancelled
-    if replaced.config is not None:
+    if replaced.config is not None and replaced.may_be_later:
         _take_backup_settings(copy, replaced.config)
     take_edits(copy)  # the audit trail gets the original changes instead
     settings = load_settings_as_written(copy)
@@ -128,6 +128,9 @@ def _load(home: Path) -> Config | None:
 def _take_backup_settings(copy: Path, later: Config) -> None:
     """Keep the next backup from being unencrypted, or readable with a key that was removed."""
     section = _document(later.home).get("backup")
+    recipients = load_settings_as_written(copy).backup.recipients
+    if section is not None and recipients and not section.get("recipients"):
+        section["recipients"] = list(recipients)
 
     def edit_document(document: Any, settings: Settings) -> None:
         document["backup"] = section

@@ -177,6 +177,8 @@ def redacted_configuration(config: Config) -> dict[str, Any]:
         section["recipients"] = f"{len(section['recipients'])} addresses"
         section["url"] = section["url"] and _host_only(section["url"])
         section["health_path"] = section["health_path"] and HIDDEN
+    if command := config.settings.backup.command:  # an argument may be a password or a signed URL
+        document["backup"]["command"] = [command[0], HIDDEN]
     for name, intent in config.settings.intent.items():  # Remit cannot tell which of an author's settings are sensitive
         document["intent"][name] = {
             place: values.model_dump(mode="json") | dict.fromkeys(values.model_extra or (), LEFT_OUT)

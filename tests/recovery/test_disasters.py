@@ -9,7 +9,9 @@ from pathlib import Path
 
 import psycopg
 import pytest
+import tomlkit
 
+from server._connections.journal import mark_postgresql
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.jobs._backups.status import daily_backups
@@ -17,7 +19,7 @@ from server.jobs._daily_backup import back_up_if_due
 from server.jobs.archive import archive_old_commands
 from tests.execution.store.postgres import drop_database, fresh_database
 from tests.server.wrapping.conftest import WrapDesk
-from tests.support.backups import Alerts, new_identity, set_backup
+from tests.support.backups import Alerts, new_identity, set_backup, write_script
 from tests.support.conditions import status_saying
 from tests.support.desk import Desk
 from tests.support.operators import key_of
@@ -275,3 +277,23 @@ async def test_the_copy_has_one_count_for_each_state_and_names_other_databases(s
     await site.restore(next(site.remote.iterdir()), desk=Desk(tmp_path / "drill"))
     with closing(sqlite3.connect(tmp_path / "drill/remit.db")) as copy:
         assert copy.execute("SELECT commands FROM ended_counts WHERE tenant = 't'").fetchall() == [(5,)]
+
+
+@on_postgresql
+async def test_a_load_keeps_a_script_whose_url_has_changed_meanwhile(site, monkeypatch):
+    file = await site.back_up()
+    await site.restore(file, "--replace")
+    url, script = site.new_database(), site.desk.home / "secrets/journal"
+    write_script(script, f"echo '{url}&application_name=first'")
+    document = tomlkit.parse(site.desk.settings.read_text())
+    document["database"] = {"url_file": "secrets/journal"}
+    site.desk.settings.write_text(tomlkit.dumps(document))
+
+    def renew(home):
+        mark_postgresql(home)
+        write_script(script, f"echo '{url}&application_name=renewed'")
+
+    monkeypatch.setattr("server._backup.move_to_postgresql.mark_postgresql", renew)
+    await site.run("move-to-postgresql")
+    assert load_config(site.desk.home).settings.database.url_file == "secrets/journal"
+    script.unlink()  # ends the script's thread

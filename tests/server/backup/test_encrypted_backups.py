@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tarfile
 import tempfile
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -15,7 +16,9 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ed25519, rsa
 
-from server._backup import workspace
+from server._backup import backup, workspace
+from server.configuration.loader import load_config
+from server.doctor.support_bundle import redacted_configuration
 from tests.e2e.world import REMIT, environment
 from tests.support.availability import require_service
 from tests.support.backups import new_identity, set_backup, write_script
@@ -228,12 +231,15 @@ def test_a_full_destination_is_named_and_keeps_its_older_backups(desk, key, tmp_
 
 
 @pytest.mark.slow
-def test_sigterm_ends_the_command_too(desk, key, tmp_path):
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
+def test_a_signal_ends_the_command_too(desk, key, tmp_path, number):
     os.mkfifo(started := tmp_path / "started")
     set_backup(desk, command=[str(write_script(tmp_path / "send", f"echo $$ > {started}; exec sleep 600")), "{file}"])
-    with subprocess.Popen([*REMIT, "backup", "--home", desk.home], env=environment()) as process:
+    without_nohup = partial(signal.signal, signal.SIGHUP, signal.SIG_DFL)
+    command = [*REMIT, "backup", "--home", desk.home]
+    with subprocess.Popen(command, env=environment(), preexec_fn=without_nohup) as process:
         pid = int(started.read_text())
-        process.send_signal(signal.SIGTERM)
+        process.send_signal(number)
     assert process.returncode != 0
     assert not is_alive(pid)
 
@@ -242,3 +248,71 @@ def test_the_next_backup_deletes_what_a_killed_one_has_left(desk, tmp_path):
     (abandoned := desk.home / "backups/.remit-backup-killed").mkdir(parents=True)
     back_up(desk, tmp_path / "out")
     assert not abandoned.exists()
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_any_key_in_a_file_with_comments_opens_the_backup(desk, tmp_path, encoding):
+    age, other, right = (tmp_path / name for name in ("age", "other", "right"))
+    new_identity(age)
+    ssh_key(other, ed25519.Ed25519PrivateKey.generate())
+    set_backup(desk, recipients=[ssh_key(right, ed25519.Ed25519PrivateKey.generate())])
+    text = "".join(f"# {each.name}\n{each.read_text()}\n" for each in (age, other, right))
+    (keys := tmp_path / "my keys").write_text(text, encoding=encoding, newline="\r\n")
+    file = back_up(desk, tmp_path / "out")
+    assert Desk(tmp_path / "drill").remit("restore", str(file), "--identity", str(keys)).code == 0
+
+
+def test_an_encrypted_backup_is_restored_from_a_pipe(desk, key, tmp_path):
+    def restore(*options):
+        with subprocess.Popen(["cat", file], stdout=subprocess.PIPE) as download:
+            return Desk(tmp_path / "drill").remit("restore", f"/dev/fd/{download.stdout.fileno()}", *options)
+
+    file = back_up(desk, tmp_path / "out")
+    assert restore().error == "identity_needed"
+    assert restore("--identity", str(key)).code == 0
+
+
+def test_no_plain_text_is_written_where_a_linked_backups_folder_leads(desk, key, tmp_path):
+    (desk.home / "backups").symlink_to(tmp_path / "out")
+    outside = []
+
+    def check(copy):
+        outside.extend((tmp_path / "out").iterdir())
+
+    file, manifest = backup.back_up(load_config(desk.home), desk.home / "backups", check)
+    assert outside == []
+    assert list((tmp_path / "out").iterdir()) == [file]
+    assert [name for name in (*manifest.folders, *manifest.files) if "backup" in name] == []
+
+
+def test_a_journal_that_is_a_link_is_backed_up_as_a_file(desk, tmp_path):
+    (desk.home / "remit.db").symlink_to((desk.home / "remit.db").rename(tmp_path / "journal.db"))
+    file, drill = back_up(desk, tmp_path / "out"), Desk(tmp_path / "drill")
+    assert drill.remit("restore", str(file)).code == 0
+    assert not (drill.home / "remit.db").is_symlink()
+
+
+def test_a_restore_over_a_home_without_recipients_keeps_the_backups(desk, tmp_path):
+    set_backup(desk, daily=True)
+    older = back_up(desk, tmp_path / "out")
+    set_backup(desk, recipients=[new_identity(key := tmp_path / "key.txt")])
+    newer, new = back_up(desk, tmp_path / "out"), Desk(tmp_path / "new")
+    assert new.remit("restore", str(older)).code == 0
+    assert new.remit("restore", str(newer), "--identity", str(key), "--replace").code == 0
+    assert back_up(new, tmp_path / "out").suffix == ".age"
+
+
+def test_a_restore_over_an_older_home_does_not_bring_back_its_recipient(desk, key, tmp_path):
+    older, new = back_up(desk, tmp_path / "out"), Desk(tmp_path / "new")
+    set_backup(desk, recipients=[recipient := new_identity(later := tmp_path / "later.txt")])
+    assert desk.remit("freeze", "on", "--reason", "shows which journal is later").code == 0
+    assert new.remit("restore", str(older), "--identity", str(key)).code == 0
+    assert new.remit("restore", str(back_up(desk, tmp_path / "out")), "--identity", str(later), "--replace").code == 0
+    assert load_config(new.home).settings.backup.recipients == (recipient,)
+
+
+def test_a_support_bundle_leaves_out_the_commands_arguments(desk):
+    set_backup(desk, command=["curl", "-u", "olivia:hunter2", "-T", "{file}", "https://example.org/?sig=hunter2"])
+    shown = str(redacted_configuration(load_config(desk.home)))
+    assert "curl" in shown
+    assert "hunter2" not in shown
