@@ -103,6 +103,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.doctor.report:LookupReport",
         "remit._compat.signatures:check_connectors",
     ),
+    "server.doctor.disk": ("shutil:",),
     "server.doctor.journal": ("execution.store._access:authority",),
     "server.doctor.outages": (
         "execution.text.timestamps:format_timestamp",
@@ -398,7 +399,7 @@ FORMER_IMPORTS: Final[Mapping[str, tuple[str, ...]]] = {
         "server.console._approvals.pending:load_pending_work",
         "server.jobs.outages:current_outages",
     ),
-    "server.app": ("server.jobs.restore_check:RestoreCheck",),
+    "server.app": ("server.jobs.restore_check:RestoreCheck", "server._connections.journal:mark_postgresql"),
     "server.authoring.fault_test": ("execution.api.model:Effect",),
     "server.console.signing": ("execution.core._principals:PERSON as OPERATOR",),
     "server.doctor.intents": ("server.intents._profiles:matching_profile", "server.intents.loading:server_text"),
