@@ -130,6 +130,12 @@ def test_the_guarantees_name_only_invariants_of_the_simulation():
     assert named <= Invariant.__members__.keys()
 
 
+@every_document
+def test_no_list_marker_is_joined_to_the_previous_line(document):
+    prose = re.sub(r"(?s)```.*?```", "", text(document))
+    assert re.findall(r"(?m)^.*\S +-$", prose) == []
+
+
 def test_every_invariant_has_a_docstring():
     module = parsed("execution/simulation/monitors/witness.py")
     (definition,) = [node for node in module.body if isinstance(node, ast.ClassDef) and node.name == "Invariant"]
