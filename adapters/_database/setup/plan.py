@@ -12,7 +12,7 @@ from adapters._database.parts import Part
 from adapters._database.settings import Settings
 
 ASK_ADMINISTRATOR: Final = (
-    "Use the login that owns the tables, or add --print-sql and give the SQL to an administrator."
+    "Use a login that owns the database and its tables, or add --print-sql and give the SQL to an administrator."
 )
 LOCK_TIMEOUT_S: Final = 10
 
