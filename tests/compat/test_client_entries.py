@@ -7,7 +7,7 @@ import pytest
 from tests.support.desk import Desk
 from tests.support.releases import ReleasedHome
 
-pytestmark = pytest.mark.xdist_group("compat")
+pytestmark = pytest.mark.xdist_group(__name__)
 ISSUE = ("token", "issue", "--agent", "writer", "--for", "claude-code")
 
 

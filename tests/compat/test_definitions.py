@@ -11,7 +11,7 @@ from tests.repo.tree import ROOT
 from tests.support.releases import ReleasedHome, add_documented_refund, changes, definitions_of, wrap_with
 from tests.testbeds.tools_mcp import Upstream, tool
 
-pytestmark = pytest.mark.xdist_group("compat")
+pytestmark = pytest.mark.xdist_group(__name__)
 
 
 def test_released_sagas_keep_their_steps_and_step_settings(release):

@@ -5,7 +5,7 @@ import pytest
 from tests.compat.conftest import printed_json, run_with
 from tests.compat.hidden_secrets import RANDOM, hidden
 
-pytestmark = pytest.mark.xdist_group("compat")
+pytestmark = pytest.mark.xdist_group(__name__)
 
 
 @pytest.mark.parametrize("release", ["5bc3106b", "339c33d7"], indirect=True)

@@ -15,7 +15,7 @@ from tests.compat.surface import outline_of
 from tests.e2e.world import environment
 from tests.repo.tree import ROOT
 
-pytestmark = pytest.mark.xdist_group("compat")
+pytestmark = pytest.mark.xdist_group(__name__)
 SHARED_POSITIONS = {
     "execution.admission.intake:Planner.identify": "tenant",
     "server.doctor:check_connectors": "catalog",

@@ -14,7 +14,7 @@ from tests.support.desk import Desk
 from tests.support.releases import ReleasedHome
 from tests.support.upgrade_notes import announced_releases
 
-pytestmark = [pytest.mark.xdist_group("compat"), pytest.mark.services]
+pytestmark = [pytest.mark.xdist_group(__name__), pytest.mark.services]
 
 
 @pytest.mark.parametrize("release", ["edee107"], indirect=True)

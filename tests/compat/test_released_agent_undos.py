@@ -12,7 +12,7 @@ from tests.support.agent_work import reasons, working
 from tests.support.releases import RELEASED
 from tests.support.services import wait_until
 
-pytestmark = [pytest.mark.xdist_group("compat"), pytest.mark.parametrize("release", ["22eabc42"], indirect=True)]
+pytestmark = [pytest.mark.xdist_group(__name__), pytest.mark.parametrize("release", ["22eabc42"], indirect=True)]
 ITEMS = """
 CREATE TABLE item (id integer PRIMARY KEY, price integer);
 INSERT INTO item VALUES (1, 10), (2, 20), (3, 30), (4, 40);

@@ -23,7 +23,7 @@ from tests.support.connectors import ConnectorAgent
 from tests.support.sampling import sampled
 from tests.support.services import wait_until
 
-pytestmark = [pytest.mark.xdist_group("compat"), pytest.mark.services]
+pytestmark = [pytest.mark.xdist_group(__name__), pytest.mark.services]
 ROWS = 50
 TWO_BATCHES = 32
 NUMBERS = ", ".join(f"({number}, {number})" for number in range(ROWS))

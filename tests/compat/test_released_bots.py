@@ -14,7 +14,7 @@ from tests.support.sampling import sampled
 from tests.testbeds.bots import GRANT
 from tests.testbeds.outcome_receiver import outcome_receiver
 
-pytestmark = pytest.mark.xdist_group("compat")
+pytestmark = pytest.mark.xdist_group(__name__)
 
 
 def sign_in(bot):

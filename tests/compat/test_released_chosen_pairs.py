@@ -7,7 +7,7 @@ from tests.server.wrapping.conftest import WrapDesk
 from tests.support.connectors import ConnectorAgent
 from tests.testbeds.office_mcp import Office
 
-pytestmark = pytest.mark.xdist_group("compat")
+pytestmark = pytest.mark.xdist_group(__name__)
 PAIRS = ("--pair", "replace_paragraph=get_document_text", "--pair", "move_note=read_note(path=oldPath)")
 NOTE = {"fm": {}, "content": "Old"}
 

@@ -13,7 +13,7 @@ from tests.server.wrapping.profiled import approved, undo
 from tests.support.releases import RELEASED, ReleasedHome
 from tests.support.wrapping.creations import Items, describe_items
 
-pytestmark = pytest.mark.xdist_group("compat")
+pytestmark = pytest.mark.xdist_group(__name__)
 FIRST_OF_EACH_FORM = ("13fc39c", "fa0f3e57", "0da69a13")
 
 

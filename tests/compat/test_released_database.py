@@ -25,7 +25,7 @@ from tests.e2e.world import answer
 from tests.support.releases import RELEASED
 from tests.support.sampling import sampled
 
-pytestmark = [pytest.mark.xdist_group("compat"), pytest.mark.services]
+pytestmark = [pytest.mark.xdist_group(__name__), pytest.mark.services]
 RELEASES_WITH_MYSQL = ("3df89e54", "01bb27b3", "5bc3106b")
 # Together, the two samples have each release and each database once.
 CASES = sampled(

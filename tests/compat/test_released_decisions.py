@@ -18,7 +18,7 @@ from tests.testbeds.tools_mcp import Upstream, tool
 from tests.testbeds.tracker_mcp import Tracker
 
 pytestmark = [
-    pytest.mark.xdist_group("compat"),
+    pytest.mark.xdist_group(__name__),
     pytest.mark.parametrize("release", releases_since("2fd7ef6e"), indirect=True),
 ]
 PRODUCTS = "CREATE TABLE product (id integer PRIMARY KEY, stock integer); INSERT INTO product VALUES (1, 10), (2, 10);"

@@ -19,7 +19,7 @@ from tests.support.pictures import png
 from tests.support.releases import RELEASED, ReleasedHome, add_documented_refund, running_up
 from tests.support.services import wait_until
 
-pytestmark = pytest.mark.xdist_group("compat")
+pytestmark = pytest.mark.xdist_group(__name__)
 LISTINGS = (("ls",), ("ls", "--articles"), ("acts",), ("token", "ls"), ("decision", "ls"), ("verify",))
 
 

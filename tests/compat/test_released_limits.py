@@ -12,7 +12,7 @@ from tests.support.sampling import sampled
 from tests.testbeds.bots import bot_token
 from tests.testbeds.shared_server import SharedServer
 
-pytestmark = [pytest.mark.xdist_group("compat"), pytest.mark.services]
+pytestmark = [pytest.mark.xdist_group(__name__), pytest.mark.services]
 TABLES = ("account", "fee")
 PEOPLE = {"ann": ("--until", "60d"), "ben": ("--table", "fee"), "carla": ("--read-only",)}
 BOTS = {

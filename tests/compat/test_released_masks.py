@@ -20,7 +20,7 @@ from tests.support.nested_secrets import PASSWORD, SEED
 from tests.support.sampling import sampled
 
 pytestmark = [
-    pytest.mark.xdist_group("compat"),
+    pytest.mark.xdist_group(__name__),
     pytest.mark.services,
     pytest.mark.parametrize("release", ["2fd7ef6e"], indirect=True),
 ]

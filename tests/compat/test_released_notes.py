@@ -17,7 +17,7 @@ from tests.support.desk import Desk
 from tests.support.releases import running_up
 from tests.support.upgrade_notes import announced_releases
 
-pytestmark = pytest.mark.xdist_group("compat")
+pytestmark = pytest.mark.xdist_group(__name__)
 WRITTEN = tomllib.loads(FILE.read_text(encoding="utf-8"))
 SCHEMAS = WRITTEN.pop("releases")
 

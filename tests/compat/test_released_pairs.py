@@ -17,7 +17,7 @@ from tests.support.connectors import ConnectorAgent
 from tests.support.releases import RELEASED, ReleasedHome, changes, definitions_of
 from tests.testbeds.tracker_mcp import Tracker
 
-pytestmark = pytest.mark.xdist_group("compat")
+pytestmark = pytest.mark.xdist_group(__name__)
 ISSUE = {"title": "Login fails", "state": "open", "body": "Steps", "milestone_id": 1, "labels": ["bug"], "comments": []}
 NOTE = {"title": "Jam", "text": "Plums"}
 PARAMETERS = [{"name": "id", "in": "path", "required": True, "schema": {"type": "integer"}}]

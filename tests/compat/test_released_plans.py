@@ -17,7 +17,7 @@ from tests.support.releases import RELEASED, ReleasedHome, changes, definitions_
 from tests.support.services import wait_until
 from tests.testbeds.third_party.servers import HERE
 
-pytestmark = [pytest.mark.xdist_group("compat"), pytest.mark.services]
+pytestmark = [pytest.mark.xdist_group(__name__), pytest.mark.services]
 ORIGINAL = {f"{name}.md": f"{name} café\n" for name in ("done", "tidy", "half", "later", "waiting", "single")}
 
 

@@ -10,7 +10,7 @@ from tests.support.releases import RELEASED, ReleasedHome, wrap_with
 from tests.support.wrapping.rules import DONE, TEXT, WAITS
 from tests.testbeds.tools_mcp import Upstream, tool
 
-pytestmark = [pytest.mark.xdist_group("compat"), pytest.mark.slow]
+pytestmark = [pytest.mark.xdist_group(__name__), pytest.mark.slow]
 
 
 def single_calls(name):

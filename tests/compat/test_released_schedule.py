@@ -17,7 +17,7 @@ from tests.support.connectors import ConnectorAgent
 from tests.support.releases import RELEASED
 from tests.support.services import wait_until
 
-pytestmark = pytest.mark.xdist_group("compat")
+pytestmark = pytest.mark.xdist_group(__name__)
 DELAY_MS = 8 * 3_600_000
 
 

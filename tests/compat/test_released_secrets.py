@@ -6,7 +6,7 @@ from tests.compat.connector_history import undo_all, upgraded, wrapped_home
 from tests.integration.plans.conftest import Notes
 from tests.support.sampling import sampled
 
-pytestmark = [pytest.mark.xdist_group("compat"), pytest.mark.services]
+pytestmark = [pytest.mark.xdist_group(__name__), pytest.mark.services]
 SECRET = "kx7Tq92mmV4zR8wLp3Nd"
 ORIGINAL = {f"{name}.env": f"COLOR=red\nDB_PASSWORD={SECRET}\n" for name in ("done", "undoing", "waiting")}
 

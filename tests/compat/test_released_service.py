@@ -15,7 +15,7 @@ from tests.support.desk import Desk
 from tests.support.upgrade_notes import announced_releases
 from tests.testbeds.user_manager import UserManager
 
-pytestmark = [pytest.mark.xdist_group("compat"), pytest.mark.services]
+pytestmark = [pytest.mark.xdist_group(__name__), pytest.mark.services]
 
 
 @pytest.mark.parametrize("release", ["01bb27b3"], indirect=True)

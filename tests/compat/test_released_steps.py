@@ -10,7 +10,7 @@ from tests.support.pictures import png
 from tests.support.releases import RELEASED, ReleasedHome, changes, definitions_of, status_once
 from tests.testbeds.vendors import wechat
 
-pytestmark = pytest.mark.xdist_group("compat")
+pytestmark = pytest.mark.xdist_group(__name__)
 STEPS = """
 [intent.social]
 file = "intents/social.toml"

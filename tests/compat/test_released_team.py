@@ -19,7 +19,7 @@ from tests.support.upgrade_notes import announced_releases
 from tests.testbeds.shared_server import SharedServer
 from tests.testbeds.third_party.identity_provider import identity_provider
 
-pytestmark = [pytest.mark.xdist_group("compat"), pytest.mark.services]
+pytestmark = [pytest.mark.xdist_group(__name__), pytest.mark.services]
 
 
 class Colleague(Person):

@@ -11,7 +11,7 @@ from tests.server.wrapping.conftest import WrapDesk
 from tests.support.connectors import ConnectorAgent
 from tests.support.releases import RELEASED, status_once
 
-pytestmark = pytest.mark.xdist_group("compat")
+pytestmark = pytest.mark.xdist_group(__name__)
 CUSTOMER = "CREATE TABLE customer (id integer PRIMARY KEY, credit integer); INSERT INTO customer VALUES (1, 1);"
 
 

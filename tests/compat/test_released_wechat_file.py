@@ -5,7 +5,7 @@ import pytest
 from tests.support.wechat_copies import ILLUSTRATED, propose
 from tests.support.wechat_copies import chain as chain
 
-pytestmark = pytest.mark.xdist_group("compat")
+pytestmark = pytest.mark.xdist_group(__name__)
 
 
 @pytest.mark.parametrize("release", ["339c33d7"], indirect=True)

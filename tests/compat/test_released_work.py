@@ -21,7 +21,7 @@ from tests.support.releases import RELEASED, ReleasedHome, status_once
 from tests.support.services import wait_until
 
 pytestmark = [
-    pytest.mark.xdist_group("compat"),
+    pytest.mark.xdist_group(__name__),
     pytest.mark.parametrize("release", releases_since("b2d8f313"), indirect=True),
 ]
 SHOP = """

@@ -11,7 +11,7 @@ from tests.e2e.world import COMMAND_MAX_S, Home
 from tests.support.releases import RELEASED, ReleasedHome, status_once
 from tests.support.services import wait_until
 
-pytestmark = [pytest.mark.xdist_group("compat"), pytest.mark.services]
+pytestmark = [pytest.mark.xdist_group(__name__), pytest.mark.services]
 
 
 def post_states(home):

@@ -10,7 +10,7 @@ from tests.e2e.world import Home, answer
 from tests.support.releases import RELEASED, Browser, ReleasedHome, running_up, wrap_with
 from tests.testbeds.tools_mcp import Upstream, tool
 
-pytestmark = pytest.mark.xdist_group("compat")
+pytestmark = pytest.mark.xdist_group(__name__)
 
 
 def write_post(home, content):
