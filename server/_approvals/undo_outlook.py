@@ -15,12 +15,13 @@ from server.installation import Installation
 
 
 def outlook_of(at: Installation, saga: SagaState) -> UndoOutlook | None:
-    """Say whether a single call could be undone once it has run. Plans, undos and drafts have no outlook here."""
+    """Say whether a single call could be undone once it has run. Plans, undos and new drafts have no outlook."""
     root = saga.root
     plan = unsealed_plan(saga)
     definition = at.catalog.find(root.command_type, root.definition_version)
-    is_publication = plan.get("shared") and plan.get("status") != "draft"
-    has_outlook = "arguments" in plan or plan.get("edit") or is_publication
+    is_new_draft = plan.get("mode") == "first" and plan.get("status") == "draft"
+    is_article = plan.get("shared") and not is_new_draft
+    has_outlook = "arguments" in plan or plan.get("edit") or is_article
     if definition is None or not has_outlook or is_group(root) or undoes(root):
         return None
     rows = (row for row in saga.members if row.receipt)

@@ -41,6 +41,25 @@ async def test_a_new_article_is_withdrawn_only_with_the_right_to_unpublish(room)
     assert (await room.propose(undo=undo["command_id"]))["code"] == "not_undoable"
 
 
+@pytest.mark.parametrize(
+    ("earlier", "status"),
+    [(None, "draft"), (None, "publish"), ("draft", "draft"), ("draft", "publish"), ("publish", "publish")],
+)
+async def test_a_page_promises_an_undo_exactly_when_there_is_one(room, earlier, status):
+    article = new_article()
+    await room.token("--site blog --unpublish")
+    if earlier:
+        await publish(room, **article | {"status": earlier})
+        article |= {"version": 2, "title": "Pears"}
+    waiting = await room.propose(**article | {"status": status})
+    page, _ = await Site(room).screens(waiting)
+    await applied(room, waiting)
+    undo = await room.propose(undo=waiting["command_id"])
+    has_undo = (earlier, status) != (None, "draft")
+    assert undo.get("state", undo.get("code")) == ("AWAITING_APPROVAL" if has_undo else "not_undoable")
+    assert ("can be undone" in page) == has_undo
+
+
 async def test_an_operator_undoes_two_versions_in_the_console_and_the_terminal(room):
     site, article = Site(room), new_article(tags=["plums"], excerpt="First")
     first, post = await publish(room, **article)
