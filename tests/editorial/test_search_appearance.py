@@ -42,6 +42,17 @@ async def old_post(room, wordpress, base="posts", **search):
     return post
 
 
+async def listed_through(room, kind, post_ids):
+    """Return a list's rows by ID, up to these posts. Other tests change the time zone, and with it the order."""
+    rows, next_page = {}, {}
+    while True:
+        found = await room.query(read=kind, **next_page)
+        rows |= {int(row["post_id"]): row for row in found["untrusted"]["posts"]}
+        if post_ids <= rows.keys() or "cursor" not in found:
+            return rows
+        next_page = {"cursor": found["cursor"]}
+
+
 def warnings_of(status):
     return " ".join(status.get("warnings", ()))
 
@@ -220,7 +231,7 @@ async def test_one_list_finds_what_is_missing_and_one_plan_adds_it(real_room, wo
         posts = [await old_post(real_room, wordpress, base) for base in ("posts", "pages")]
         described = await old_post(real_room, wordpress, description="There.", index=False)
         for kind in ("seo", "posts"):
-            rows = {int(row["post_id"]): row for row in (await real_room.query(read=kind))["untrusted"]["posts"]}
+            rows = await listed_through(real_room, kind, {each["id"] for each in (*posts, described)})
             assert [rows[each["id"]]["meta_description"] for each in (*posts, described)] == ["", "", "There."]
             assert rows[described["id"]]["seo"]["index"] is False
         change = {"meta_description": "New.", "seo": {"index": False}}
@@ -250,6 +261,7 @@ async def test_a_schedule_does_not_publish_an_editors_noindex_unseen(real_room, 
         _, status = await approve(real_room, proposed)
         async with asyncio.timeout(60):
             while status["state"] not in ("AWAITING_APPROVAL", "SUCCESS"):
+                await asyncio.sleep(0.2)  # a scheduled article's status returns at once, and queries are rate-limited
                 status = await real_room.query(command_id=status["command_id"], wait_seconds=5)
         assert NOINDEX in warnings_of(status)
         assert [row.status for row in rows_of(wordpress, article["title"])] == ["draft"]
