@@ -6,6 +6,7 @@ import remit
 from execution.admin.operations import OperationRefused
 from execution.engine import attempts
 from execution.policy.restrictions import restrictions_with_effect
+from execution.proposal import IntakeRefused
 from remit.testing import Harness
 from tests.support.intents.cluster import NODES, Cluster, rolling_upgrade, step, upgrade_intent, writes_for
 from tests.support.intents.undoing_harness import UndoingHarness
@@ -200,6 +201,19 @@ async def test_a_nested_saga_stops_where_it_is():
     async with Harness(intent, client=cluster) as harness:
         outcome = await harness.cancel(await paused_after(harness, "pack"), keep_done=True)
     assert (outcome.error, cluster.writes) == ("stopped_early", ["pay", "pack"])
+
+
+async def test_a_stopped_saga_cannot_be_undone():
+    checks = step("check", harmless=True, effect=remit.Effect.PIVOT), step("measure", harmless=True)
+    intent = upgrade_intent(step("reserve", undo=True), *checks)
+    cluster = Cluster()
+    async with UndoingHarness(intent, client=cluster) as harness:
+        command_id = await paused_after(harness, "check")
+        await harness.cancel(command_id, keep_done=True)
+        with pytest.raises(IntakeRefused, match="not_undoable") as refused:
+            await harness.propose_undo(command_id)
+    assert "stopped" in refused.value.detail
+    assert cluster.writes == ["reserve", "check"]
 
 
 async def test_an_undo_cannot_be_stopped():
