@@ -127,6 +127,21 @@ async def test_a_fixed_header_goes_with_a_sign_in_and_only_to_the_mcp_server(acc
     assert all(b"x-readonly" in headers for path, headers in received if path == "/mcp")
 
 
+async def test_a_server_that_is_already_signed_in_gains_a_fixed_header(account, hosted, monkeypatch):
+    desk = account.desk
+    monkeypatch.setenv("VALUE", "true")
+    assert (await desk.asks("wrap", "web", "--url", hosted.url, "--yes")).code == 0
+    assert (await desk.asks("sign-in", "web")).code == 0
+    added = await desk.asks(
+        "wrap", "web", "--url", hosted.url, "--sign-in", "--header-env", "X-Readonly=VALUE", "--yes"
+    )
+    assert added.code == 0, added.stdout
+    hosted.requests.clear()
+    async with desk.serving() as agent:
+        assert "read with" in (await agent.read("web_list_notes"))["untrusted"]["text"]
+    assert {path for path, headers in hosted.requests if b"x-readonly" in headers} == {"/mcp"}
+
+
 COMMENTED = {
     "~/.cursor/mcp.json": """{
   "mcpServers": {
