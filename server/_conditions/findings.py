@@ -101,6 +101,12 @@ def explain_changed_tools(name: str, tools: Sequence[str]) -> Explanation:
     return Explanation(SYSTEM_CHANGED, cause, f"Run `remit wrap {name}` to review the change, and then `remit up`.")
 
 
+def explain_app_tools(name: str, tools: Sequence[str]) -> Explanation:
+    """Name the tools that agents can call although the server keeps them for its MCP App."""
+    cause = f"It keeps {list_first(tools, TOOLS_NAMED_MAX)} for its MCP App, but Remit offers that to agents."
+    return Explanation(SYSTEM_CHANGED, cause, f"Run `remit wrap {name}` to turn it off, and then `remit up`.")
+
+
 def explain_site(site: str, code: str) -> Explanation:
     """Explain why a read of a WordPress site failed."""
     if code in CREDENTIALS_REJECTED:

@@ -153,6 +153,9 @@ class ServerWatch:
         if finding.tools:
             change = findings.explain_changed_tools(name, finding.tools)
             await report_change(at, name, place, source=_TOOLS, cause=change.cause, fix=change.fix)
+        elif finding.app_tools:
+            change = findings.explain_app_tools(name, finding.app_tools)
+            await report_change(at, name, place, source=_TOOLS, cause=change.cause, fix=change.fix)
         elif not finding.code:
             await clear_change(at, name, place, source=_TOOLS)
         elif at.catalog.servers[name].targets:

@@ -28,6 +28,7 @@ from server.authoring.workspace import usage_error
 from server.configuration._isolation import isolated_home
 from server.configuration.loader import Config, _lasting_folder
 from server.exits import CommandFailed
+from server.intents._wrapped.health import is_only_for_app
 from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.loading import load_server
 from server.intents.places import places_of
@@ -322,8 +323,4 @@ def _source_tool(tool: Tool) -> SourceTool:
 
 
 def _why_hidden_from_models(tool: Tool) -> str:
-    """An MCP App can have tools for its own buttons. Their authors rely on a person's click."""
-    meta = tool.meta or {}
-    visibility = meta["ui"].get("visibility") if isinstance(meta.get("ui"), dict) else None
-    is_for_app = isinstance(visibility, list) and "model" not in visibility
-    return "only for the server's MCP App" if is_for_app or meta.get("openai/visibility") == "private" else ""
+    return "only for the server's MCP App" if is_only_for_app(tool) else ""

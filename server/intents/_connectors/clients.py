@@ -37,7 +37,7 @@ class _Opener:
 
 @dataclass(frozen=True, slots=True)
 class ConnectorFinding:
-    """`code` is empty if the system works. A connector's tools never change, so `tools` is always empty."""
+    """`code` is empty if the system works. A connector's tools never change, so it names none."""
 
     code: str = ""
     message: str = ""
@@ -46,6 +46,7 @@ class ConnectorFinding:
     """The code and message of each `Rejected` that the check returned in a list."""
     cause: str = ""
     fix: str = ""
+    app_tools: tuple[str, ...] = ()
 
     @property
     def explanation(self) -> Explanation:

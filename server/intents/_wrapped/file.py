@@ -121,6 +121,7 @@ class WrappedTool:
     pairs: the reads that show its object, unless its own keys do that.
     is_offered: false for a read that only pairs use.
     is_for_previews_only: it is off, and agents must not learn what it returns to a pair.
+    is_reviewed_for_models: setup wrote it, and saw no sign that the server keeps it from models.
     """
 
     name: str
@@ -145,6 +146,7 @@ class WrappedTool:
     has_profile: bool = False
     is_offered: bool = True
     is_for_previews_only: bool = False
+    is_reviewed_for_models: bool = False
 
     @property
     def version(self) -> str:
@@ -369,6 +371,7 @@ def _parse_tool(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) ->
         pairs=() if is_read else _pairs(table, declaration),
         location=None if is_read else _location(own, call, table),
         has_profile="profile" in table,
+        is_reviewed_for_models=isinstance(table.get("upstream"), dict) and "unsupported" not in table["upstream"],
         repeat_when=_repeat_condition(own, call, table),
         paths=_argument_names(table, "paths", own["arguments"]),
         free=_argument_names(table, "free", own["arguments"]),

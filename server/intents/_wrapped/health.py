@@ -24,11 +24,21 @@ SECRET_UNREADABLE: Final = ErrorCode.SECRET_UNREADABLE
 class ServerFinding:
     """`code` is empty if the server works. `tools` are those that it has removed, or changed incompatibly.
 
+    `app_tools` are those that agents can call although the server keeps them for its MCP App, unknown to setup.
     Nothing that the server printed is included, because its output may contain secrets.
     """
 
     code: str = ""
     tools: tuple[str, ...] = ()
+    app_tools: tuple[str, ...] = ()
+
+
+def is_only_for_app(tool: Tool) -> bool:
+    """An MCP App can have tools for its own buttons. Their authors rely on a person's click."""
+    meta = tool.meta or {}
+    visibility = meta["ui"].get("visibility") if isinstance(meta.get("ui"), dict) else None
+    is_for_app = isinstance(visibility, list) and "model" not in visibility
+    return is_for_app or meta.get("openai/visibility") == "private"
 
 
 def mcp_tools_by_system(tools: Sequence[WrappedTool]) -> dict[str, list[WrappedTool]]:
@@ -45,6 +55,7 @@ async def examine(
 ) -> ServerFinding | None:
     """Without `contact`, use what the latest call saw, and return None if there was none since the previous look."""
     changed: list[str] = []
+    app_tools: list[str] = []
     has_news = False
     for system, expected in tools.items():
         try:
@@ -65,7 +76,10 @@ async def examine(
                 if _has_changed(tool, offered.get(_call_of(tool).tool or ""))
                 or not _composed_calls_fit(tool, systems[system], place, offered)
             ]
-    return ServerFinding(SCHEMA_CHANGED if changed else "", tuple(changed)) if has_news else None
+            for_app = {tool.name for tool in seen if is_only_for_app(tool)}
+            for_agents = [tool for tool in expected if tool.is_reviewed_for_models]
+            app_tools += [tool.name for tool in for_agents if _call_of(tool).tool in for_app]
+    return ServerFinding(SCHEMA_CHANGED if changed else "", tuple(changed), tuple(app_tools)) if has_news else None
 
 
 def _has_changed(reviewed: WrappedTool, offered: Tool | None) -> bool:

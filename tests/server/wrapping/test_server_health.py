@@ -71,6 +71,27 @@ async def test_what_a_call_sees_updates_the_condition(desk, tmp_path, caplog):
         assert len(server.received("initialize")) == starts + 1, "a process that agents use keeps running"
 
 
+@pytest.mark.parametrize("choice", [(), ("--read", "get_page")])
+@pytest.mark.parametrize("mark", [{"ui": {"visibility": ["app"]}}, {"openai/visibility": "private"}])
+async def test_the_doctor_names_a_tool_of_an_mcp_app_until_setup_has_seen_its_mark(desk, tmp_path, mark, choice):
+    async def diagnosis():
+        async with operating(desk) as operator, watching(operator.at) as (watch, _):
+            await watch.check()
+        return (await desk.asks("doctor")).stdout
+
+    server = Upstream(tmp_path / "wiki", LOOK, tool("send"))
+    await desk.wrapped("wiki", command=server.command)
+    assert "MCP App" not in await diagnosis()
+
+    server.offer(LOOK | {"_meta": mark}, tool("send"))
+    found = await diagnosis()
+    assert "get_page for its MCP App" in found
+    assert "`remit wrap wiki`" in found
+
+    await desk.wrapped("wiki", *choice)
+    assert "MCP App" not in await diagnosis()
+
+
 @pytest.mark.parametrize("is_frozen", [False, True])
 async def test_a_missing_program_is_named_unless_the_server_is_frozen(desk, tmp_path, is_frozen):
     await desk.wrapped("wiki", command=Upstream(tmp_path / "wiki", LOOK).command)
