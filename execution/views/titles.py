@@ -50,7 +50,10 @@ def command_title(saga: SagaState) -> str:
 def undone_noun(plan: Mapping[str, Any]) -> str:
     """Name what an article's undo reverses, given the undo's frozen plan."""
     edit = plan.get("edit")
-    return "edit" if edit and "guards" not in edit and "status" not in plan["named"] else "publication"
+    if not edit or "status" in plan["named"]:
+        return "publication"
+    replaced_public_post = "guards" in edit and plan.get("status") != "draft"
+    return "publication" if replaced_public_post else "edit"
 
 
 def _title_from_check(saga: SagaState) -> object:

@@ -58,6 +58,9 @@ async def test_a_page_promises_an_undo_exactly_when_there_is_one(room, earlier, 
     has_undo = (earlier, status) != (None, "draft")
     assert undo.get("state", undo.get("code")) == ("AWAITING_APPROVAL" if has_undo else "not_undoable")
     assert ("can be undone" in page) == has_undo
+    if earlier:
+        undo_page, _ = await Site(room).screens(undo)
+        assert ("Undo the publication" in undo_page) == (status == "publish")
 
 
 async def test_an_operator_undoes_two_versions_in_the_console_and_the_terminal(room):
