@@ -285,7 +285,7 @@ class _Mover:
         """An entry for the same server as an earlier one waits until that is saved, and then shares it."""
         results = [_Result(entry, "waiting") for entry in entries]
         if entries:
-            self.output.note(f"Listing the tools of {', '.join(entry.name for entry in entries)}...")
+            self.output.note(f"Looking at {', '.join(entry.name for entry in entries)}...")
         while turn := [position for position, each in enumerate(results) if each.status == "waiting"]:
             batch: list[_Result] = []
             for position in turn:
