@@ -29,7 +29,9 @@ def article_verb(saga: SagaState) -> str:
         return f"Undo the {undone_noun(plan)} of"
     if "WITHDRAW" in saga.root.command_type:
         return "Withdraw"
-    return "Edit" if plan.get("edit") else "Publish"
+    if plan.get("edit"):
+        return "Edit"
+    return "Save draft" if plan.get("status") == "draft" else "Publish"
 
 
 def command_title(saga: SagaState) -> str:

@@ -1,6 +1,7 @@
 """The undo of a publication withdraws a new article, or restores the post that it replaced."""
 
 import asyncio
+import html
 from datetime import UTC, datetime, timedelta
 from functools import partial
 
@@ -54,6 +55,11 @@ async def test_a_page_promises_an_undo_exactly_when_there_is_one(room, earlier, 
     waiting = await room.propose(**article | {"status": status})
     page, _ = await Site(room).screens(waiting)
     await applied(room, waiting)
+    visitor = Visitor(console_app(room.at))
+    await visitor.logs_in()
+    record = html.unescape((await visitor.get(f"/commands/{waiting['command_id']}")).text)
+    verb = "Save draft" if status == "draft" else "Publish"
+    assert f'{verb} "{article["title"]}"' in record
     undo = await room.propose(undo=waiting["command_id"])
     has_undo = (earlier, status) != (None, "draft")
     assert undo.get("state", undo.get("code")) == ("AWAITING_APPROVAL" if has_undo else "not_undoable")
