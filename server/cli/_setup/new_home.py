@@ -18,6 +18,7 @@ def home_for_wrap(option: Path | None, output: Output) -> Path | None:
     if option or environment_variable(HOME_VARIABLE) or output.as_json or not on_terminal():
         return option
     default = existing_home(None)
+    _warn_if_sandbox_elsewhere(default, output)
     if os.path.lexists(default) or _checkout_around(default) is None:
         return None
     try:
@@ -27,6 +28,17 @@ def home_for_wrap(option: Path | None, output: Output) -> Path | None:
     home = data / "remit/home"
     output.note(f"This folder is in a Git checkout, so Remit keeps its keys and history in {home}.")
     return home
+
+
+def _warn_if_sandbox_elsewhere(home: Path, output: Output) -> None:
+    """People delete a sandbox when they have tried it, and would lose a real system's keys and history with it."""
+    from server.configuration.loader import CONFIG_NAME, HOME_DEFAULT, find_home, load_config
+
+    if home != find_home(None) and (home / CONFIG_NAME).exists() and load_config(home).settings.sandbox.start:
+        output.note(
+            f"Warning: this adds to the sandbox in {home}, your only home. "
+            f"To keep a real system apart from it, stop and run this with `--home {HOME_DEFAULT}`."
+        )
 
 
 def warn_if_in_checkout(home: Path) -> None:

@@ -39,3 +39,20 @@ def test_a_script_keeps_its_folder_and_is_warned_once(clone, monkeypatch, capsys
     assert run(WRAP) == 0
     assert "Git checkout" not in capsys.readouterr().err
     assert (load_config().home, "shop" in load_config().settings.intent) == (clone / "remit-home", True)
+
+
+@pytest.mark.parametrize(
+    ("first", "folder", "is_warned"), [(["init"], "new", True), (["init"], "first", False), (WRAP, "new", False)]
+)
+def test_a_person_is_warned_before_a_system_goes_into_another_folders_sandbox(
+    clone, monkeypatch, capsys, first, folder, is_warned
+):
+    for name in ("first", "new"):
+        clone.with_name(name).mkdir()
+    monkeypatch.chdir("../first")
+    assert run(first) == 0
+    monkeypatch.chdir(f"../{folder}")
+    monkeypatch.setattr("server.cli._setup.new_home.on_terminal", lambda: True)
+    capsys.readouterr()
+    assert run(WRAP) == 0
+    assert ("--home remit-home" in capsys.readouterr().err) == is_warned
