@@ -228,7 +228,7 @@ def _describe_revocation(met: RevocationResult, kind: RevocationKind, name: str)
         (tuple(each for each in met.stopped if each not in (*met.halfway, *met.under_rules)), "will be rolled back"),
         (met.under_rules, "will start no further call, and the calls that rules approved stay in effect"),
         (met.halfway, "will stop after the current batch, and the finished batches stay in effect"),
-        (met.past_pivot, "already published and will finish the steps that need no new authorization"),
+        (met.past_pivot, "can no longer be rolled back, and will finish the steps that need no new authorization"),
         (met.held, f"will stay on hold{until}"),
     ]
     said = [f"{pluralize(len(ids), 'command')} {what}" for ids, what in parts if ids]
