@@ -33,6 +33,7 @@ RELEASES = {
     "22eabc42": (*PACKAGES, "remit", "_remit"),
     "2fd7ef6e": (*PACKAGES, "remit", "_remit"),
     "b2d8f313": (*PACKAGES, "remit", "_remit"),
+    "d2c62a84": (*PACKAGES, "remit", "_remit"),
 }
 
 
