@@ -8,5 +8,3 @@
 3. Add a fake server with fault injection to `adapters/sandbox/`, and run the port's suite in `tests/conformance/`
    against both the fake and the real system.
 """
-
-import _remit._moved  # noqa: F401 - installs the aliases for old import paths

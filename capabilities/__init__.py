@@ -8,5 +8,3 @@ This package holds only values and cryptography. It has no database and reads no
 * `issuer`, `assertion`: from a decision to a signed token.
 * `revocation`, `credential`: revoking authority and detecting leaked tokens.
 """
-
-import _remit._moved  # noqa: F401 - installs the aliases for old import paths

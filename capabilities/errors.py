@@ -4,7 +4,7 @@
 * `ScopeError`: the token does not allow the request (403 insufficient_scope).
 * `IssueError`: the issuer refuses to sign.
 * `KeyFileError`: an operator must fix a file.
-* `NoteError`, `ApprovalSignatureError`: a signed note or an approval does not verify.
+* `NoteError`: a signed note does not verify.
 
 Messages never repeat token text, claim values or file content. `field` is always a name defined by Remit.
 """
@@ -190,12 +190,3 @@ class NoteError(CapabilityError):
 
     def __init__(self, code: NoteCode) -> None:
         super().__init__(code)
-
-
-class ApprovalSignatureError(CapabilityError):
-    """An approval statement does not carry a signature of the operator key it was checked against."""
-
-    code: CredentialCode
-
-    def __init__(self) -> None:
-        super().__init__(CredentialCode.BAD_SIGNATURE, field="approval")

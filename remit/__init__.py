@@ -21,7 +21,6 @@ Names load on first use, because every Remit process imports this file.
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-import _remit._moved  # noqa: F401 - installs the aliases for old import paths
 from _remit import shadowing as _shadowing
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from capabilities.credential import REDACTED, contains_credential, find_credentials, redact
+from capabilities.credential import REDACTED, find_credentials, redact
 from tests.security.forge import JTI, NOW_S, STRANGER, b64, header, token, verifier
 
 TOKEN = token()
@@ -34,7 +34,6 @@ def test_token_is_found_and_redacted_in_any_surrounding_text(place: str) -> None
     [found] = find_credentials(text)
     assert found.raw.startswith(TOKEN)
     assert text[found.start : found.end] == found.raw
-    assert contains_credential(text)
     assert TOKEN not in redact(text)
     assert TOKEN.split(".")[1] not in redact(text)
     assert REDACTED in redact(text)
@@ -61,7 +60,7 @@ def test_found_token_verifies_and_is_hidden_from_repr() -> None:
     ids=["stranger", "unsigned", "upper case", "long type", "indented", "spaced", "escaped", "not ASCII"],
 )
 def test_token_is_detected_regardless_of_signer_or_header_variant(raw: str) -> None:
-    assert contains_credential(f"x {raw} y")
+    assert find_credentials(f"x {raw} y")
 
 
 def test_several_tokens_are_all_removed() -> None:
@@ -86,20 +85,20 @@ def test_several_tokens_are_all_removed() -> None:
     ],
 )
 def test_text_without_an_access_token_is_not_redacted(text: str) -> None:
-    assert not contains_credential(text)
+    assert not find_credentials(text)
     assert redact(text) == text
 
 
 @given(st.text(max_size=200), st.text(max_size=200))
 def test_redaction_leaves_no_token_and_redacting_again_changes_nothing(before: str, after: str) -> None:
     cleaned = redact(before + " " + TOKEN + " " + after)
-    assert not contains_credential(cleaned)
+    assert not find_credentials(cleaned)
     assert redact(cleaned) == cleaned
 
 
 @given(st.text(alphabet="eyJw.0-_ {\"'", max_size=300))
 def test_credential_search_never_raises(text: str) -> None:
-    assert isinstance(contains_credential(text), bool)
+    assert all(found.raw in text for found in find_credentials(text))
 
 
 @pytest.mark.parametrize(
@@ -108,5 +107,5 @@ def test_credential_search_never_raises(text: str) -> None:
 def test_credential_search_takes_bounded_time_on_pathological_input(unit: str) -> None:
     text = unit * (1_000_000 // len(unit))
     began = time.process_time()
-    contains_credential(text)
+    find_credentials(text)
     assert time.process_time() - began < 5

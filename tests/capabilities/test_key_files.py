@@ -12,8 +12,8 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from hypothesis import given
 from hypothesis import strategies as st
 
-from capabilities import keyfile
-from capabilities.errors import ApprovalSignatureError, KeyFileCode, KeyFileError
+from capabilities import base64url, keyfile
+from capabilities.errors import KeyFileCode, KeyFileError
 from capabilities.jwks import KeySet, KeySource, load_key_set, parse_key_set, write_key_set
 from capabilities.keyfile import read_private_file, replace_file
 from capabilities.keys import (
@@ -27,8 +27,8 @@ from capabilities.keys import (
     next_kid,
     save_private_key,
     sign_approval,
-    verify_approval,
 )
+from execution.policy.approvers import Approver
 from tests.security.forge import EC_KEY, KEY, KEYS, KID, b64
 
 P = 2**255 - 19
@@ -311,24 +311,26 @@ def test_next_kid_contains_tenant_month_and_sequence_letter() -> None:
         next_kid("a" * 60, now_s, ())
 
 
+def is_approval_by(public, statement, signature):
+    return Approver(key=public).has_signed(APPROVAL_DOMAIN + statement, base64url.encode(signature))
+
+
 def test_an_approval_verifies_with_the_key_that_signed_it_and_no_other() -> None:
     anna, bert = generate_operator_key("anna"), generate_operator_key("bert")
     signature = sign_approval(anna, b"statement")
-    verify_approval(anna.public_key(), b"statement", signature)
+    assert is_approval_by(anna.public_key(), b"statement", signature)
     for public, statement, given_signature in (
         (bert.public_key(), b"statement", signature),
         (anna.public_key(), b"statement2", signature),
         (anna.public_key(), b"statement", signature[:-1]),
         (anna.public_key(), b"statement", b""),
     ):
-        with pytest.raises(ApprovalSignatureError):
-            verify_approval(public, statement, given_signature)
+        assert not is_approval_by(public, statement, given_signature)
 
 
 def test_signature_without_the_approval_domain_prefix_is_rejected() -> None:
     anna = generate_operator_key("anna")
-    with pytest.raises(ApprovalSignatureError):
-        verify_approval(anna.public_key(), b"statement", anna.private.sign(b"statement"))
+    assert not is_approval_by(anna.public_key(), b"statement", anna.private.sign(b"statement"))
     assert b"\x00" in APPROVAL_DOMAIN
 
 
@@ -338,7 +340,7 @@ def test_operator_key_round_trips_through_file_and_text_encoding(tmp_path: Path)
     loaded = load_operator_key(tmp_path / "anna.pem")
     assert loaded.name == "anna"
     public = decode_operator_key("anna", loaded.public_key().encode())
-    verify_approval(public, b"x", sign_approval(anna, b"x"))
+    assert is_approval_by(public, b"x", sign_approval(anna, b"x"))
     assert public.fingerprint == anna.public_key().fingerprint
 
 

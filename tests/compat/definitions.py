@@ -6,11 +6,23 @@ Usage: python definitions.py [HOME]. Without a home, these are the built-in ones
 import dataclasses
 import json
 import sys
+from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
 
 from execution.core.definition import SagaDefinition
-from execution.sagas import provision_service, publish_article, withdraw_article
 
+MODULES = (
+    "execution.articles.publishing.saga",
+    "execution.articles.withdrawal.saga",
+    "execution.bundled.provisioning.saga",
+)
+RELEASED_MODULES = (
+    "execution.sagas.publish_article",
+    "execution.sagas.withdraw_article",
+    "execution.sagas.provision_service",
+)
+"""These names work in every release up to 0.13.0."""
 WORDING = {"summary", "manual", "compensable_while", "covers", "authority", "cache_bypass"}
 
 
@@ -27,7 +39,7 @@ def settings(value, path):
 
 
 def built_in():
-    for module in (publish_article, withdraw_article, provision_service):
+    for module in map(import_module, RELEASED_MODULES if find_spec("execution.sagas") else MODULES):
         yield from (each for each in vars(module).values() if isinstance(each, SagaDefinition))
 
 

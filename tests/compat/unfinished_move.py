@@ -3,9 +3,12 @@
 import os
 import sys
 
-from execution.store.transfer import JournalTransfer
-
 from server.cli.main import run
+
+try:
+    from execution.store._maintenance.transfer import JournalTransfer
+except ModuleNotFoundError:  # in the first releases
+    from execution.store.transfer import JournalTransfer
 
 if __name__ == "__main__":
     JournalTransfer.activate = lambda *_: os._exit(9)

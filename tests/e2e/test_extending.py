@@ -21,19 +21,11 @@ follow_imports_for_stubs = True
 """
 TYPED_NAMES = """
 import server
-from adapters.http import HttpSystem as AtOldPath
-from execution.admission.history import LIVE as DEFINED_ELSEWHERE
-from execution.bus.fair_queue import Rotation as Renamed
-from execution.rotation import Rotation as RenamedAtOldPath
 from remit import HttpSystem, Proxy, read_text
 from remit.testing import Harness
 """
 REVEALED = {
     "server.app": "str",
-    "AtOldPath": "adapters.transport.http.HttpSystem",
-    "DEFINED_ELSEWHERE": "str",
-    "Renamed": "execution.bus.fair_queue.FairQueue",
-    "RenamedAtOldPath": "execution.bus.fair_queue.FairQueue",
     "HttpSystem": "adapters.transport.http.HttpSystem",
     "Proxy": "adapters.transport.network.Proxy",
     "read_text": "-> str",
@@ -86,7 +78,7 @@ def python_blocks(tutorial):
     return re.findall(r"(?ms)^```python[^\n]*\n(.*?)^```", text(f"docs/tutorials/{tutorial}"))
 
 
-def test_the_tutorials_and_former_names_pass_strict_type_checking(python, project):
+def test_the_tutorials_and_public_names_pass_strict_type_checking(python, project):
     connector, connector_test = python_blocks("connector.md")
     intent, checks, *_, intent_test = python_blocks("python-intents.md")
     shutil.copytree(ROOT / "examples/refund/remit_refund", project / "remit_refund")

@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 
 from execution.text.timestamps import format_timestamp
-from remit._compat import proposals as compat
 from server.agent_api.arguments import ProposePublish, parse_arguments
+from server.agent_api.request import publish_proposal
 from tests.evals.play import Play
 from tests.integration.world import world_at
 from tests.support.access.tokens import limited
@@ -79,9 +79,9 @@ async def test_preview_and_status_carry_the_same_warnings(play):
 
 
 async def test_a_command_stored_with_an_empty_string_still_deduplicates(play):
-    gateway, asked = play.tools.gateway, compat.publication(parse_arguments(ProposePublish, ARTICLE))
-    released = replace(asked, meaning={**asked.meaning, "excerpt": ""})
-    stored = await gateway.accept(await gateway.admit(released, play.caller(), "request", None))
+    gateway, asked = play.tools.gateway, publish_proposal(parse_arguments(ProposePublish, ARTICLE))
+    released = replace(asked, arguments={**asked.arguments, "excerpt": ""}, correlation_id="request")
+    stored = await gateway.accept(await gateway.authorize(released, play.caller()))
     again = await play.call("propose_publish", ARTICLE | {"excerpt": ""})
     assert (again.command_id, again.deduplicated) == (stored.command_id, True)
     assert (await play.call("propose_publish", ARTICLE | {"excerpt": "New"})).code == "idempotency_conflict"

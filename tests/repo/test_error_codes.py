@@ -10,7 +10,7 @@ from tests.repo.error_codes import CodeFinder, is_member
 from tests.repo.tree import PRODUCT, modules, nodes, text
 
 pytestmark = pytest.mark.xdist_group("source")
-FAKES_AND_DIAGNOSTICS = re.compile(r"simulat|/sandbox/|/demo/|/_compat/|/migrations/|^server/doctor/")
+FAKES_AND_DIAGNOSTICS = re.compile(r"simulat|/sandbox/|/demo/|/migrations/|^server/doctor/")
 SELF_EXPLAINING_FINDINGS = {"Symptom", "FaultFinding", "notice_listing"}
 LISTED_UNDER_FULL_NAMES = {"content_*", "not_utf8", "too_complex", "unclosed_html", "token_file_*"}
 NEVER_SHOWN = {"command_changed", "no_result", "other_diff"}

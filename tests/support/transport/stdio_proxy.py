@@ -10,8 +10,9 @@ from typing import Any
 from mcp.client.client import Client
 
 from server.agent_api.errors import standard_refusal
+from server.agent_api.tools import INSTRUCTIONS
 from server.transport import stdio_proxy
-from server.transport.mcp_server import error_body, server_of
+from server.transport.mcp_server import _new_server, error_body
 from server.transport.stdio_proxy import open_remote_gateway
 from tests.adapters.raw_server import Behaviour, RawServer, answering, reply, reset
 from tests.support.result_schemas import check_result
@@ -31,7 +32,7 @@ def written(path: Path, content: bytes, mode: int = 0o600) -> Path:
 async def connected(url: str, token_file: Path, ca: str | None = None, mode: str = "auto") -> AsyncIterator[Client]:
     async with (
         open_remote_gateway(url, token_file, "0", None if ca is None else Path(ca)) as gateway,
-        Client(server_of("0", gateway.list_tools, gateway.call_tool), mode=mode) as client,
+        Client(_new_server("0", lambda _: gateway.list_tools(), gateway.call_tool, INSTRUCTIONS), mode=mode) as client,
     ):
         yield client
 
