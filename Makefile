@@ -25,18 +25,18 @@ POSTGRESQL_TESTS := \
   $(addprefix tests/adapters/database/setup/test_,setup.py setup_roles.py) \
   $(addprefix tests/adapters/database/write/test_,write_postgresql.py write_statements.py) \
   tests/adapters/database/reads/test_reads.py \
-  $(addprefix tests/recovery/test_,move_to_postgresql.py postgresql_restore.py) \
-  $(addprefix tests/server/connections/test_,password_rotation.py postgresql_home.py) \
-  $(addprefix tests/conformance/test_,bus.py shared_limits.py store.py)
+  $(addprefix tests/faults/recovery/test_,move_to_postgresql.py postgresql_restore.py) \
+  $(addprefix tests/server/runtime/connections/test_,password_rotation.py postgresql_home.py) \
+  $(addprefix tests/system/conformance/test_,bus.py shared_limits.py store.py)
 DISTANCE_TESTS := \
   $(patsubst %,tests/adapters/database/test_%.py,distance end_to_end plans) \
   $(addprefix tests/adapters/database/,batches/test_commands.py review/test_pages.py write/test_write_cases.py) \
   $(patsubst %,tests/adapters/kubernetes/test_%.py,end_to_end engine plans)
-ALL_POSTGRESQL_TESTS := tests/adapters/database tests/recovery tests/execution/store tests/cluster/test_operations.py \
-  tests/conformance/test_postgresql_races.py $(filter tests/server/% tests/conformance/%,$(POSTGRESQL_TESTS))
+ALL_POSTGRESQL_TESTS := tests/adapters/database tests/faults/recovery tests/execution/store tests/system/cluster/test_operations.py \
+  tests/system/conformance/test_postgresql_races.py $(filter tests/server/% tests/system/conformance/%,$(POSTGRESQL_TESTS))
 # Each release's editor saves other markup.
 WORDPRESS_TESTS := tests/server/console/test_correcting_browser.py tests/server/console/test_inert_drafts_browser.py \
-  tests/editorial/test_waiting_pictures.py
+  tests/system/editorial/test_waiting_pictures.py
 MYPY_CACHE ?= .mypy_cache
 BENCH ?=
 REFUSALS ?=
@@ -62,7 +62,7 @@ demo-lowest: $(VENV)/.dev ## run the demo on the lowest dependency versions that
 	build/lowest/bin/remit demo
 
 cluster-demo: $(VENV)/.dev ## run two gateways and two workers on PostgreSQL, and kill one of each
-	$(BIN)/python -u -m tests.cluster.demo
+	$(BIN)/python -u -m tests.system.cluster.demo
 
 test: $(VENV)/.dev ## run the fast test suite
 	$(BIN)/python -m pytest -n $(JOBS) -m "not slow" $(TESTS)
@@ -97,14 +97,14 @@ test-upgrades: $(VENV)/.dev ## upgrade Wagtail and JupyterHub from PyPI under a 
 	$(BIN)/python -m pytest tests/adapters/database/upgrades.py
 
 test-jobs: $(VENV)/.dev ## run everyday jobs on eight systems from PyPI and npm (needs Taskwarrior, Node.js and Python 3.12)
-	$(BIN)/python -m pytest -s -o faulthandler_timeout=3600 $(TESTS) tests/soak/other_systems/survey.py
+	$(BIN)/python -m pytest -s -o faulthandler_timeout=3600 $(TESTS) tests/faults/soak/other_systems/survey.py
 
 test-windows: $(VENV)/.dev ## run join, connect and call on Windows' Python under Wine (root, needs `make services`)
 	UV=$(BIN)/uv tests/testbeds/windows_install.sh build/windows
-	$(BIN)/python -m pytest tests/soak/windows.py
+	$(BIN)/python -m pytest tests/faults/soak/windows.py
 
 test-refusals: $(VENV)/.dev ## list the refusals in the authorization code that no test reaches, or that can be removed unnoticed
-	$(BIN)/python -m tests.soak.refusals $(REFUSALS)
+	$(BIN)/python -m tests.faults.soak.refusals $(REFUSALS)
 
 # The wheel's packages replace those of a clone, so the processes that the tests start also run them.
 test-wheel: $(VENV)/.dev ## run the compatibility tests on the wheel of the last commit (needs `make services`)
@@ -113,7 +113,7 @@ test-wheel: $(VENV)/.dev ## run the compatibility tests on the wheel of the last
 	$(BIN)/python -m build --wheel --no-isolation build/wheel
 	rm -r build/wheel/{remit,server,capabilities,execution,adapters,_remit}
 	$(BIN)/python -m zipfile --extract build/wheel/dist/*.whl build/wheel
-	$(MAKE) -C build/wheel test-all VENV=.venv TESTS="tests/compat $(TESTS)"
+	$(MAKE) -C build/wheel test-all VENV=.venv TESTS="tests/upgrades $(TESTS)"
 
 check: $(VENV)/.dev ## format, lint, types, import contracts
 	$(BIN)/ruff format --check .
@@ -131,12 +131,12 @@ bench: $(VENV)/.dev ## run the benchmarks (BENCH="publication sqlite" selects se
 
 soak: $(VENV)/.dev ## run the long simulation, mutation, crash, fuzz and systemd tests, and `make test-full`
 	$(MAKE) test-newest
-	$(BIN)/python -m tests.soak --seeds $(SEEDS) --at-least $$(($(SEEDS) / 20))
+	$(BIN)/python -m tests.faults.soak --seeds $(SEEDS) --at-least $$(($(SEEDS) / 20))
 	$(BIN)/python -m tests.simulation.servers
 	$(BIN)/python -m tests.simulation.servers --mutants
-	$(BIN)/python -m tests.fuzz --seconds $(FUZZ_S)
-	$(BIN)/python -m tests.matrix
-	$(BIN)/python -m tests.soak.systemd
+	$(BIN)/python -m tests.faults.fuzz --seconds $(FUZZ_S)
+	$(BIN)/python -m tests.faults.matrix
+	$(BIN)/python -m tests.faults.soak.systemd
 	$(MAKE) test-refusals REFUSALS=--fresh
 	$(MAKE) test-upgrades
 	$(MAKE) test-jobs
@@ -144,7 +144,7 @@ soak: $(VENV)/.dev ## run the long simulation, mutation, crash, fuzz and systemd
 	$(MAKE) test-full
 
 chaos: $(VENV)/.dev ## break a cluster for CHAOS_S seconds and count the effects (needs `make services`)
-	$(BIN)/python -m tests.cluster.chaos --seconds $(CHAOS_S)
+	$(BIN)/python -m tests.system.cluster.chaos --seconds $(CHAOS_S)
 
 services: ## install the system services that the test beds start (root, Debian)
 	tests/testbeds/services_install.sh

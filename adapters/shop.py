@@ -10,9 +10,8 @@ from contextlib import suppress
 from typing import Final
 
 from _remit.error_codes import ErrorCode
-from adapters.transport.http import HttpSystem
-from adapters.transport.network import DIRECT, NetworkSettings
-from adapters.transport.responses import (
+from adapters.http.network import DIRECT, NetworkSettings
+from adapters.http.responses import (
     NoReply,
     Reply,
     UnreadableResponse,
@@ -21,10 +20,11 @@ from adapters.transport.responses import (
     parse_object,
     text_field,
 )
-from execution._orders import Record
-from execution.api.model import Rejected, Result
+from adapters.http.system import HttpSystem
+from execution.bundled.orders import Record
 from execution.core.outcomes import FailureClass, Landed, Refused, Unprepared, WriteOutcome
 from execution.core.quiescence import Bounds
+from execution.intents.model import Rejected, Result
 
 MAX_RUN_S: Final = 30.0
 """The contract requires a shop to commit or abort a request within this time."""

@@ -13,9 +13,9 @@ from enum import StrEnum
 from typing import Final, NoReturn
 
 from capabilities import strict_json
-from capabilities._grouped_details import expand_detail
-from capabilities._place_lists import PLACES_MAX
 from capabilities.errors import CredentialCode, CredentialError
+from capabilities.grouped_details import expand_detail
+from capabilities.place_lists import PLACES_MAX
 from capabilities.resources import is_pattern, parse_query_scope
 from capabilities.strict_json import JsonValue
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final
 
-from capabilities._access_limits import NO_LIMITS, AccessLimits
+from capabilities.access_limits import NO_LIMITS, AccessLimits
 from capabilities.details import AuthorizationDetail, Details, GrantAction, IntentName, TokenConstraints, TokenLimits
 from capabilities.errors import CredentialError, IssueCode, IssueError
 from capabilities.jws import TOKEN_CHARS_MAX, sign

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from capabilities._access_limits import AccessLimits
+from capabilities.access_limits import AccessLimits
 from capabilities.details import AuthorizationDetail, Details, GrantAction
 from capabilities.errors import IssueCode, IssueError
 from capabilities.issuer import Permission, TokenRequest

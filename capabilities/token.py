@@ -3,7 +3,7 @@
 A token allows its bearer to propose for at most 15 minutes, plus the tolerated clock skew. `jws` checks the signature
 and `details` parses the permissions. The gateway keeps the resulting `Capability` and discards the token text.
 
-Verification reads nothing from the journal, so a revoked token still verifies. `server.agent_api.gateway` checks for
+Verification reads nothing from the journal, so a revoked token still verifies. `server.gateway.gateway` checks for
 revocation at each call, and the fence (`execution.policy.fence`) checks again before each write.
 
 Times are whole epoch seconds, rounded down, and clocks may differ by SKEW_S. Every claim is required and validated, and
@@ -18,14 +18,14 @@ from functools import lru_cache
 from typing import Final, NoReturn
 
 from capabilities import strict_json
-from capabilities._grouped_details import group_details
-from capabilities._place_lists import expand_place_lists, with_place_lists
-from capabilities._reads import read_details, split_reads
 from capabilities.details import DETAILS_MAX, SCHEDULE_S_MAX, AuthorizationDetail, Details, GrantAction, parse_details
 from capabilities.errors import ClockSkewError, CredentialCode, CredentialError, ExpiredTokenError
+from capabilities.grouped_details import group_details
 from capabilities.identifiers import IdPrefix, is_id, is_principal
 from capabilities.jwks import KeyLookup
 from capabilities.jws import TOKEN_CHARS_MAX, authenticate
+from capabilities.place_lists import expand_place_lists, with_place_lists
+from capabilities.reads import read_details, split_reads
 from capabilities.strict_json import JsonValue, StrictJsonError
 
 __all__ = [

@@ -7,7 +7,7 @@ from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
-_PLUGIN_FOLDER = "adapters/wordpress_plugin"
+_PLUGIN_FOLDER = "adapters/wordpress/plugin"
 
 
 class PluginArchiveHook(BuildHookInterface[Any]):
@@ -15,7 +15,7 @@ class PluginArchiveHook(BuildHookInterface[Any]):
         self._folder = TemporaryDirectory()
         if version == "editable":  # a copy in site-packages would go stale
             return
-        write_archive = runpy.run_path(str(Path(self.root, _PLUGIN_FOLDER, "_archive.py")))["write_archive"]
+        write_archive = runpy.run_path(str(Path(self.root, _PLUGIN_FOLDER, "archive.py")))["write_archive"]
         archive = write_archive(Path(self._folder.name))
         build_data["force_include"][str(archive)] = f"{_PLUGIN_FOLDER}/{archive.name}"
 

@@ -12,28 +12,28 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from execution.core._calls import shown_values
-from execution.core._calls.order import WriteOrder
-from execution.core._plans import groups
-from execution.core._plans.readiness import Readiness
+from execution.core.calls import shown_values
+from execution.core.calls.order import WriteOrder
 from execution.core.command import Command, SagaState, StepContext, parse_params
 from execution.core.definition import APPROVAL_TTL_S, CheckFinding, SagaDefinition, UnsafeDefinition
 from execution.core.kinds import kind_of
 from execution.core.outcomes import CannotTell, Receipt
+from execution.core.plans import groups
+from execution.core.plans.readiness import Readiness
 from execution.policy.risk import NOTHING, RiskMinimum
 from execution.ports import Ports
-from execution.ports._reads import ReadOperation
+from execution.ports.reads import ReadOperation
 from execution.proposal import IntakeRefused, Proposal
 from execution.store.connection import Connection
 
 if TYPE_CHECKING:
     from pydantic import BaseModel
 
-    from execution.core._calls.written_values import WrittenValue
-    from execution.core._draft_state import DraftLookup
-    from execution.core._plans.added_steps import AddedStep
-    from execution.core._plans.step_copies import ArgumentLimits
+    from execution.core.calls.written_values import WrittenValue
     from execution.core.command import StepContext
+    from execution.core.draft_state import DraftLookup
+    from execution.core.plans.added_steps import AddedStep
+    from execution.core.plans.step_copies import ArgumentLimits
     from execution.ports.media import DownloadFailed
 
 NOTHING_DERIVED: Final = {"nothing_derived": True}
@@ -86,7 +86,7 @@ class Plan:
     documents: tuple[str, ...] = ()
     """The erasable documents of a plan's calls."""
     objects: tuple[str, ...] = ()
-    """Hashes of the external objects that it changes (`execution.core._calls.objects`). Admission fills them in."""
+    """Hashes of the external objects that it changes (`execution.core.calls.objects`). Admission fills them in."""
     normal_key: str = ""
     """A hash that the other spellings of the call share, if its tool can tell. No signature or key depends on it."""
     derived: Mapping[str, Any] = field(default_factory=dict)
@@ -217,7 +217,7 @@ class ArticleFacts:
 
 
 class AddedStepSupport(Protocol):
-    """Lets an operator add steps after a built-in intent (`execution.core._plans.added_steps`)."""
+    """Lets an operator add steps after a built-in intent (`execution.core.plans.added_steps`)."""
 
     def possible_occasions(self, params: Mapping[str, Any]) -> set[str]:
         """Return the occasions that a frozen plan can turn out to be."""

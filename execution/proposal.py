@@ -10,16 +10,16 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final
 
-from execution.core._calls import shown_values
-from execution.core._calls.changes import ChangeList
-from execution.core._calls.requests import NamedRequest
-from execution.core._plans.references import Reference
-from execution.core._plans.selection import Selected
+from execution.core.calls import shown_values
+from execution.core.calls.changes import ChangeList
+from execution.core.calls.requests import NamedRequest
 from execution.core.kinds import kind_of
-from execution.text._phrases import join_phrases, phrase
+from execution.core.plans.references import Reference
+from execution.core.plans.selection import Selected
+from execution.text.phrases import join_phrases, phrase
 
 if TYPE_CHECKING:
-    from execution.core._calls.risk_kinds import Risk
+    from execution.core.calls.risk_kinds import Risk
 
 NOBODY: Final = "nobody"
 """The value of `WaitingFor.who` when no person has to act."""
@@ -52,12 +52,12 @@ class Proposal:
     agent_reason: why the agent proposes it. The approver signs it, but a retry may word it differently.
     based_on: the reads that the agent made it from. Like the reason, it is no part of the key.
     member_order: the order of the members in its arguments, which the fingerprint does not cover.
-    request: the job that the caller says it belongs to (`execution.admission._requests`).
+    request: the job that the caller says it belongs to (`execution.admission.requests`).
     values_key: for a call without a declared key, the hash of its place and values, filled in by admission.
-    title, calls: the contents of a plan (`execution.admission._groups`).
+    title, calls: the contents of a plan (`execution.admission.groups`).
     selected: for the undo of an agent's work, how its calls were chosen.
     added_steps: the frozen steps that a plan has fixed for its call, which may be none. None means those of the site.
-    signed_request: the ID of the verified act by which a person asks for this undo (`execution.policy._signed_undos`).
+    signed_request: the ID of the verified act by which a person asks for this undo (`execution.policy.signed_undos`).
     derived: for a call of a plan, what its planner derived when the plan was proposed (`Plan.derived`).
     """
 
@@ -177,7 +177,7 @@ class AcceptedProposal:
 
 
 class IntakeRefused(Exception):
-    """The proposal was refused and nothing changed. `server.agent_api.errors` explains each code.
+    """The proposal was refused and nothing changed. `server.gateway.errors` explains each code.
 
     detail: sentences that name the value at fault and the fix. They replace the code's standard advice.
     differing: for `idempotency_conflict`, the arguments that differ.
@@ -358,7 +358,7 @@ class SystemMessage:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CallView:
-    """One call of a plan, as it was signed and as it stands. `execution.views._plans.groups` lists the states.
+    """One call of a plan, as it was signed and as it stands. `execution.views.plans.groups` lists the states.
 
     facts: what checks other than the diff have read. references: sentences about the values that are not signed.
     undo: undoable, stays or final; empty before the preview. undoes: the command that it reverses, if any.

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from execution.core._calls.preview_limit import CEILING_S
-from execution.core._decisions.outage import RETRY_WINDOW_S
+from execution.core.calls.preview_limit import CEILING_S
+from execution.core.decisions.outage import RETRY_WINDOW_S
 from execution.core.retry import RetryPolicy
 from execution.core.windows import NONE, FreezeWindows
 

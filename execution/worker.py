@@ -17,36 +17,36 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from execution._standard_hooks import STANDARD_HOOKS
-from execution.bus._signals import FAST_POLL_S, Signals
+from execution.articles.hooks import STANDARD_HOOKS
 from execution.bus.memory import MemoryBus
 from execution.bus.network import NetworkBus
 from execution.bus.protocol import Bus
+from execution.bus.signals import FAST_POLL_S, Signals
 from execution.catalog import Catalog
-from execution.core._decisions.outage import Pause
 from execution.core.command import DueSaga
-from execution.engine._scheduling.backlogs import Backlogs, Queued
-from execution.engine._scheduling.sweep_range import SweepRange
+from execution.core.decisions.outage import Pause
 from execution.engine.leased_saga import WorkerContext
 from execution.engine.orchestrator import release_lease, run_saga
 from execution.engine.performer import Performer
 from execution.engine.quarantine import NeedsIsolation
 from execution.engine.quiescence_timer import QuiescenceTimer
-from execution.engine.throttle import Throttle
-from execution.policy._size_limits import SizeLimit
-from execution.policy._write_limits import LimitsSource, no_limits
+from execution.engine.scheduling.backlogs import Backlogs, Queued
+from execution.engine.scheduling.sweep_range import SweepRange
+from execution.engine.scheduling.throttle import Throttle
 from execution.policy.approvers import Approvers
 from execution.policy.restrictions import RestrictionCache, RestrictionSnapshot
+from execution.policy.size_limits import SizeLimit
+from execution.policy.write_limits import LimitsSource, no_limits
 from execution.ports import Clock, IdGenerator, Ports, RandomSource
 from execution.settings import EngineSettings
-from execution.store._batches.idle_poll import IdlePoll
-from execution.store._batches.jobs import PrefetchingWork
-from execution.store._commands import outbox
-from execution.store._commands.due_work import DueWork, Position
-from execution.store._commands.registry import due_roots, steps_waiting_for_window
-from execution.store._fleet import pauses
+from execution.store.batches.idle_poll import IdlePoll
+from execution.store.batches.jobs import PrefetchingWork
+from execution.store.commands import outbox
+from execution.store.commands.due_work import DueWork, Position
+from execution.store.commands.registry import due_roots, steps_waiting_for_window
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
+from execution.store.fleet import pauses
 from execution.store.writer import Store
 
 _LOG: Final = logging.getLogger("remit.worker")

@@ -28,10 +28,37 @@ if TYPE_CHECKING:
     from _remit.files import FileError, read_text
     from _remit.progress import report_progress, timed_request
     from _remit.tls import client_tls_context
-    from adapters.transport.http import HttpSystem
-    from adapters.transport.network import NetworkSettings, Proxy
-    from adapters.transport.responses import NoReply, Reply, UnreadableResponse, parse_object
-    from execution.api._connectors.definition import (
+    from adapters.http.network import NetworkSettings, Proxy
+    from adapters.http.responses import NoReply, Reply, UnreadableResponse, parse_object
+    from adapters.http.system import HttpSystem
+    from execution.core.calls.batches import Progress
+    from execution.core.calls.changes import Change, ChangeAction, ChangeList, DecimalText
+    from execution.core.calls.findings import Finding
+    from execution.core.calls.footprint import FieldUse, Footprint
+    from execution.core.calls.risk_kinds import RiskKind
+    from execution.core.calls.written_values import WrittenValue
+    from execution.core.outcomes import (
+        Absent,
+        CannotTell,
+        Failed,
+        FailureClass,
+        Foreign,
+        Landed,
+        Lost,
+        Pending,
+        Present,
+        Receipt,
+        Refused,
+        Unprepared,
+        Unsent,
+    )
+    from execution.core.plans.readiness import Readiness, ReadinessState, Startup
+    from execution.core.plans.undo_notes import report_edit
+    from execution.core.quiescence import Bounds
+    from execution.core.request import Prepared
+    from execution.core.retry import RetryPolicy
+    from execution.core.stale_reads.replacements import AgentRead, ReplacedValue, Replacements
+    from execution.intents.connectors.definition import (
         Batch,
         Call,
         Connector,
@@ -44,12 +71,8 @@ if TYPE_CHECKING:
         Undo,
         Write,
     )
-    from execution.api._connectors.login_backoff import LoginBackoff
-    from execution.api._previews.compare import compare
-    from execution.api._secrets.credentials import CREDENTIAL_MASK, find_secrets, mask_credentials
-    from execution.api._secrets.names import may_name_secret
-    from execution.api._secrets.secrecy import Judgment, Secrecy, is_secret_name, judge_setting, judge_values
-    from execution.api.model import (
+    from execution.intents.connectors.login_backoff import LoginBackoff
+    from execution.intents.model import (
         Check,
         Compensation,
         Conflict,
@@ -66,35 +89,12 @@ if TYPE_CHECKING:
         Step,
         Unavailable,
     )
-    from execution.core._calls.batches import Progress
-    from execution.core._calls.changes import Change, ChangeAction, ChangeList, DecimalText
-    from execution.core._calls.findings import Finding
-    from execution.core._calls.footprint import FieldUse, Footprint
-    from execution.core._calls.risk_kinds import RiskKind
-    from execution.core._calls.written_values import WrittenValue
-    from execution.core._plans.readiness import Readiness, ReadinessState, Startup
-    from execution.core._plans.undo_notes import report_edit
-    from execution.core._stale_reads.replacements import AgentRead, ReplacedValue, Replacements
-    from execution.core.outcomes import (
-        Absent,
-        CannotTell,
-        Failed,
-        FailureClass,
-        Foreign,
-        Landed,
-        Lost,
-        Pending,
-        Present,
-        Receipt,
-        Refused,
-        Unprepared,
-        Unsent,
-    )
-    from execution.core.quiescence import Bounds
-    from execution.core.request import Prepared
-    from execution.core.retry import RetryPolicy
-    from execution.store._drivers.libpq import libpq_parameters
-    from execution.text._cut_text import is_cut_copy
+    from execution.intents.previews.compare import compare
+    from execution.secrets.credentials import CREDENTIAL_MASK, find_secrets, mask_credentials
+    from execution.secrets.names import may_name_secret
+    from execution.secrets.secrecy import Judgment, Secrecy, is_secret_name, judge_setting, judge_values
+    from execution.store.drivers.libpq import libpq_parameters
+    from execution.text.diffs.cut_text import is_cut_copy
 
 __all__ = [
     "CREDENTIAL_MASK",
@@ -185,32 +185,32 @@ __all__ = [
 ]
 _MODULES = (
     "_remit.error_codes",
-    "execution.api.model",
+    "execution.intents.model",
     "execution.core.outcomes",
     "execution.core.quiescence",
     "execution.core.request",
     "execution.core.retry",
-    "execution.api._previews.compare",
-    "execution.api._connectors.definition",
-    "execution.core._calls.changes",
-    "execution.core._calls.findings",
-    "execution.core._calls.written_values",
-    "execution.core._plans.readiness",
-    "execution.api._secrets.credentials",
-    "execution.api._secrets.secrecy",
-    "execution.api._secrets.names",
-    "execution.api._connectors.login_backoff",
-    "execution.text._cut_text",
+    "execution.intents.previews.compare",
+    "execution.intents.connectors.definition",
+    "execution.core.calls.changes",
+    "execution.core.calls.findings",
+    "execution.core.calls.written_values",
+    "execution.core.plans.readiness",
+    "execution.secrets.credentials",
+    "execution.secrets.secrecy",
+    "execution.secrets.names",
+    "execution.intents.connectors.login_backoff",
+    "execution.text.diffs.cut_text",
     "_remit.files",
     "_remit.progress",
     "_remit.tls",
-    "adapters.transport.responses",
-    "adapters.transport.network",
-    "adapters.transport.http",
-    "execution.store._drivers.libpq",
-    "execution.core._calls.footprint",
-    "execution.core._stale_reads.replacements",
-    "execution.core._plans.undo_notes",
+    "adapters.http.responses",
+    "adapters.http.network",
+    "adapters.http.system",
+    "execution.store.drivers.libpq",
+    "execution.core.calls.footprint",
+    "execution.core.stale_reads.replacements",
+    "execution.core.plans.undo_notes",
 )
 
 if not TYPE_CHECKING:  # a visible __getattr__ would make type checkers accept misspelled names

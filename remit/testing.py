@@ -11,8 +11,8 @@ Your functions really run, so give the harness a fake client or the settings of 
 """
 
 from execution.admin.operations import OperationRefused
-from execution.api.calls import Hooks, WrappedRequest
+from execution.intents.calls import Hooks, WrappedRequest
 from execution.proposal import IntakeRefused
-from server.authoring._harness import Harness, Outcome
+from server.setup.authoring.harness import Harness, Outcome
 
 __all__ = ["Harness", "Hooks", "IntakeRefused", "OperationRefused", "Outcome", "WrappedRequest"]

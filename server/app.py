@@ -13,7 +13,7 @@ from typing import Final
 
 from _remit.collector import end_start_up
 from execution.settings import EngineSettings, TenantQuotas
-from execution.store._access import changes
+from execution.store.access import changes
 from execution.store.errors import StoreUnavailable, StoreUnusable
 from execution.store.incarnation import (
     JournalIdentity,
@@ -25,15 +25,15 @@ from execution.store.incarnation import (
 )
 from execution.store.writer import Store
 from execution.views.status import StatusReader
-from server._connections.database_clock import journal_clock
-from server._connections.journal import check_loaded, open_journal, using_postgresql
-from server._connections.wakeups import OccasionalSender
-from server.configuration import _access_edits, _removed_people, _restored_people
+from server.configuration import access_edits, removed_people, restored_people
 from server.configuration.loader import CONFIG_NAME, JOURNAL_COPY_MARKER, Config, ConfigError
 from server.configuration.settings import Settings
 from server.configuration.windows import parse_windows
-from server.installation import Installation, throttle_rules
 from server.machine import SystemClock, SystemJitter, UlidGenerator, new_secret
+from server.runtime.connections.database_clock import journal_clock
+from server.runtime.connections.journal import check_loaded, open_journal, using_postgresql
+from server.runtime.connections.wakeups import OccasionalSender
+from server.runtime.installation import Installation, throttle_rules
 
 __all__ = [
     "Installation",
@@ -65,12 +65,12 @@ async def open_installation(config: Config, *, skip_invalid_intents: bool = Fals
     if not skip_invalid_intents:
         check_loaded(config)
     async with _open_installation(config, _establish_identity, skip_invalid_intents) as at:
-        if _removed_people.remembered(config.home).change_count:
-            from server.jobs._removal_watch import require_confirmation_if_due
+        if removed_people.remembered(config.home).change_count:
+            from server.jobs.removal_watch import require_confirmation_if_due
 
             require_confirmation_if_due(at.config)
         if not skip_invalid_intents:
-            _restored_people.check_confirmed(config.home)
+            restored_people.check_confirmed(config.home)
         async with _checking_for_restores(at):
             await _record_access_edits(at)
             yield at
@@ -81,15 +81,15 @@ def _checking_for_restores(at: Installation) -> AbstractAsyncContextManager[None
     """Only a PostgreSQL journal can be restored under a running process."""
     if not at.config.uses_postgresql:
         return nullcontext()
-    from server.jobs.restore_check import RestoreCheck
+    from server.jobs.journal.restore_check import RestoreCheck
 
     return RestoreCheck(at.config, at.store, at.clock, at.ids).repeating()
 
 
 async def _record_access_edits(at: Installation) -> None:
     """Most commands find none, and do not load the audit trail."""
-    if _access_edits.has_edits(at.config.home):
-        from server.jobs._access_watch import record_waiting_edits
+    if access_edits.has_edits(at.config.home):
+        from server.jobs.access_watch import record_waiting_edits
 
         await record_waiting_edits(at)
 
@@ -139,12 +139,12 @@ async def _open_installation(
 async def _without_removed_people(config: Config, store: Store) -> Config:
     """Apply the removals that the journal records. A home whose access has never changed loads nothing for that."""
     if not await _has_access_changes(store):
-        _removed_people.remember(config.home, _removed_people.RemovedPeople())
+        removed_people.remember(config.home, removed_people.RemovedPeople())
         return config
-    from server.jobs._removal_watch import read_removals
+    from server.jobs.removal_watch import read_removals
 
     await read_removals(config, store)
-    return replace(config, settings=_removed_people.without_removed(config.settings, config.home))
+    return replace(config, settings=removed_people.without_removed(config.settings, config.home))
 
 
 async def _has_access_changes(store: Store) -> bool:
@@ -169,7 +169,7 @@ async def _establish_identity(config: Config, store: Store, clock: SystemClock, 
         return await _identity_as_stored(config, store, clock, ids)
     incarnation = ids.new("inc")
     if (guard := attach_home(store, config.home, ids.new("host"))) is not None:
-        from server.jobs.restore_check import RestoreCheck
+        from server.jobs.journal.restore_check import RestoreCheck
 
         if known is None:
             installation = config.settings.installation.id
@@ -185,7 +185,7 @@ async def _establish_identity(config: Config, store: Store, clock: SystemClock, 
 
         (config.home / JOURNAL_COPY_MARKER).unlink(missing_ok=True)  # the restored home has stayed on SQLite
         if config.settings.team.is_shared:
-            _restored_people.mark_copied(config.home)
+            restored_people.mark_copied(config.home)
         if await store.hot(
             has_lost_events
         ):  # `establish_identity` overwrites this evidence, and `confirm-move` needs it
@@ -210,15 +210,15 @@ async def _establish_identity(config: Config, store: Store, clock: SystemClock, 
 
 async def _reapply_erasures(config: Config, store: Store, clock: SystemClock) -> None:
     """Erase content again that a restored backup brought back."""
-    from execution.store._maintenance.erased import reappeared_content
+    from execution.store.maintenance.erased import reappeared_content
 
     if not await store.hot(reappeared_content):
         return  # every command comes here, and need not load the rest
     from execution.admin.erasure import reapply_erasures
-    from execution.store._maintenance.diagnostics import truncate_wal
+    from execution.store.maintenance.diagnostics import truncate_wal
 
     if again := await reapply_erasures(store, clock):
-        from server.jobs.archive import erase_in_archives
+        from server.jobs.journal.archive import erase_in_archives
 
         emptied = truncate_wal(config.database)
         rest = "" if emptied else "; a copy stays in the write-ahead log while another process reads it"

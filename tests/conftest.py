@@ -193,7 +193,7 @@ def journal_database(request):
         yield
         return
     from execution.store import opening
-    from execution.store._drivers import engine
+    from execution.store.drivers import engine
 
     route = pgbouncer if request.param == "pgbouncer" else nullcontext
     with route(request.getfixturevalue("postgres_url")) as url, pytest.MonkeyPatch.context() as patch:
@@ -222,8 +222,8 @@ async def steady_timeouts():
 @pytest.fixture
 def patient_connections(monkeypatch):
     """For tests that count requests or connections. Remit would take a stall of two seconds for a dead connection."""
-    monkeypatch.setattr("adapters.transport._read_pool.SILENCE_S", 60)
-    monkeypatch.setattr("adapters._database.connection.server_session._FIRST_RESPONSE_TIMEOUT_S", 60)
+    monkeypatch.setattr("adapters.http.read_pool.SILENCE_S", 60)
+    monkeypatch.setattr("adapters.database.connection.server_session._FIRST_RESPONSE_TIMEOUT_S", 60)
 
 
 @pytest.fixture

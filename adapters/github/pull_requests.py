@@ -18,8 +18,8 @@ from adapters.github.rest import (
     parse_error_body,
     parse_pull,
 )
-from adapters.transport.http import HttpSystem
-from adapters.transport.responses import Reply, UnreadableResponse, parse_object
+from adapters.http.responses import Reply, UnreadableResponse, parse_object
+from adapters.http.system import HttpSystem
 from execution.core.outcomes import (
     Absent,
     CannotTell,

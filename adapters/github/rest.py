@@ -15,8 +15,7 @@ from urllib.parse import quote
 
 from _remit.error_codes import ErrorCode
 from adapters.github.git_objects import TreeEntry
-from adapters.transport.http import HttpSystem
-from adapters.transport.responses import (
+from adapters.http.responses import (
     JsonObject,
     NoReply,
     Reply,
@@ -27,10 +26,11 @@ from adapters.transport.responses import (
     rate_limit_reset_s,
     text_field,
 )
+from adapters.http.system import HttpSystem
 from capabilities.strict_json import JsonValue
-from execution.api._excerpts import excerpt
 from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, FailureClass, Lost, Refused, Unprepared, WriteOutcome
+from execution.intents.excerpts import excerpt
 
 LIMITED_S: Final = 60.0
 """The wait after a rate limit that gives no reset time."""

@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 from urllib.parse import urlencode
 
 from _remit.error_codes import ErrorCode
-from adapters.transport.responses import NoReply, Reply
+from adapters.http.responses import NoReply, Reply
 from adapters.upstream.responses import CallResponse
 from execution.core.outcomes import FailureClass, Lost, Refused, Unprepared, WriteOutcome
 from execution.core.request import Prepared
 
 if TYPE_CHECKING:
-    from adapters.upstream._tool_updates import ToolUpdates
+    from adapters.upstream.tool_updates import ToolUpdates
 
 SIGN_IN_NEEDED: Final = ErrorCode.SIGN_IN_NOT_CONFIGURED
 SCHEMA_CHANGED: Final = ErrorCode.TOOL_SCHEMA_CHANGED

@@ -10,9 +10,9 @@ from typing import Final
 from urllib.parse import unquote, urlencode, urljoin, urlsplit
 
 from _remit.error_codes import ErrorCode
-from adapters.transport.http import HttpSystem
-from adapters.transport.network import NetworkSettings
-from adapters.transport.responses import NoReply, Reply
+from adapters.http.network import NetworkSettings
+from adapters.http.responses import NoReply, Reply
+from adapters.http.system import HttpSystem
 from adapters.upstream.calls import (
     METHOD_KEEPING_REDIRECTS,
     Classifier,

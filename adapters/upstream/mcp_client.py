@@ -47,19 +47,8 @@ from pydantic import TypeAdapter
 from _remit.error_codes import ErrorCode
 from _remit.progress import awaiting_response
 from _remit.trace_context import trace_fields
-from adapters.transport.network import DIRECT, NetworkSettings
-from adapters.transport.responses import BODY_BYTES_MAX, Reply
-from adapters.upstream._folders import folder_problem
-from adapters.upstream._mcp_repair import with_repairs
-from adapters.upstream._mcp_requests import (
-    RefusedRequest,
-    refused_in_error,
-    refused_in_request,
-    refused_in_result,
-    with_refusal,
-)
-from adapters.upstream._mcp_stdio import TOO_LARGE, ProcessExit, private_files, stdio_transport
-from adapters.upstream._programs import current_program, search_path_for
+from adapters.http.network import DIRECT, NetworkSettings
+from adapters.http.responses import BODY_BYTES_MAX, Reply
 from adapters.upstream.calls import (
     METHOD_KEEPING_REDIRECTS,
     SCOPE_NEEDED,
@@ -69,13 +58,24 @@ from adapters.upstream.calls import (
     text_digest,
 )
 from adapters.upstream.calls import READ_S as READ_S
+from adapters.upstream.folders import folder_problem
 from adapters.upstream.mcp_http import CAUSE, FOLLOWED, NO_RESPONSE, mcp_http_client
+from adapters.upstream.mcp_repair import with_repairs
+from adapters.upstream.mcp_requests import (
+    RefusedRequest,
+    refused_in_error,
+    refused_in_request,
+    refused_in_result,
+    with_refusal,
+)
+from adapters.upstream.mcp_stdio import TOO_LARGE, ProcessExit, private_files, stdio_transport
+from adapters.upstream.programs import current_program, search_path_for
 from adapters.upstream.responses import CallResponse, parse_json
-from execution._trace_forwarding import within_trace
-from execution.api.redaction import mask_secrets
 from execution.core.events import canonical
 from execution.core.outcomes import STILL_WORKING, FailureClass, Lost, Refused, Unprepared, Unsent, WriteOutcome
 from execution.core.quiescence import Bounds
+from execution.intents.redaction import mask_secrets
+from execution.trace_forwarding import within_trace
 
 START_S: Final = 120.0
 """Launchers such as npx download the server first."""

@@ -10,11 +10,11 @@ from urllib.parse import urlsplit
 
 import httpx2
 
-from adapters.transport.network import LOOPBACK, NetworkSettings, is_certificate_error, tls_context
-from adapters.transport.responses import BODY_BYTES_MAX, Reply, retry_after_s
-from adapters.upstream._mcp_bodies import repaired_events, repaired_json
-from adapters.upstream._mcp_stdio import TOO_LARGE
+from adapters.http.network import LOOPBACK, NetworkSettings, is_certificate_error, tls_context
+from adapters.http.responses import BODY_BYTES_MAX, Reply, retry_after_s
 from adapters.upstream.calls import METHOD_KEEPING_REDIRECTS
+from adapters.upstream.mcp_bodies import repaired_events, repaired_json
+from adapters.upstream.mcp_stdio import TOO_LARGE
 from adapters.upstream.responses import parse_json
 
 CONNECT_S: Final = 10.0

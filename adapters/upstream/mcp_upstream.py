@@ -15,9 +15,9 @@ from _remit.error_codes import ErrorCode
 from adapters.upstream.calls import SCHEMA_CHANGED, SCOPE_NEEDED, Classifier, ToolMismatch, ToolRequest
 from adapters.upstream.mcp_client import SESSION_ENDED, McpServerConnection, ToolCall, missing_scopes, schema_digest
 from adapters.upstream.responses import CallResponse
-from execution.core._run import current_run
 from execution.core.outcomes import FailureClass, Lost, Unprepared
 from execution.core.request import Prepared
+from execution.core.run import current_run
 
 LISTING_S: Final = 30.0
 """How long the reads of agents rely on a list of tools."""

@@ -11,11 +11,11 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from adapters.transport.responses import Reply, rate_limit_reset_s
+from adapters.http.responses import Reply, rate_limit_reset_s
 from adapters.upstream import graphql
 from adapters.upstream.error_shapes import has_error_code
 from adapters.upstream.excerpts import explanation_in
-from execution.core._calls.tools import ELICITATION
+from execution.core.calls.tools import ELICITATION
 
 RETRY_CODES: Final[Mapping[int | None, str]] = {
     401: ErrorCode.NOT_AUTHENTICATED,

@@ -21,19 +21,19 @@ from urllib.parse import urlencode, urlsplit
 from pydantic import BaseModel, Field
 
 from _remit import platform
-from adapters.oauth import token_lifetime_s
-from adapters.transport.addresses import path_and_query
-from adapters.transport.http import HttpSystem
-from adapters.transport.network import NetworkSettings
-from adapters.transport.responses import Reply
-from adapters.transport.unjournaled import send_unjournaled
+from adapters.http.addresses import path_and_query
+from adapters.http.network import NetworkSettings
+from adapters.http.oauth import token_lifetime_s
+from adapters.http.responses import Reply
+from adapters.http.system import HttpSystem
+from adapters.http.unjournaled import send_unjournaled
 from adapters.upstream.calls import SIGN_IN_NEEDED, text_digest
 from adapters.upstream.responses import parse_json
 from capabilities.errors import KeyFileError
 from capabilities.keyfile import PRIVATE_MODE, read_private_file, replace_file
-from execution.api.redaction import register_secret
 from execution.core.outcomes import Landed, Receipt, Unsent, WriteOutcome
 from execution.core.quiescence import Bounds
+from execution.intents.redaction import register_secret
 
 FOLDER: Final = "sign-ins"
 FILE_BYTES_MAX: Final = 65_536

@@ -1,5 +1,5 @@
-"""The WordPress adapter. `_site` implements the port, and the other modules are its parts."""
+"""The WordPress adapter. `site` implements the port, and the other modules are its parts."""
 
-from adapters.wordpress._site import WordPressSite
+from adapters.wordpress.site import WordPressSite
 
 __all__ = ["WordPressSite"]

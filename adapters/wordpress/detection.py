@@ -11,17 +11,17 @@ from typing import Final
 from urllib.parse import urljoin, urlsplit
 
 from _remit.error_codes import ErrorCode
-from adapters.transport.network import LOOPBACK, NetworkSettings
-from adapters.transport.responses import NoReply, Reply, UnreadableResponse
-from adapters.wordpress._host_responses import host_obstacle
-from adapters.wordpress._type_access import editable_types
+from adapters.http.network import LOOPBACK, NetworkSettings
+from adapters.http.responses import NoReply, Reply, UnreadableResponse
 from adapters.wordpress.diagnostics import PLUGIN_REVISION
+from adapters.wordpress.host_responses import host_obstacle
 from adapters.wordpress.posts import error_code, parse_response_json
 from adapters.wordpress.rest import API, WordPressReader
 from adapters.wordpress.seo import DESCRIPTION_KEYS
 from adapters.wordpress.transport import REDIRECTS, WordPressHttp
+from adapters.wordpress.type_access import editable_types
 from capabilities.strict_json import JsonValue
-from execution.core._host_obstacles import HOST_OUTAGES
+from execution.core.host_obstacles import HOST_OUTAGES
 from execution.core.quiescence import Bounds
 from execution.text.timestamps import InvalidTimestamp, zone_named
 

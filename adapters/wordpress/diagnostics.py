@@ -13,17 +13,17 @@ from dataclasses import replace
 from typing import Final
 
 from _remit.error_codes import ErrorCode
-from adapters.transport.http import HttpSystem
-from adapters.transport.responses import JsonObject, NoReply, Reply, UnreadableResponse, parse_object
-from adapters.wordpress._host_checks import check_code_sample, check_delete_override, check_reads
-from adapters.wordpress._host_responses import host_obstacle
+from adapters.http.responses import JsonObject, NoReply, Reply, UnreadableResponse, parse_object
+from adapters.http.system import HttpSystem
+from adapters.wordpress.host_checks import check_code_sample, check_delete_override, check_reads
+from adapters.wordpress.host_responses import host_obstacle
+from adapters.wordpress.plugin import PLUGIN
 from adapters.wordpress.posts import error_code
 from adapters.wordpress.rest import API
 from adapters.wordpress.transport import REDIRECTS
-from adapters.wordpress_plugin import PLUGIN
-from execution.core._host_obstacles import FIREWALL, HOST_OUTAGES, USERS_BLOCKED
+from execution.core.host_obstacles import FIREWALL, HOST_OUTAGES, USERS_BLOCKED
 from execution.ports import Severity, Symptom
-from execution.text._phrases import join_phrases, naming_url_setting
+from execution.text.phrases import join_phrases, naming_url_setting
 from execution.views.causes import explain_transport_error
 
 PLUGIN_REVISION: Final = 5

@@ -20,15 +20,15 @@ from typing import Final, Literal
 from urllib.parse import urlencode
 
 from _remit.error_codes import ErrorCode
-from adapters._image_downloads import ImageDownloads
-from adapters.transport.http import HttpSystem
-from adapters.transport.responses import Reply, UnreadableResponse, integer_field, parse_object, text_field
-from adapters.wordpress import _media_lookup
+from adapters.http.responses import Reply, UnreadableResponse, integer_field, parse_object, text_field
+from adapters.http.system import HttpSystem
+from adapters.web.image_downloads import ImageDownloads
+from adapters.wordpress import media_lookup
 from adapters.wordpress.posts import candidate_slugs, digest_parts, error_code, parse_response_json
 from adapters.wordpress.refusals import DELETE, UPDATE, classify_refusal, classify_upload_refusal
 from adapters.wordpress.rest import API, PER_PAGE, PostNotFound, WordPressReader
 from capabilities.strict_json import JsonValue
-from execution.core._draft_state import UNLISTED
+from execution.core.draft_state import UNLISTED
 from execution.core.outcomes import (
     Absent,
     CannotTell,
@@ -45,7 +45,7 @@ from execution.core.outcomes import (
 from execution.core.request import Prepared
 from execution.ports import Image, Listing
 from execution.ports.media import DownloadFailed, LibraryImage
-from execution.text._images import EXTENSIONS
+from execution.text.images import EXTENSIONS
 
 WRITE_S: Final = 2.0
 BYTES_PER_S: Final = 256 * 1024
@@ -146,13 +146,13 @@ class WordPressMedia:
         self._own_posts_only = own_posts_only
 
     async def image(self, media_id: str) -> LibraryImage | CannotTell | None:
-        return await _media_lookup.find_image_by_id(self._read, media_id)
+        return await media_lookup.find_image_by_id(self._read, media_id)
 
     async def image_at(self, url: str) -> LibraryImage | CannotTell | None:
-        return await _media_lookup.find_image_by_url(self._read, url)
+        return await media_lookup.find_image_by_url(self._read, url)
 
     async def copy_in_post(self, sha256: str, featured_media: str, content: str) -> LibraryImage | CannotTell | None:
-        return await _media_lookup.find_upload_in_post(self._read, sha256, featured_media, content)
+        return await media_lookup.find_upload_in_post(self._read, sha256, featured_media, content)
 
     async def download(self, url: str) -> bytes | DownloadFailed:
         return await self._downloads.download(url)
@@ -269,7 +269,7 @@ class WordPressMedia:
                 return parent
             if isinstance(parent, PostNotFound) or not parent.is_trashed:
                 return True  # the parent is not a post, but it exists, or WordPress would not name it
-        name = _media_lookup.file_stem(found.url)
+        name = media_lookup.file_stem(found.url)
         for where in _OWN_AND_PUBLIC if self._own_posts_only else _EVERYWHERE:
             shown = await self._read.list_objects(where.kind, {"search": name, "_fields": "id", **where.query})
             if isinstance(shown, CannotTell) or shown:
@@ -322,7 +322,7 @@ def parse_attachment(value: JsonValue) -> MediaAttachment:
         parent=parent if isinstance(parent, int) else 0,
         processed=isinstance(details, dict) and bool(details.get("width")),
         missing=bool(value.get("missing_image_sizes")),
-        large_url=_media_lookup.large_url(value),
+        large_url=media_lookup.large_url(value),
         is_unlisted=value.get("remit_waiting") is True,
     )
 

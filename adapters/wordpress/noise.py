@@ -12,7 +12,7 @@ import re
 from dataclasses import replace
 from typing import Final
 
-from adapters.transport.responses import Reply
+from adapters.http.responses import Reply
 
 _TOKEN: Final = re.compile(
     r"""

@@ -16,18 +16,18 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 from urllib.parse import unquote
 
-from adapters.transport.responses import JsonObject, UnreadableResponse, integer_field, parse_json, text_field
-from adapters.wordpress._custom_fields import added_values
-from adapters.wordpress._further_fields import further_fields
-from adapters.wordpress._search_fields import parse_search_settings
+from adapters.http.responses import JsonObject, UnreadableResponse, integer_field, parse_json, text_field
+from adapters.wordpress.custom_fields import added_values
+from adapters.wordpress.further_fields import further_fields
+from adapters.wordpress.search_fields import parse_search_settings
 from adapters.wordpress.seo import stored_descriptions
 from capabilities.strict_json import JsonValue
+from execution.articles.ports.categories import PRIMARY_CATEGORY
+from execution.articles.ports.post_fields import META, TEXTS, VISIBILITY
+from execution.articles.ports.search import SearchSettings
+from execution.articles.ports.wordpress import Rendering
 from execution.core.outcomes import Receipt
 from execution.ports import Article, MarkedObject
-from execution.ports._categories import PRIMARY_CATEGORY
-from execution.ports._post_fields import META, TEXTS, VISIBILITY
-from execution.ports._search import SearchSettings
-from execution.ports.wordpress import Rendering
 
 TRASHED: Final = "__trashed"
 KEY: Final = "_remit_key"
@@ -84,7 +84,7 @@ class Post:
 
     @property
     def values(self) -> dict[str, Any]:
-        """The fields by the names in `execution.ports._post_fields`."""
+        """The fields by the names in `execution.articles.ports.post_fields`."""
         names = (*TEXTS, *VISIBILITY, "featured_media", "parent", "date_gmt")
         return {
             **self.other,

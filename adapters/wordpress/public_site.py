@@ -15,16 +15,16 @@ from typing import Final
 from urllib.parse import urljoin
 
 from _remit.error_codes import ErrorCode
-from adapters.transport.addresses import path_and_query
-from adapters.transport.http import MALFORMED, HttpSystem
-from adapters.transport.network import DIRECT, NetworkSettings
-from adapters.transport.responses import NoReply, Reply
-from adapters.wordpress._host_responses import host_obstacle
-from execution.core._host_obstacles import CHALLENGE
+from adapters.http.addresses import path_and_query
+from adapters.http.network import DIRECT, NetworkSettings
+from adapters.http.responses import NoReply, Reply
+from adapters.http.system import MALFORMED, HttpSystem
+from adapters.wordpress.host_responses import host_obstacle
+from execution.articles.ports.wordpress import PublicPage
+from execution.articles.purge_urls import url_origin
+from execution.core.host_obstacles import CHALLENGE
 from execution.core.outcomes import CannotTell
 from execution.core.quiescence import Bounds
-from execution.ports.wordpress import PublicPage
-from execution.sagas._purge_urls import url_origin
 
 FETCH_S: Final = 15.0
 """The limit for a page with its redirects."""

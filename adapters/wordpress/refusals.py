@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Final
 
 from _remit.error_codes import ErrorCode
-from adapters.transport.responses import Reply, classify_undocumented
+from adapters.http.responses import Reply, classify_undocumented
 from adapters.wordpress.posts import error_code, parse_response_json
 from execution.core.outcomes import FailureClass, Refused, WriteOutcome
 

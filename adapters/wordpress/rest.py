@@ -1,4 +1,4 @@
-"""Authenticated reads from the WordPress REST API, past the host's caches. `_read_cache` says when one is reused.
+"""Authenticated reads from the WordPress REST API, past the host's caches. `read_cache` says when one is reused.
 
 Posts and media are read with `context=edit`, so a failed login returns an error instead of an empty list. Queries name
 the statuses they need, because the default omits drafts and `any` omits the trash.
@@ -12,11 +12,10 @@ from dataclasses import dataclass
 from typing import Final
 
 from _remit.error_codes import ErrorCode
-from adapters.transport.http import HttpSystem
-from adapters.transport.responses import JsonObject, NoReply, Reply, UnreadableResponse
-from adapters.wordpress._host_responses import host_obstacle, is_from_cache
-from adapters.wordpress._inferred_account import ONE_ROW, infer_account
-from adapters.wordpress._read_cache import Keep, ReadCache
+from adapters.http.responses import JsonObject, NoReply, Reply, UnreadableResponse
+from adapters.http.system import HttpSystem
+from adapters.wordpress.host_responses import host_obstacle, is_from_cache
+from adapters.wordpress.inferred_account import ONE_ROW, infer_account
 from adapters.wordpress.posts import (
     Post,
     error_code,
@@ -26,13 +25,14 @@ from adapters.wordpress.posts import (
     parse_response_json,
     same_slug,
 )
+from adapters.wordpress.read_cache import Keep, ReadCache
 from adapters.wordpress.term_lookup import TermLookup
 from adapters.wordpress.transport import WordPressHttp
 from capabilities.strict_json import JsonValue
-from execution.core._host_obstacles import CACHED, FIREWALL, HOST_OUTAGES
+from execution.articles.ports.terms import TermMatch
+from execution.core.host_obstacles import CACHED, FIREWALL, HOST_OUTAGES
 from execution.core.outcomes import CannotTell
 from execution.ports import Listing
-from execution.ports.terms import TermMatch
 
 API: Final = "/wp-json/wp/v2"
 PER_PAGE: Final = 100

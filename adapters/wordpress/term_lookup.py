@@ -14,11 +14,11 @@ from dataclasses import dataclass
 from typing import Final
 
 from _remit.error_codes import ErrorCode
-from adapters.transport.responses import UnreadableResponse, integer_field, text_field
+from adapters.http.responses import UnreadableResponse, integer_field, text_field
 from adapters.wordpress.text_fields import plain_text
 from capabilities.strict_json import JsonValue
+from execution.articles.ports.terms import TermMatch
 from execution.core.outcomes import CannotTell
-from execution.ports.terms import TermMatch
 
 PER_PAGE: Final = 100
 PAGES_MAX: Final = 200

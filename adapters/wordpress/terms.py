@@ -8,18 +8,18 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 
 from _remit.error_codes import ErrorCode
-from adapters.transport.http import HttpSystem
-from adapters.transport.responses import Reply, integer_field, parse_object
-from adapters.wordpress._term_creation import TermCreation
+from adapters.http.responses import Reply, integer_field, parse_object
+from adapters.http.system import HttpSystem
 from adapters.wordpress.posts import error_code
 from adapters.wordpress.refusals import CREATE_TAG, Refusals, classify_refusal
 from adapters.wordpress.rest import API, WordPressReader, is_blocked_route
+from adapters.wordpress.term_creation import TermCreation
 from adapters.wordpress.term_lookup import TermLookup as TermLookup
 from adapters.wordpress.text_fields import escape_for_sanitizer, plain_text
+from execution.articles.ports.categories import PrimaryCategorySupport
+from execution.articles.ports.terms import TermMatch, tag_receipt
 from execution.core.outcomes import CannotTell, FailureClass, Landed, Lost, Unprepared, WriteOutcome
 from execution.core.request import Prepared
-from execution.ports._categories import PrimaryCategorySupport
-from execution.ports.terms import TermMatch, tag_receipt
 
 
 class WordPressTerms:

@@ -14,18 +14,18 @@ from functools import cached_property, partial
 from typing import Final
 from urllib.parse import urlencode
 
-from adapters.transport.http import HttpSystem
-from adapters.transport.responses import NoReply, Reply
-from adapters.transport.writes import ONLY, HttpWrite, Judge, PlannedRequest, WriteConnection
-from adapters.wordpress._host_responses import blocks_method, host_obstacle, host_refusal
-from adapters.wordpress._method_override import DELETE_FORMS, DeleteForm, DeleteMethod
-from adapters.wordpress._read_cache import ReadCache
+from adapters.http.responses import NoReply, Reply
+from adapters.http.system import HttpSystem
+from adapters.http.writes import ONLY, HttpWrite, Judge, PlannedRequest, WriteConnection
+from adapters.wordpress.host_responses import blocks_method, host_obstacle, host_refusal
+from adapters.wordpress.method_override import DELETE_FORMS, DeleteForm, DeleteMethod
 from adapters.wordpress.noise import strip_php_output
+from adapters.wordpress.read_cache import ReadCache
 from adapters.wordpress.responses import classify_batch
-from execution.core._host_obstacles import FIREWALL, METHOD_BLOCKED
-from execution.core._read_scope import forget_read_objects
 from execution.core.events import canonical
+from execution.core.host_obstacles import FIREWALL, METHOD_BLOCKED
 from execution.core.outcomes import FailureClass, Refused, WriteOutcome
+from execution.core.read_scope import forget_read_objects
 
 PRETTY: Final = "/wp-json"
 ENTRY_POINTS: Final = (PRETTY, "/index.php?rest_route=", "/?rest_route=")

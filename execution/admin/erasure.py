@@ -15,12 +15,12 @@ from execution.admin.operations import REASON_CHARS_MAX, OperationRefused
 from execution.core.events import FactType
 from execution.core.unit_of_work import UnitOfWork
 from execution.ports import Clock
-from execution.store._commands import artifacts, attachments, registry
-from execution.store._maintenance import erased
-from execution.store._maintenance.erased import ErasureRecord
-from execution.store._objects import search_texts
+from execution.store.commands import artifacts, attachments, registry
 from execution.store.connection import Connection
 from execution.store.errors import Stale
+from execution.store.maintenance import erased
+from execution.store.maintenance.erased import ErasureRecord
+from execution.store.objects import search_texts
 from execution.store.writer import Store
 
 TRIES: Final = 20

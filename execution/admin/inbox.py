@@ -1,7 +1,7 @@
 """Records reports from outside Remit: webhooks, bounces, late receipts and operators' observations.
 
 A report is stored once per source and delivery ID and appended to its command's journal. It can open a review but never
-changes an outcome (`execution.core._reviews.inbound`). A report that matches no command is stored as unmatched. Only a
+changes an outcome (`execution.core.reviews.inbound`). A report that matches no command is stored as unmatched. Only a
 stable code and a hash of a provider's report are stored, never its text. The caller authenticates the source.
 """
 
@@ -15,17 +15,17 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.admission.history import load_object_state
-from execution.core._reviews.inbound import ReportedOutcome, contradicts, reported_step
 from execution.core.command import Command, SagaState
 from execution.core.events import FactType, canonical
 from execution.core.next_action import open_review, review_only_context
+from execution.core.reviews.inbound import ReportedOutcome, contradicts, reported_step
 from execution.core.states import Blocker, EffectClass, ReviewKind
 from execution.core.unit_of_work import UnitOfWork
 from execution.ports import Clock, IdGenerator
-from execution.store._approvals import inbox
-from execution.store._approvals.inbox import InboundDelivery
-from execution.store._commands import registry
-from execution.store._commands.units import apply_unit
+from execution.store.approvals import inbox
+from execution.store.approvals.inbox import InboundDelivery
+from execution.store.commands import registry
+from execution.store.commands.units import apply_unit
 from execution.store.connection import Connection
 from execution.store.errors import Stale
 from execution.store.writer import Store

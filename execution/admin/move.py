@@ -13,17 +13,17 @@ from typing import Final
 
 from _remit.error_codes import ErrorCode
 from execution.core import nested
-from execution.core._calls.batches import is_batch
-from execution.core._decisions.apply import landed_receipt
-from execution.core._plans.groups import is_awaiting_restore_review, is_group
+from execution.core.calls.batches import is_batch
 from execution.core.command import Attempt, Command, SagaState
+from execution.core.decisions.apply import landed_receipt
 from execution.core.events import FactType
 from execution.core.next_action import NOTED, close_reviews
+from execution.core.plans.groups import is_awaiting_restore_review, is_group
 from execution.core.states import AttemptCause, AttemptSettlement, EffectClass, Phase, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.ports import Clock
-from execution.store._commands import registry
+from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.store.errors import Stale
 from execution.store.writer import Store

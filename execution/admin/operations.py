@@ -16,26 +16,16 @@ from typing import Any, Final
 from _remit.error_codes import ErrorCode
 from capabilities.revocation import RevocationEffect, RevocationScope
 from execution.admin import orphans as unclaimed
-from execution.core._calls.batches import is_amid_batches, runs_in_batches
-from execution.core._decisions.apply import is_aborting, void_approvals, withdraw_approval
-from execution.core._decisions.schedules import request_deadline_ms
-from execution.core._decisions.stale_approvals import OUTDATED, WAIVED, is_untouched
-from execution.core._pause_points import clear_pause_point, has_pause_point, set_pause_point
-from execution.core._plans.groups import is_group, is_under_rules, link_of
-from execution.core._reviews.verdicts import assignment_refusal, ruling_refusal
-from execution.core._stop_here import (
-    AFTER,
-    HOLDS_STEPS,
-    KEEP_DONE,
-    STOPPING,
-    can_stop_here,
-    has_steps_to_stop,
-    is_own_saga,
-    is_stopping,
-)
+from execution.core.calls.batches import is_amid_batches, runs_in_batches
 from execution.core.command import Approval, Command, DueSaga, Review, SagaState
+from execution.core.decisions.apply import is_aborting, void_approvals, withdraw_approval
+from execution.core.decisions.schedules import request_deadline_ms
+from execution.core.decisions.stale_approvals import OUTDATED, WAIVED, is_untouched
 from execution.core.events import FactType
 from execution.core.next_action import open_review, release_held_steps, review_only_context
+from execution.core.pause_points import clear_pause_point, has_pause_point, set_pause_point
+from execution.core.plans.groups import is_group, is_under_rules, link_of
+from execution.core.reviews.verdicts import assignment_refusal, ruling_refusal
 from execution.core.states import (
     ApprovalState,
     AttemptCause,
@@ -48,20 +38,30 @@ from execution.core.states import (
     State,
     Verdict,
 )
+from execution.core.stop_here import (
+    AFTER,
+    HOLDS_STEPS,
+    KEEP_DONE,
+    STOPPING,
+    can_stop_here,
+    has_steps_to_stop,
+    is_own_saga,
+    is_stopping,
+)
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
-from execution.policy._signed_undos import find_signed_undo, without_agents_access
 from execution.policy.approvers import Approvers, add_signature
 from execution.policy.fence import hold_scope
 from execution.policy.signed_acts import REAUTHORIZE
+from execution.policy.signed_undos import find_signed_undo, without_agents_access
 from execution.ports import Clock
-from execution.store._access import authority
-from execution.store._approvals import orphans
-from execution.store._approvals import pending as questions
-from execution.store._batches.jobs import PrefetchingWork
-from execution.store._commands import acts, registry
-from execution.store._commands.acts import OperatorAct
-from execution.store._commands.registry import PAGE_MAX
-from execution.store._commands.units import apply_unit
+from execution.store.access import authority
+from execution.store.approvals import orphans
+from execution.store.approvals import pending as questions
+from execution.store.batches.jobs import PrefetchingWork
+from execution.store.commands import acts, registry
+from execution.store.commands.acts import OperatorAct
+from execution.store.commands.registry import PAGE_MAX
+from execution.store.commands.units import apply_unit
 from execution.store.connection import Connection
 from execution.store.errors import Stale
 from execution.store.incarnation import expiry_clock_ms
@@ -289,7 +289,7 @@ class Operations:
         await self._commit_change(command_id, operator, journal_cancel)
 
     async def stop_here(self, command_id: str, *, operator: str, reason: str) -> None:
-        """End a command that stands still after its pivot, and keep what is done (see `execution.core._stop_here`).
+        """End a command that stands still after its pivot, and keep what is done (see `execution.core.stop_here`).
 
         Where a cancellation would roll nothing back either, the command is cancelled instead.
         """
@@ -334,7 +334,7 @@ class Operations:
         await self._commit_change(root_id, operator, journal_hold, partial(store_hold, hold_scope(root_id)))
 
     async def hold_after(self, command_id: str, step: str, *, operator: str, reason: str) -> None:
-        """Pause the command once that step has ended (see `execution.core._pause_points`)."""
+        """Pause the command once that step has ended (see `execution.core.pause_points`)."""
         _check_reason(reason)
 
         def journal_hold(saga: SagaState, draft: UnitOfWork) -> None:
@@ -378,7 +378,7 @@ class Operations:
         policy_hash: str,
         given: Sequence[OperatorAct],
     ) -> None:
-        """Record signed authorizations for steps the grant no longer covers (`execution.engine.reauthorization`).
+        """Record signed authorizations for steps the grant no longer covers (`engine.approval.reauthorization`).
 
         An approval given under a different policy is voided and requested again. Freezes stay in force.
         """

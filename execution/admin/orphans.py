@@ -1,6 +1,6 @@
 """Reviews of orphans: external objects that have a Remit marker but belong to no command.
 
-An audit opens these reviews and closes those that no longer apply (`execution.core._reviews.orphan`). An orphan has no
+An audit opens these reviews and closes those that no longer apply (`execution.core.reviews.orphan`). An orphan has no
 event chain and needs no worker, so a ruling on it is stored with the signed operator actions.
 """
 
@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 
-from execution.core._reviews.orphan import Orphan, OrphanCloseReason, orphan_review
 from execution.core.command import Review
+from execution.core.reviews.orphan import Orphan, OrphanCloseReason, orphan_review
 from execution.policy.signed_acts import recorded_ruling
-from execution.store._approvals import orphans
-from execution.store._commands.acts import record
+from execution.store.approvals import orphans
+from execution.store.commands.acts import record
 from execution.store.connection import Connection
 
 

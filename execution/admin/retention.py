@@ -13,18 +13,18 @@ from functools import partial
 from typing import Final
 
 from execution.admission.history import load_object_history, load_object_state
-from execution.core._plans.groups import link_of
 from execution.core.command import SagaState
 from execution.core.follow_up import has_steps_to_run
 from execution.core.identity import ARTICLE
+from execution.core.plans.groups import link_of
 from execution.core.states import AttemptSettlement
-from execution.store._access import refusals
-from execution.store._commands import artifacts, journal, outbox, registry
-from execution.store._commands.added_steps import load_runs
-from execution.store._commands.saved_values import commands_being_undone
-from execution.store._maintenance import archives
-from execution.store._maintenance.archives import SagaRows
+from execution.store.access import refusals
+from execution.store.commands import artifacts, journal, outbox, registry
+from execution.store.commands.added_steps import load_runs
+from execution.store.commands.saved_values import commands_being_undone
 from execution.store.connection import Connection
+from execution.store.maintenance import archives
+from execution.store.maintenance.archives import SagaRows
 from execution.store.writer import Store
 
 PAGE: Final = 200

@@ -13,14 +13,14 @@ from itertools import chain
 from typing import Any
 
 from execution.catalog import PreviousVersion
-from execution.core._editor_changes import corrected_title
 from execution.core.command import Command, SagaState, parse_receipt
+from execution.core.editor_changes import corrected_title
 from execution.core.kinds import kind_of
 from execution.core.outcomes import VERSION_SET_BY
 from execution.core.states import EffectClass, State
-from execution.store._commands import registry
-from execution.store._objects import history as object_history
+from execution.store.commands import registry
 from execution.store.connection import Connection
+from execution.store.objects import history as object_history
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

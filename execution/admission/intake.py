@@ -4,7 +4,7 @@
 
 Idempotency uses business identity: the key identifies the effect and the fingerprint covers its arguments. The same key
 and fingerprint always return the same command. The same key with another fingerprint is a conflict that lists the
-differing arguments. A deliberate repeat starts the key's next generation. `_requests` adds the caller's request ID.
+differing arguments. A deliberate repeat starts the key's next generation. `requests` adds the caller's request ID.
 
 The command, its steps, its grant, the token's use and the outbox entry commit together. A crash therefore leaves either
 nothing, so that the agent's retry is a new proposal, or the whole command, which the retry gets back as a duplicate.
@@ -18,38 +18,38 @@ from functools import partial
 from typing import Final
 
 from _remit.error_codes import ErrorCode
-from execution.admission import _groups, _requests
-from execution.admission._call_intake import CallIntake, check_uses_for_calls
-from execution.admission._insertion import CONTENT_BYTES_MAX as CONTENT_BYTES_MAX
-from execution.admission._insertion import insert_command, locks_to_admit
-from execution.admission._known_keys import check_owner, check_same_arguments, repetition_key_suffix
-from execution.admission._planner import Planner, business_key, has_other_id, load_history, load_previous
-from execution.admission._reordered import is_reordered
-from execution.admission._repeat_advice import advice_for_duplicate
-from execution.admission._schedules import check_approved_schedules, check_schedule
-from execution.admission._spent_tokens import token_exhausted_error
-from execution.admission._stored_files import CONTENT_REFS_MAX as CONTENT_REFS_MAX
-from execution.admission._stored_files import HEAD_BYTES as HEAD_BYTES
-from execution.admission._unread_calls import UnreadCalls, has_unread_calls
+from execution.admission import groups, requests
+from execution.admission.call_intake import CallIntake, check_uses_for_calls
+from execution.admission.insertion import CONTENT_BYTES_MAX as CONTENT_BYTES_MAX
+from execution.admission.insertion import insert_command, locks_to_admit
+from execution.admission.known_keys import check_owner, check_same_arguments, repetition_key_suffix
 from execution.admission.new_saga import (
     PlannedProposal,
     accepted_authority,
 )
+from execution.admission.planner import Planner, business_key, has_other_id, load_history, load_previous
 from execution.admission.precedence import superseded_commands
 from execution.admission.quotas import check_quotas
+from execution.admission.reordered import is_reordered
+from execution.admission.repeat_advice import advice_for_duplicate
+from execution.admission.schedules import check_approved_schedules, check_schedule
+from execution.admission.spent_tokens import token_exhausted_error
+from execution.admission.stored_files import CONTENT_REFS_MAX as CONTENT_REFS_MAX
+from execution.admission.stored_files import HEAD_BYTES as HEAD_BYTES
+from execution.admission.unread_calls import UnreadCalls, has_unread_calls
 from execution.catalog import Catalog, CatalogEntry, Plan, PreviousVersion
-from execution.core._principals import PERSON
 from execution.core.command import Command, DueSaga
 from execution.core.identity import fingerprint
-from execution.policy._signed_undos import requested_command_id, without_agents_access
+from execution.core.principals import PERSON
 from execution.policy.fence import restriction_scopes
+from execution.policy.signed_undos import requested_command_id, without_agents_access
 from execution.ports import Clock, IdGenerator
 from execution.proposal import RUNS_ONCE_ADVICE, AcceptedProposal, IntakeRefused, Proposal, Proposer
 from execution.settings import EngineSettings
-from execution.store._access import admission_limits, authority, usage
-from execution.store._batches.jobs import AdmissionWork, PrefetchingWork
-from execution.store._commands import acts, registry
-from execution.store._commands.units import lock_owners
+from execution.store.access import admission_limits, authority, usage
+from execution.store.batches.jobs import AdmissionWork, PrefetchingWork
+from execution.store.commands import acts, registry
+from execution.store.commands.units import lock_owners
 from execution.store.connection import Connection
 from execution.store.errors import Stale
 from execution.store.incarnation import expiry_clock_ms
@@ -130,7 +130,7 @@ class Intake:
         key = business_key(intent, proposal, proposer)
 
         def read_history(conn: Connection) -> tuple[PreviousVersion, bool]:
-            retried = _requests.retried_command(conn, proposal, proposer)
+            retried = requests.retried_command(conn, proposal, proposer)
             newest = registry.newest_generation(conn, key.tenant, key.shown())
             previous = load_previous(conn, intent, proposer.tenant, proposal)
             return previous, retried is not None or (newest is not None and _is_same_generation(proposal, newest))
@@ -144,7 +144,7 @@ class Intake:
         elif proposal.calls:
             calls = await self._calls.plan_calls(proposal)
             salts = [self._ids.new("salt") for _ in calls]
-            plan = _groups.frozen_group(proposal, calls, salts, self._clock.now_ms())
+            plan = groups.frozen_group(proposal, calls, salts, self._clock.now_ms())
         elif proposal.content is None:
             raise IntakeRefused("payload_missing", field="payload_ref")
         else:
@@ -176,12 +176,12 @@ class Intake:
         proposer = incoming.proposer
         self._active_revocations_and_freezes(conn, incoming)
         registry.newest_generation(conn, proposer.tenant, incoming.key.shown())
-        _requests.newest_of_request(conn, incoming.proposal, proposer)
+        requests.newest_of_request(conn, incoming.proposal, proposer)
         if not incoming.plan.params:  # a duplicate must not lock the saga that a worker is about to claim
             return
         load_history(conn, incoming.intent, proposer.tenant, incoming.proposal, lock=True)
-        _requests.is_taken_by_request(conn, incoming.proposal)
-        _requests.with_related_commands(conn, incoming)
+        requests.is_taken_by_request(conn, incoming.proposal)
+        requests.with_related_commands(conn, incoming)
         has_unread_calls(conn, incoming)
         authority.find_decision(conn, proposer.decision_id)
         expiry_clock_ms(conn, 0)
@@ -241,7 +241,7 @@ class Intake:
             raise IntakeRefused(ErrorCode.REVOKED)
 
         # Deduplication precedes freezes and limits, so that an agent whose response was lost still finds its command.
-        retried = _requests.retried_command(conn, proposal, proposer)
+        retried = requests.retried_command(conn, proposal, proposer)
         if retried is not None:
             return replace(incoming, key=replace(incoming.key, generation=retried.generation), existing=retried)
         newest = registry.newest_generation(conn, proposer.tenant, incoming.key.shown())
@@ -260,10 +260,10 @@ class Intake:
         if not incoming.plan.params:
             # It was a duplicate when it was planned, and is one no longer.
             return None
-        if newest is None and proposal.repeat_of is None and _requests.is_taken_by_request(conn, proposal):
+        if newest is None and proposal.repeat_of is None and requests.is_taken_by_request(conn, proposal):
             # Another gateway has just accepted these values with a request ID, so this is now their duplicate.
             return None
-        incoming = _requests.with_related_commands(conn, incoming)
+        incoming = requests.with_related_commands(conn, incoming)
         generation_suffix = repetition_key_suffix(conn, newest, incoming)
         history = load_history(conn, incoming.intent, proposer.tenant, proposal, lock=lock)
         if history.previous != incoming.previous:
@@ -416,8 +416,8 @@ def _accepted_as_duplicate(conn: Connection, original: Command, incoming: Planne
     is_finished_call = incoming.intent.tool is not None and original.is_terminal
     repeat_advice = ""
     request = incoming.proposal.request
-    is_other_request = request is not None and not _requests.is_of_request(conn, original, request)
-    is_final = request is not None and not is_other_request and _requests.is_final(conn, original)
+    is_other_request = request is not None and not requests.is_of_request(conn, original, request)
+    is_final = request is not None and not is_other_request and requests.is_final(conn, original)
     if is_finished_plan or is_finished_call:
         if is_final:
             repeat_advice = RUNS_ONCE_ADVICE

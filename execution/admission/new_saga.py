@@ -9,27 +9,27 @@ from typing import Any, Final
 from capabilities.issuer import EFFECT_S_DEFAULT
 from capabilities.token import EFFECT_S_MAX
 from execution.catalog import CatalogEntry, Plan, PreviousVersion
-from execution.core._calls.attachments import AGENT_REASON, REQUEST_ID, document_digest, split_off_erasable_params
-from execution.core._calls.objects import OBJECTS
-from execution.core._calls.refusals import BASED_ON
-from execution.core._calls.requests import CORRECTS, FOLLOWS, NORMAL_KEYS, SAME_REQUEST, SAME_VALUES_AS, VALUES_KEYS
-from execution.core._decisions.schedules import PARAMETER, LongSchedule
-from execution.core._person import PERSON_PARAMETER, SIGNERS_PARAMETER
-from execution.core._plans.groups import LINK, GroupLink
+from execution.core.calls.attachments import AGENT_REASON, REQUEST_ID, document_digest, split_off_erasable_params
+from execution.core.calls.objects import OBJECTS
+from execution.core.calls.refusals import BASED_ON
+from execution.core.calls.requests import CORRECTS, FOLLOWS, NORMAL_KEYS, SAME_REQUEST, SAME_VALUES_AS, VALUES_KEYS
 from execution.core.command import Command, SagaState, fast_replace, parse_params
+from execution.core.decisions.schedules import PARAMETER, LongSchedule
 from execution.core.definition import StepDefinition
 from execution.core.events import FactType, canonical
 from execution.core.follow_up import STEP_LINK, StepLink
 from execution.core.identity import BusinessKey, resource_name, workflow_id
+from execution.core.person import PERSON_PARAMETER, SIGNERS_PARAMETER
+from execution.core.plans.groups import LINK, GroupLink
 from execution.core.states import Blocker, CommandKind, EffectClass, Phase, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.core.windows import NONE, ActiveFreeze, FreezeWindows
-from execution.policy._write_limits import TABLES_PARAMETER, token_tables
+from execution.policy.write_limits import TABLES_PARAMETER, token_tables
 from execution.ports import IdGenerator
 from execution.proposal import Proposal, Proposer
-from execution.store._access import authority
-from execution.store._access.usage import QuotaUsage
+from execution.store.access import authority
+from execution.store.access.usage import QuotaUsage
 from execution.store.errors import LocksHeld
 
 GRANT_S_DEFAULT: Final = EFFECT_S_DEFAULT

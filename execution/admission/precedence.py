@@ -13,8 +13,8 @@ from execution.catalog import Catalog, CatalogEntry
 from execution.core.command import Command
 from execution.core.states import Phase
 from execution.proposal import IntakeRefused
-from execution.store._objects import history as object_history
 from execution.store.connection import Connection
+from execution.store.objects import history as object_history
 
 
 def next_version(conn: Connection, tenant: str, workflow: str) -> int:

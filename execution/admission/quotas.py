@@ -7,8 +7,8 @@ from typing import Final
 from execution.admission.new_saga import PlannedProposal
 from execution.proposal import IntakeRefused
 from execution.settings import TenantQuotas
-from execution.store._access import usage
-from execution.store._access.usage import DAY_MS, QuotaUsage
+from execution.store.access import usage
+from execution.store.access.usage import DAY_MS, QuotaUsage
 from execution.store.connection import Connection
 
 OPEN_AGAIN_S: Final = 300.0

@@ -11,11 +11,11 @@ from typing import Final
 
 from capabilities.details import SCHEDULE_S_MAX
 from execution.catalog import Catalog
-from execution.core._calls.attachments import full_params
-from execution.core._calls.member_order import MEMBER_ORDER
-from execution.core._person import agent_with_person, person_of
-from execution.core._principals import PERSON
+from execution.core.calls.attachments import full_params
+from execution.core.calls.member_order import MEMBER_ORDER
 from execution.core.command import Command, SagaState
+from execution.core.person import agent_with_person, person_of
+from execution.core.principals import PERSON
 from execution.proposal import Proposal, Proposer
 
 ISSUER: Final = "remit:operators"

@@ -12,20 +12,20 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
-from execution.audit._values import ValueAudit
 from execution.audit.effects import EffectAudit
 from execution.audit.findings import ReviewOpener, latest_review_of_kind
 from execution.audit.orphans import OrphanSearch
 from execution.audit.report import AuditFinding, AuditReport, AuditScope, FindingKind
 from execution.audit.stalled import find_stalled_work
+from execution.audit.values import ValueAudit
 from execution.catalog import Catalog
-from execution.core._plans.groups import is_group, progress_of
-from execution.core._reviews.auditing import Discrepancy
+from execution.core.plans.groups import is_group, progress_of
+from execution.core.reviews.auditing import Discrepancy
 from execution.core.states import TERMINAL, ReviewKind
 from execution.engine.observer import Observer
 from execution.ports import Clock, Ports
-from execution.store._commands import registry
-from execution.store._commands.registry import PageCursor
+from execution.store.commands import registry
+from execution.store.commands.registry import PageCursor
 from execution.store.connection import Connection
 from execution.store.writer import Store
 

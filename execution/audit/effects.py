@@ -10,16 +10,20 @@ from functools import partial
 from typing import Final
 
 from _remit.error_codes import ErrorCode
-from execution.audit._divergence import record_divergence
-from execution.audit._losses import record_presence
-from execution.audit._results import Standing
+from execution.audit.divergence import record_divergence
+from execution.audit.losses import record_presence
 from execution.audit.report import AuditFinding, AuditScope, FindingKind
+from execution.audit.results import Standing
 from execution.catalog import Catalog
-from execution.core._calls.attachments import is_erased
-from execution.core._calls.losses import is_lost
-from execution.core._calls.undo import undoes
-from execution.core._decisions.restored_steps import LOOKUP_NEEDS_RESULT
-from execution.core._reviews.auditing import (
+from execution.core.calls.attachments import is_erased
+from execution.core.calls.losses import is_lost
+from execution.core.calls.undo import undoes
+from execution.core.command import SagaState, parse_receipt
+from execution.core.decisions.restored_steps import LOOKUP_NEEDS_RESULT
+from execution.core.definition import SagaDefinition
+from execution.core.identity import ARTICLE
+from execution.core.outcomes import CannotTell, Present
+from execution.core.reviews.auditing import (
     AuditSubject,
     Discrepancy,
     ExpectedEffect,
@@ -28,18 +32,14 @@ from execution.core._reviews.auditing import (
     may_be_changing,
     was_already_reviewed,
 )
-from execution.core.command import SagaState, parse_receipt
-from execution.core.definition import SagaDefinition
-from execution.core.identity import ARTICLE
-from execution.core.outcomes import CannotTell, Present
 from execution.core.states import Phase, ReviewKind, State
 from execution.engine.observer import Observer, StepLookup
 from execution.ports import Ports
-from execution.store._commands import registry
-from execution.store._maintenance import archives
-from execution.store._objects.targets import replaced_by
-from execution.store._objects.undone import undone_by, undos_of
+from execution.store.commands import registry
 from execution.store.connection import Connection
+from execution.store.maintenance import archives
+from execution.store.objects.targets import replaced_by
+from execution.store.objects.undone import undone_by, undos_of
 from execution.store.writer import Store
 
 SILENT_MAX: Final = 3

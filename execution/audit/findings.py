@@ -8,17 +8,17 @@ from typing import Final
 
 from execution.admin import orphans
 from execution.admin.orphans import SystemListing
-from execution.core._calls.losses import DIVERGED
-from execution.core._decisions.apply import lookup_event_body
-from execution.core._reviews.auditing import Discrepancy, was_already_reviewed
+from execution.core.calls.losses import DIVERGED
 from execution.core.command import SagaState
+from execution.core.decisions.apply import lookup_event_body
 from execution.core.events import FactType
 from execution.core.next_action import NO_WORKER, DecisionContext, open_review, review_only_context
+from execution.core.reviews.auditing import Discrepancy, was_already_reviewed
 from execution.core.states import Blocker, ReviewKind, State
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.observer import StepLookup
 from execution.ports import Clock, IdGenerator
-from execution.store._commands import registry
+from execution.store.commands import registry
 from execution.store.errors import Stale
 from execution.store.writer import Store
 

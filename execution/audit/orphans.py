@@ -15,13 +15,13 @@ from execution.admin.orphans import SystemListing
 from execution.audit.findings import ReviewOpener
 from execution.audit.report import AuditFinding, FindingKind
 from execution.catalog import Catalog
-from execution.core._reviews.orphan import CODE, Orphan, OrphanCloseReason, orphan_facts
 from execution.core.identity import BusinessKey, marker
 from execution.core.outcomes import CannotTell
+from execution.core.reviews.orphan import CODE, Orphan, OrphanCloseReason, orphan_facts
 from execution.ports import Clock, Listing, ListsMarkedObjects, Ports
-from execution.store._approvals import orphans
-from execution.store._commands import registry
-from execution.store._commands.registry import MarkerInputs
+from execution.store.approvals import orphans
+from execution.store.commands import registry
+from execution.store.commands.registry import MarkerInputs
 from execution.store.writer import Store
 
 LISTED_MAX: Final = 2_000

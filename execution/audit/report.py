@@ -8,8 +8,8 @@ from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import Any, Final
 
-from execution.audit._results import CommandResult, Standing
-from execution.store._commands.registry import PageCursor
+from execution.audit.results import CommandResult, Standing
+from execution.store.commands.registry import PageCursor
 
 COMMANDS_MAX: Final = 500
 

@@ -13,10 +13,10 @@ from execution.core.events import FactType
 from execution.core.next_action import NO_WORKER
 from execution.core.states import Blocker, CompensationState, State
 from execution.policy.signed_acts import TAKING
-from execution.store._approvals import pending
-from execution.store._commands import acts, journal, registry
-from execution.store._fleet import workers
+from execution.store.approvals import pending
+from execution.store.commands import acts, journal, registry
 from execution.store.connection import Connection
+from execution.store.fleet import workers
 from execution.views.status import build_status
 
 STILL_MAX: Final = 2_000

@@ -14,10 +14,10 @@ from typing import Final, Protocol, runtime_checkable
 
 import anyio
 
-from execution.bus import _messages
-from execution.bus._messages import Message, decode_message, encode_message
-from execution.bus._signals import Signals
+from execution.bus import messages as _messages
 from execution.bus.memory import WAITING_MAX, MemoryBus
+from execution.bus.messages import Message, decode_message, encode_message
+from execution.bus.signals import Signals
 from execution.core.command import DueSaga
 
 TIMEOUT_S: Final = 15.0

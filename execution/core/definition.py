@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any, Final, Generic, TypeVar
 
-from execution.core._calls.readings import Readings
+from execution.core.calls.readings import Readings
 from execution.core.command import StepContext
 from execution.core.follow_up import FollowUp
 from execution.core.outcomes import CannotTell, LookupResult, Receipt

@@ -1,6 +1,6 @@
 """What follows a saga: manual tasks, and the steps that an operator has added.
 
-`execution.views.follow_ups` selects the tasks that apply. `execution.core._plans.added_steps` explains the steps, and
+`execution.views.follow_ups` selects the tasks that apply. `execution.core.plans.added_steps` explains the steps, and
 this module has only what every command needs to tell whether it has any.
 """
 
@@ -22,7 +22,7 @@ STEP_LINK: Final = "step_of"
 STEP_NOTICE: Final = "step_notice"
 """The key in the subject of a step's own approval that says what has happened to its article."""
 STEP_RUN: Final = "ARTICLE-STEPS"
-"""The type of the command with which a person runs steps (`execution.core._plans.step_runs`)."""
+"""The type of the command with which a person runs steps (`execution.core.plans.step_runs`)."""
 STEP_RUN_INTENT: Final = "run_article_steps"
 STEPS_FINISHED: Final = "steps_finished"
 """The ID in a root's receipt once all of its added steps have ended."""

@@ -7,10 +7,10 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.core._left_unknown import no_lookup_can_settle
 from execution.core.command import Command, Review, SagaState
 from execution.core.events import FactType, canonical
 from execution.core.frozen import fast_init
+from execution.core.left_unknown import no_lookup_can_settle
 from execution.core.outcomes import NO_BASE
 from execution.core.states import Blocker, EffectClass, ReviewKind, State, Verdict
 from execution.core.transitions import Trigger

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import Any, Generic, TypeVar
 
-from execution.core._calls.attachments import SALT, Attachment, AttachmentKind, document_digest, unsealed_plan
-from execution.core._calls.member_order import ordered_json
+from execution.core.calls.attachments import SALT, Attachment, AttachmentKind, document_digest, unsealed_plan
+from execution.core.calls.member_order import ordered_json
 from execution.core.command import Approval, Attempt, Command, Review, SagaState, blockers_text
 from execution.core.events import GENESIS, EventType, FactType, JournalEvent, canonical, next_chained_event
 from execution.core.frozen import fast_init, fast_replace

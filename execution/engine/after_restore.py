@@ -11,20 +11,20 @@ from functools import partial
 from typing import Final
 
 from _remit.error_codes import ErrorCode
-from execution.core._decisions.group_ending import review_restored_group
-from execution.core._plans.groups import is_group
 from execution.core.command import Attempt, SagaState
+from execution.core.decisions.group_ending import review_restored_group
 from execution.core.next_action import reject_ruling, review_only_context
+from execution.core.plans.groups import is_group
 from execution.core.states import TERMINAL, AttemptCause, CommandKind, EffectClass, Phase, State
 from execution.core.transitions import TRANSITIONS, Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.policy.restrictions import COPIED_OR_RESTORED, ITSELF, freeze_everything
 from execution.ports import Clock, IdGenerator
-from execution.store._access import removed_credentials
-from execution.store._commands import registry
-from execution.store._commands.units import apply_unit
-from execution.store._drivers import history
+from execution.store.access import removed_credentials
+from execution.store.commands import registry
+from execution.store.commands.units import apply_unit
 from execution.store.connection import Connection
+from execution.store.drivers import history
 from execution.store.errors import Stale
 from execution.store.incarnation import begin_incarnation
 from execution.store.writer import Store

@@ -13,7 +13,7 @@ A crash cannot repeat a write:
 This assumes that the system keeps its declared time limits, and that its lookup and any operator's ruling are right.
 
 A revoked token cannot finish a write: every attempt, including a retry, needs a fence of its own, and the store checks
-revocations, freezes, the grant and the approval in that transaction (`execution.store._commands.units`). A request
+revocations, freezes, the grant and the approval in that transaction (`execution.store.commands.units`). A request
 whose fence committed before the revocation is not recalled. `_build_fence` lists the writes that are exempt.
 """
 
@@ -25,13 +25,14 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.core._calls.attachments import AttachmentKind
-from execution.core._calls.batches import reported_progress, since_last_batch
-from execution.core._calls.late_pivots import LANDED_LATE
-from execution.core._calls.order import SHIFTED_BY
-from execution.core._calls.risks import NEW_RISK
-from execution.core._decisions import decide
-from execution.core._decisions.apply import (
+from execution.core.calls.attachments import AttachmentKind
+from execution.core.calls.batches import reported_progress, since_last_batch
+from execution.core.calls.late_pivots import LANDED_LATE
+from execution.core.calls.order import SHIFTED_BY
+from execution.core.calls.risks import NEW_RISK
+from execution.core.command import Attempt, SagaState
+from execution.core.decisions import decide
+from execution.core.decisions.apply import (
     REBASED,
     RULED_ABSENT,
     apply_decision,
@@ -45,14 +46,11 @@ from execution.core._decisions.apply import (
     settle_found_attempt,
     step_of,
 )
-from execution.core._decisions.batches import queue_next_batch, record_batch
-from execution.core._decisions.decide import StepDecision
-from execution.core._decisions.outage import is_outage, is_unavailable
-from execution.core._decisions.progress import missed_schedule
-from execution.core._decisions.stale_approvals import is_untouched
-from execution.core._plans.groups import link_of
-from execution.core._stop_here import awaits_ruling_on_withdrawal
-from execution.core.command import Attempt, SagaState
+from execution.core.decisions.batches import queue_next_batch, record_batch
+from execution.core.decisions.decide import StepDecision
+from execution.core.decisions.outage import is_outage, is_unavailable
+from execution.core.decisions.progress import missed_schedule
+from execution.core.decisions.stale_approvals import is_untouched
 from execution.core.definition import Action, Forward
 from execution.core.events import FactType
 from execution.core.next_action import Next
@@ -69,44 +67,46 @@ from execution.core.outcomes import (
     Unsent,
     WriteOutcome,
 )
+from execution.core.plans.groups import link_of
 from execution.core.quiescence import SEND_BUDGET_S, parse_terms, serialize_terms, visibility_delay_s
 from execution.core.request import Prepared, checks_send_budget, measured_deadline_s, readings_before, reports_writes
 from execution.core.states import AttemptCause, AttemptSettlement, Blocker, EffectClass, Phase, ResendPolicy, State
+from execution.core.stop_here import awaits_ruling_on_withdrawal
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import Authorization, Fence, UnitOfWork
-from execution.engine._context_switches import end_waiting_for_write
-from execution.engine._exclusive import ask_again_if_changed, wait_for_target
-from execution.engine._hooks import ApprovalCheck
-from execution.engine._late_pivots import (
+from execution.engine.approval.own_changes import preview_after_own_change
+from execution.engine.approval.reauthorization import overriding_authorization
+from execution.engine.approval.renewals import renewed_until_ms, should_ask_again
+from execution.engine.approval.revisions import void_if_revised
+from execution.engine.approval.rule_approval import verify_rule_approval
+from execution.engine.approval.two_approvers import check_second_approver
+from execution.engine.approval.undo_authority import has_persons_authority
+from execution.engine.approval.write_limits import OutsideAccess, command_limit_problem
+from execution.engine.conflict_diff import conflict_facts, with_facts
+from execution.engine.context_switches import end_waiting_for_write
+from execution.engine.exclusive import ask_again_if_changed, wait_for_target
+from execution.engine.gates import check_approval_not_withdrawn, handle_fence_refusal
+from execution.engine.hooks import ApprovalCheck
+from execution.engine.late_pivots import (
     is_late_pivot,
     is_made_by_late_pivot,
     look_up_failed_pivot,
     record_pivot_lookup,
 )
-from execution.engine._long_previews import run_preview
-from execution.engine._own_changes import preview_after_own_change
-from execution.engine._renewals import renewed_until_ms, should_ask_again
-from execution.engine._revisions import void_if_revised
-from execution.engine._stale_approvals import return_for_approval, void_if_stale, void_stale_approval
-from execution.engine._turns import Turn, TurnLost, check_turn, was_overtaken, yield_turn
-from execution.engine._two_approvers import check_second_approver
-from execution.engine._undo_authority import has_persons_authority
-from execution.engine._write_limits import OutsideAccess, command_limit_problem
-from execution.engine.conflict_diff import conflict_facts, with_facts
-from execution.engine.gates import check_approval_not_withdrawn, handle_fence_refusal
 from execution.engine.late_results import await_late_response, current_attempt, record_late_result
 from execution.engine.leased_saga import LeasedSaga, LeaseLost, WorkerContext
-from execution.engine.reauthorization import overriding_authorization
-from execution.engine.rule_approval import verify_rule_approval
+from execution.engine.long_previews import run_preview
 from execution.engine.rulings import check_removal
-from execution.policy._schedules import approved_until_ms
-from execution.policy._signed_undos import without_agents_access
+from execution.engine.stale_approvals import return_for_approval, void_if_stale, void_stale_approval
+from execution.engine.turns import Turn, TurnLost, check_turn, was_overtaken, yield_turn
 from execution.policy.approvers import check_approval
 from execution.policy.fence import fence_for, was_scheduled_or_frozen
+from execution.policy.schedules import approved_until_ms
+from execution.policy.signed_undos import without_agents_access
 from execution.ports import Clock, Ports
-from execution.store._batches.jobs import PrefetchingWork
-from execution.store._fleet.outages import has_lost_write
+from execution.store.batches.jobs import PrefetchingWork
 from execution.store.errors import FenceRefusalReason, FenceRefused, LocksHeld, StoreError, UnknownCommit
+from execution.store.fleet.outages import has_lost_write
 from execution.store.incarnation import current_incarnation, record_position, send_permit, wait_for_permit
 
 _LOG: Final = logging.getLogger("remit.attempting")
@@ -194,7 +194,7 @@ async def _decide_condition(leased: LeasedSaga, command_id: str) -> Next | None:
     condition = step_of(leased.definition, leased.saga, row).condition
     if condition is None or row.compensates is not None:
         return None
-    from execution.engine._conditions import skip_unless_condition_holds  # few steps have one
+    from execution.engine.conditions import skip_unless_condition_holds  # few steps have one
 
     # The decision is final, so it must not rest on what the command ahead is about to change.
     not_running = await wait_for_target(leased, command_id) or await skip_unless_condition_holds(leased, command_id)

@@ -11,13 +11,13 @@ from dataclasses import replace
 from typing import Any, Final
 
 from execution.admission.new_saga import ARTIFACT
-from execution.core._decisions.decide import StepDecision
-from execution.core._draft_state import scheduled_post_facts
+from execution.core.decisions.decide import StepDecision
 from execution.core.definition import Compare, ThreeWayComparison
+from execution.core.draft_state import scheduled_post_facts
 from execution.core.outcomes import CannotTell, Foreign, LookupResult, Present, Refused, WriteOutcome
 from execution.engine.leased_saga import LeasedSaga
 from execution.ports import Ports
-from execution.store._commands import artifacts
+from execution.store.commands import artifacts
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 

@@ -17,11 +17,12 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.core._calls.attachments import AGENT_REASON, SEALED, full_params, split_off_erasable_subject
-from execution.core._calls.preview_limit import TOO_LARGE
-from execution.core._calls.requests import REQUEST_FIELDS
-from execution.core._decisions import decide
-from execution.core._decisions.apply import (
+from execution.core.calls.attachments import AGENT_REASON, SEALED, full_params, split_off_erasable_subject
+from execution.core.calls.preview_limit import TOO_LARGE
+from execution.core.calls.requests import REQUEST_FIELDS
+from execution.core.command import Approval, StepContext, plan_hash, receipt_json
+from execution.core.decisions import decide
+from execution.core.decisions.apply import (
     apply_decision,
     gate_of,
     landed_receipt,
@@ -29,37 +30,36 @@ from execution.core._decisions.apply import (
     record_receipt,
     void_approvals,
 )
-from execution.core._decisions.decide import StepDecision
-from execution.core._decisions.outage import LOGIN_REFUSALS, is_unavailable
-from execution.core._decisions.schedules import signed_renewal_ms
-from execution.core._plans.groups import is_group, link_of
-from execution.core.command import Approval, StepContext, plan_hash, receipt_json
+from execution.core.decisions.decide import StepDecision
+from execution.core.decisions.outage import LOGIN_REFUSALS, is_unavailable
+from execution.core.decisions.schedules import signed_renewal_ms
 from execution.core.definition import AGENT_ADVICE, REMEDY, ApprovalGate, CheckFinding, CheckGate
 from execution.core.events import FactType, canonical
 from execution.core.follow_up import ADDED_STEPS, is_step_run, step_link_of
 from execution.core.next_action import Next, open_review
 from execution.core.outcomes import Absent, CannotTell, FailureClass, Receipt, Refused
+from execution.core.plans.groups import is_group, link_of
 from execution.core.states import ApprovalState, Blocker, CommandKind, Phase, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine._long_previews import run_preview
-from execution.engine._proposed_state import ask_person
-from execution.engine._revisions import read_revision
-from execution.engine._stale_reads.previews import check_with_reads
-from execution.engine._two_approvers import reason_for_two
-from execution.engine._write_limits import OutsideAccess, preview_limit_finding
+from execution.engine.approval.proposed_state import ask_person
+from execution.engine.approval.revisions import read_revision
+from execution.engine.approval.rule_approval import request_approval
+from execution.engine.approval.two_approvers import reason_for_two
+from execution.engine.approval.write_limits import OutsideAccess, preview_limit_finding
 from execution.engine.conflict_diff import TEXT_BYTES_MAX, store_comparison
 from execution.engine.leased_saga import LeasedSaga
-from execution.engine.rule_approval import request_approval
-from execution.policy._draft_rules import saves_draft
-from execution.policy._schedules import signed_terms
-from execution.policy._size_limits import REASON_FIELD
-from execution.policy._write_limits import OUTSIDE_ACCESS
+from execution.engine.long_previews import run_preview
+from execution.engine.stale_reads.previews import check_with_reads
 from execution.policy.approvers import approval_problem, approvers_needed, is_withdrawn, withdrawal_queries
-from execution.store._batches.read_ahead import prefetching
-from execution.store._commands import artifacts
+from execution.policy.draft_rules import saves_draft
+from execution.policy.schedules import signed_terms
+from execution.policy.size_limits import REASON_FIELD
+from execution.policy.write_limits import OUTSIDE_ACCESS
+from execution.store.batches.read_ahead import prefetching
+from execution.store.commands import artifacts
 from execution.store.errors import FenceRefusalReason, FenceRefused
-from execution.text._phrases import agent_advice_of, remedy_of
+from execution.text.phrases import agent_advice_of, remedy_of
 
 _LOG: Final = logging.getLogger("remit.approvers")
 FINDINGS_MAX: Final = 50

@@ -8,15 +8,15 @@ from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from execution.core._calls.batches import reported_progress
-from execution.core._decisions.apply import settle_attempt
-from execution.core._decisions.batches import record_batch
+from execution.core.calls.batches import reported_progress
 from execution.core.command import Attempt, Command, SagaState
+from execution.core.decisions.apply import settle_attempt
+from execution.core.decisions.batches import record_batch
 from execution.core.events import FactType
 from execution.core.outcomes import Lost, WriteOutcome
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.leased_saga import WorkerContext
-from execution.store._commands.registry import load_saga
+from execution.store.commands.registry import load_saga
 from execution.store.errors import CommandNotFound, Stale, StoreUnavailable, UnknownCommit
 
 _LOG: Final = logging.getLogger("remit.evidence")

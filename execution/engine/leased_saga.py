@@ -15,40 +15,40 @@ from functools import partial
 from types import MappingProxyType
 from typing import Any, Final, TypeVar
 
-from execution.bus._signals import Signals
+from execution.bus.signals import Signals
 from execution.catalog import Catalog
-from execution.core._decisions.apply import action_of, step_of, step_state, throttle_name
-from execution.core._decisions.decide import StepState
-from execution.core._decisions.outage import backoff_s, is_outage, outage_s
-from execution.core._decisions.progress import advance
-from execution.core._lanes import WorkKind, lane_of
 from execution.core.command import Command, DueSaga, SagaState, StepContext, parse_params
+from execution.core.decisions.apply import action_of, step_of, step_state, throttle_name
+from execution.core.decisions.decide import StepState
+from execution.core.decisions.outage import backoff_s, is_outage, outage_s
+from execution.core.decisions.progress import advance
 from execution.core.definition import Action, SagaDefinition
+from execution.core.lanes import WorkKind, lane_of
 from execution.core.next_action import DecisionContext, Next, Wait, no_evidence
 from execution.core.outcomes import CannotTell, LookupResult, Receipt, WriteOutcome
 from execution.core.states import CommandKind
 from execution.core.unit_of_work import Authorization, CommitUnit, UnitOfWork
 from execution.core.windows import FreezeWindows
-from execution.engine._hooks import Hooks, load_standard_hooks
-from execution.engine._slow_systems import LookupTimes
+from execution.engine.hooks import Hooks, load_standard_hooks
 from execution.engine.observer import step_context, step_receipts
 from execution.engine.performer import Performer
 from execution.engine.quiescence_timer import QuiescenceTimer
-from execution.engine.throttle import Throttle
-from execution.policy._size_limits import SizeLimit
-from execution.policy._write_limits import LimitsSource, no_limits
+from execution.engine.scheduling.slow_systems import LookupTimes
+from execution.engine.scheduling.throttle import Throttle
 from execution.policy.approvers import Approvers
 from execution.policy.restrictions import RestrictionCache
+from execution.policy.size_limits import SizeLimit
+from execution.policy.write_limits import LimitsSource, no_limits
 from execution.ports import Clock, IdGenerator, Ports, RandomSource
 from execution.settings import EngineSettings
-from execution.store._batches.jobs import UnitWork
-from execution.store._commands.acts import OperatorAct
-from execution.store._commands.registry import load_saga
-from execution.store._commands.units import apply_unit
-from execution.store._sql.deferred import write_then_check
-from execution.store._sql.locking import Locks, unit_locks
+from execution.store.batches.jobs import UnitWork
+from execution.store.commands.acts import OperatorAct
+from execution.store.commands.registry import load_saga
+from execution.store.commands.units import apply_unit
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound, Stale, StoreError
+from execution.store.sql.deferred import write_then_check
+from execution.store.sql.locking import Locks, unit_locks
 from execution.store.writer import Store
 
 T = TypeVar("T")

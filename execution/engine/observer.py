@@ -12,19 +12,19 @@ from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
 from execution.core import nested
-from execution.core._calls.attachments import full_receipt, unsealed_plan
-from execution.core._calls.batches import last_batch_receipt
-from execution.core._decisions.apply import action_of, landed_receipt, step_of
-from execution.core._decisions.duplicates import removal_target
-from execution.core._plans.groups import link_of
+from execution.core.calls.attachments import full_receipt, unsealed_plan
+from execution.core.calls.batches import last_batch_receipt
 from execution.core.command import Command, SagaState, StepContext, parse_receipt
+from execution.core.decisions.apply import action_of, landed_receipt, step_of
+from execution.core.decisions.duplicates import removal_target
 from execution.core.definition import Action, SagaDefinition
 from execution.core.identity import BusinessKey, marker
 from execution.core.outcomes import CannotTell, LookupResult, Receipt
+from execution.core.plans.groups import link_of
 from execution.core.states import ApprovalState, CommandKind, EffectClass
-from execution.engine._finished_steps import look_up_finished_step
+from execution.engine.finished_steps import look_up_finished_step
 from execution.engine.performer import Performer
-from execution.engine.throttle import SystemPaused, Throttle
+from execution.engine.scheduling.throttle import SystemPaused, Throttle
 from execution.ports import Clock, Ports
 
 _T = TypeVar("_T")

@@ -7,9 +7,9 @@ from execution.core.next_action import close_reviews
 from execution.core.states import EffectClass, ReviewKind, State
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.leased_saga import WorkerContext
-from execution.store._commands import registry
-from execution.store._objects import history as object_history
+from execution.store.commands import registry
 from execution.store.connection import Connection
+from execution.store.objects import history as object_history
 
 
 async def closing_obsolete_reviews(env: WorkerContext, saga: SagaState) -> list[UnitOfWork]:

@@ -20,18 +20,13 @@ from functools import partial
 from typing import Final, assert_never
 
 from _remit.trace_context import passing_on
-from execution._trace_forwarding import traceparent_for
-from execution.core._decisions.apply import is_aborting, landed_receipt, void_approvals
-from execution.core._decisions.progress import advance, is_resolved_by_late_result
-from execution.core._decisions.recheck import recheck_times
-from execution.core._decisions.schedules import request_deadline_ms
-from execution.core._decisions.stale_approvals import STALE, has_stale_approval
-from execution.core._decisions.stale_gates import pivot_done
-from execution.core._pause_points import has_reached_pause_point
-from execution.core._plans.groups import calls_gate, is_group, link_of
-from execution.core._read_scope import reusing_reads
-from execution.core._run import begin_run
 from execution.core.command import Command, DueSaga, Review, SagaState
+from execution.core.decisions.apply import is_aborting, landed_receipt, void_approvals
+from execution.core.decisions.progress import advance, is_resolved_by_late_result
+from execution.core.decisions.recheck import recheck_times
+from execution.core.decisions.schedules import request_deadline_ms
+from execution.core.decisions.stale_approvals import STALE, has_stale_approval
+from execution.core.decisions.stale_gates import pivot_done
 from execution.core.events import FactType
 from execution.core.next_action import (
     NO_WORKER,
@@ -48,36 +43,41 @@ from execution.core.next_action import (
     open_review,
     release_held_steps,
 )
+from execution.core.pause_points import has_reached_pause_point
+from execution.core.plans.groups import calls_gate, is_group, link_of
+from execution.core.read_scope import reusing_reads
+from execution.core.run import begin_run
 from execution.core.states import IN_DOUBT, ApprovalState, Blocker, CommandKind, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine._long_previews import PreviewStopped
-from execution.engine._renewals import renewed_until_ms, should_ask_again
-from execution.engine._stale_approvals import preview_again
-from execution.engine._turns import check_turn, next_poll_ms, resume_after_turn, wake_next_in_line
-from execution.engine.attempts import execute
-from execution.engine.gates import ask_approval, check_gate
-from execution.engine.leased_saga import COMMIT_TRIES, LeasedSaga, LeaseLost, WorkerContext, set_lease
-from execution.engine.obsolete_reviews import closing_obsolete_reviews
-from execution.engine.quarantine import NeedsIsolation, count_crash, is_crash_suspect, refuse_ruling
-from execution.engine.reauthorization import (
+from execution.engine.approval.reauthorization import (
     SignedAuthorizations,
     authorization_for,
     freeze_overrides,
     load_authorizations,
     request_digests,
 )
+from execution.engine.approval.renewals import renewed_until_ms, should_ask_again
+from execution.engine.attempts import execute
+from execution.engine.gates import ask_approval, check_gate
+from execution.engine.leased_saga import COMMIT_TRIES, LeasedSaga, LeaseLost, WorkerContext, set_lease
+from execution.engine.long_previews import PreviewStopped
+from execution.engine.obsolete_reviews import closing_obsolete_reviews
+from execution.engine.quarantine import NeedsIsolation, count_crash, is_crash_suspect, refuse_ruling
 from execution.engine.reconciliation import recheck_steps, reconcile, verify
 from execution.engine.rulings import apply_ruling
-from execution.engine.throttle import SystemPaused
-from execution.policy._schedules import approved_until_ms
+from execution.engine.scheduling.throttle import SystemPaused
+from execution.engine.stale_approvals import preview_again
+from execution.engine.turns import check_turn, next_poll_ms, resume_after_turn, wake_next_in_line
 from execution.policy.fence import command_scopes
-from execution.store._access import authority
-from execution.store._batches.jobs import PrefetchingWork
-from execution.store._commands.registry import load_saga_if
-from execution.store._commands.units import FREEZING, HOLDING
+from execution.policy.schedules import approved_until_ms
+from execution.store.access import authority
+from execution.store.batches.jobs import PrefetchingWork
+from execution.store.commands.registry import load_saga_if
+from execution.store.commands.units import FREEZING, HOLDING
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound, LocksHeld, Stale
+from execution.trace_forwarding import traceparent_for
 from execution.tracing import work_span
 
 _ROLLBACK_MS: Final = 3_600_000

@@ -16,10 +16,9 @@ from typing import Any, Final, TypeVar
 from _remit.error_codes import ErrorCode
 from _remit.progress import CeilingReached, NoProgress, progress_limit
 from _remit.timeouts import timeout
-from execution.core._calls.preview_limit import CEILING_S, TOO_LARGE, TOO_LARGE_MESSAGE
-from execution.core._decisions.outage import is_outage
-from execution.core._read_scope import forget_read_objects
+from execution.core.calls.preview_limit import CEILING_S, TOO_LARGE, TOO_LARGE_MESSAGE
 from execution.core.command import StepContext
+from execution.core.decisions.outage import is_outage
 from execution.core.definition import (
     Action,
     ApprovalGate,
@@ -42,8 +41,9 @@ from execution.core.outcomes import (
     WriteOutcome,
     explanation_fields,
 )
+from execution.core.read_scope import forget_read_objects
 from execution.core.request import Prepared
-from execution.engine._slow_systems import Patience
+from execution.engine.scheduling.slow_systems import Patience
 from execution.ports import Ports, Severity, SupportsProbe, Symptom
 from execution.store.errors import StoreUnavailable
 

@@ -15,9 +15,9 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any, Final
 
-from execution.core._decisions.apply import landed_receipt
-from execution.core._decisions.recheck import recheck_times
 from execution.core.command import Command, Review, SagaState
+from execution.core.decisions.apply import landed_receipt
+from execution.core.decisions.recheck import recheck_times
 from execution.core.events import FactType
 from execution.core.next_action import UNSTARTED, DecisionContext, open_review, reject_ruling
 from execution.core.states import AttemptSettlement, Blocker, CommandKind, EffectClass, ReviewKind, State

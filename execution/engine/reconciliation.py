@@ -24,35 +24,35 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.core._decisions import decide
-from execution.core._decisions.apply import (
+from execution.core.command import Command, SagaState
+from execution.core.decisions import decide
+from execution.core.decisions.apply import (
     apply_decision,
     landed_receipt,
     lookup_event_body,
     record_message,
     settle_found_attempt,
 )
-from execution.core._decisions.batches import queue_next_batch, record_found_batch
-from execution.core._decisions.decide import StepDecision, StepState
-from execution.core._decisions.duplicates import count_duplicates, is_already_reported, must_keep_own_object
-from execution.core._decisions.late_pivot import adopt_late_pivot
-from execution.core._decisions.recheck import next_recheck_ms, settle_quiescent_attempts
-from execution.core._decisions.restored_steps import (
+from execution.core.decisions.batches import queue_next_batch, record_found_batch
+from execution.core.decisions.decide import StepDecision, StepState
+from execution.core.decisions.duplicates import count_duplicates, is_already_reported, must_keep_own_object
+from execution.core.decisions.late_pivot import adopt_late_pivot
+from execution.core.decisions.recheck import next_recheck_ms, settle_quiescent_attempts
+from execution.core.decisions.restored_steps import (
     awaits_earlier_lookup,
     is_restored,
     open_placeholders,
     settle_placeholders,
 )
-from execution.core.command import Command, SagaState
 from execution.core.events import FactType
 from execution.core.next_action import Next, open_review
 from execution.core.outcomes import Absent, CannotTell, FailureClass, Foreign, LookupResult, Pending, Present
 from execution.core.states import AttemptCause, Blocker, CompensationState, EffectClass, ResendPolicy, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine._earlier_steps import look_up_earlier_steps, record_earlier_steps
-from execution.engine._late_pivots import is_late_pivot
 from execution.engine.conflict_diff import conflict_facts, with_facts
+from execution.engine.earlier_steps import look_up_earlier_steps, record_earlier_steps
+from execution.engine.late_pivots import is_late_pivot
 from execution.engine.leased_saga import LeasedSaga
 
 ANSWERED: Final = StepDecision(

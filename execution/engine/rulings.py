@@ -13,8 +13,9 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.core import nested
-from execution.core._calls.losses import GONE
-from execution.core._decisions.apply import (
+from execution.core.calls.losses import GONE
+from execution.core.command import Command, Review
+from execution.core.decisions.apply import (
     REBASED,
     RULED_ABSENT,
     is_aborting,
@@ -25,26 +26,24 @@ from execution.core._decisions.apply import (
     settle_found_attempt,
     void_approvals,
 )
-from execution.core._decisions.batches import record_found_batch
-from execution.core._decisions.compensation import plan_removals
-from execution.core._decisions.duplicates import (
+from execution.core.decisions.batches import record_found_batch
+from execution.core.decisions.compensation import plan_removals
+from execution.core.decisions.duplicates import (
     must_keep_own_object,
     newer_duplicate_facts,
     removable_duplicates,
     removal_review_id,
     removal_target,
 )
-from execution.core._decisions.restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED, settle_followers
-from execution.core._decisions.stale_gates import pivot_done, skip_unapproved_notifications
-from execution.core._left_unknown import rules_out_and_rolls_back
-from execution.core._reviews.abandonment import Abandonment, abandonment_of
-from execution.core._reviews.verdicts import FINDINGS, is_untried_compensation
-from execution.core._stop_here import is_stopping
-from execution.core.command import Command, Review
+from execution.core.decisions.restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED, settle_followers
+from execution.core.decisions.stale_gates import pivot_done, skip_unapproved_notifications
 from execution.core.definition import CheckGate
 from execution.core.events import FactType
+from execution.core.left_unknown import rules_out_and_rolls_back
 from execution.core.next_action import Next, clear_finished_blockers, journal_ruling, open_review, reject_ruling
 from execution.core.outcomes import Absent, CannotTell, Foreign, LookupResult, Pending, Present, Receipt
+from execution.core.reviews.abandonment import Abandonment, abandonment_of
+from execution.core.reviews.verdicts import FINDINGS, is_untried_compensation
 from execution.core.states import (
     AttemptCause,
     AttemptSettlement,
@@ -57,13 +56,13 @@ from execution.core.states import (
     State,
     Verdict,
 )
+from execution.core.stop_here import is_stopping
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine._earlier_steps import look_up_earlier_steps, record_earlier_steps
-from execution.engine._late_pivots import is_late_pivot, look_up_failed_pivot, record_pivot_lookup
+from execution.engine.earlier_steps import look_up_earlier_steps, record_earlier_steps
+from execution.engine.late_pivots import is_late_pivot, look_up_failed_pivot, record_pivot_lookup
 from execution.engine.leased_saga import LeasedSaga
-from execution.policy import _permissions as permissions
-from execution.policy import signed_acts
+from execution.policy import permissions, signed_acts
 from execution.store.errors import FenceRefusalReason, FenceRefused
 
 _LOG: Final = logging.getLogger("remit.rulings")

@@ -21,7 +21,7 @@ from typing import Final
 from capabilities.errors import NoteCode, NoteError
 from capabilities.note import NoteKey, NotePublicKey, open_note, sign_note
 from execution.core.merkle import HASH_BYTES, MerkleTree
-from execution.store._commands import journal
+from execution.store.commands import journal
 from execution.store.errors import StoreUnavailable
 from execution.store.writer import Store
 

@@ -16,22 +16,22 @@ from decimal import Decimal
 from enum import StrEnum
 from typing import Any, Final
 
-from execution.core._calls.call_risks import why_no_rule_approves
-from execution.core._calls.requests import SAME_VALUES_AS
-from execution.core._plans.groups import link_of
+from execution.core.calls.call_risks import why_no_rule_approves
+from execution.core.calls.requests import SAME_VALUES_AS
 from execution.core.command import SagaState
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE
+from execution.core.plans.groups import link_of
 from execution.policy import signed_acts
-from execution.policy._draft_rules import PUBLISH, draft_mismatch, draft_needs_person, rule_subject, signed_version
-from execution.policy._permissions import SIGNED_ACCESS, approver_refusal
-from execution.policy._rule_facts import FactLimit, fact_mismatch, parse_limits
-from execution.policy._rule_folders import is_under
-from execution.policy._rule_sites import site_of
-from execution.policy._rule_sums import split_at_list, value_in_item
 from execution.policy.approvers import Approvers
-from execution.store._approvals import rule_totals, rule_usage
-from execution.store._commands import acts
+from execution.policy.draft_rules import PUBLISH, draft_mismatch, draft_needs_person, rule_subject, signed_version
+from execution.policy.permissions import SIGNED_ACCESS, approver_refusal
+from execution.policy.rule_facts import FactLimit, fact_mismatch, parse_limits
+from execution.policy.rule_folders import is_under
+from execution.policy.rule_sites import site_of
+from execution.policy.rule_sums import split_at_list, value_in_item
+from execution.store.approvals import rule_totals, rule_usage
+from execution.store.commands import acts
 from execution.store.connection import Connection, Statement
 
 ADD: Final = "rule add"

@@ -2,7 +2,7 @@
 
 Anyone who can write to the database can insert an approval, so the worker checks against its own configuration that:
 
-* `execution.policy._permissions` lets each approver approve this command;
+* `execution.policy.permissions` lets each approver approve this command;
 * each signature covers this request's hash, bytes and expiry, and the hash matches what was shown;
 * as many different people approved as the signed text requires;
 * the time that an approver chose has come, and was not missed;
@@ -22,26 +22,26 @@ from typing import Any, Final
 from _remit.error_codes import ErrorCode
 from capabilities.issuer import RiskClass
 from capabilities.keys import APPROVAL_DOMAIN
-from execution.core._decisions.apply import gate_of, step_of
-from execution.core._decisions.run_later import run_time_problem
-from execution.core._principals import RULE
-from execution.core._run_time import split_run_time
 from execution.core.command import Approval, ApproverSignature, Command, SagaState, parse_params, plan_hash
+from execution.core.decisions.apply import gate_of, step_of
+from execution.core.decisions.run_later import run_time_problem
 from execution.core.definition import ApprovalGate, SagaDefinition
 from execution.core.events import FactType, canonical
+from execution.core.principals import RULE
+from execution.core.run_time import split_run_time
 from execution.core.states import ApprovalState, EffectClass
 from execution.core.unit_of_work import Fence
-from execution.policy._emergency import split_signature
-from execution.policy._people import Approver as Approver
-from execution.policy._people import Approvers as Approvers
-from execution.policy._people import delegation_chain, is_in_chain, names_and_aliases
-from execution.policy._people import distinct_approvers as distinct_approvers
-from execution.policy._people import eligible_approvers as eligible_approvers
-from execution.policy._people import is_proposer as is_proposer
-from execution.policy._people import proposers as proposers
-from execution.policy._permissions import OUTSIDE_LIMITS, approver_refusal, ownership_refusal
+from execution.policy.emergency import split_signature
+from execution.policy.people import Approver as Approver
+from execution.policy.people import Approvers as Approvers
+from execution.policy.people import delegation_chain, is_in_chain, names_and_aliases
+from execution.policy.people import distinct_approvers as distinct_approvers
+from execution.policy.people import eligible_approvers as eligible_approvers
+from execution.policy.people import is_proposer as is_proposer
+from execution.policy.people import proposers as proposers
+from execution.policy.permissions import OUTSIDE_LIMITS, approver_refusal, ownership_refusal
 from execution.policy.risk import RiskMinimum
-from execution.store._commands.journal import chain_queries, events_of_types, verify_chain
+from execution.store.commands.journal import chain_queries, events_of_types, verify_chain
 from execution.store.connection import Connection, Statement
 from execution.store.errors import FenceRefusalReason, FenceRefused
 

@@ -1,7 +1,7 @@
 """Builds the conditions of a fence: the restrictions that stop a write and the approval it needs.
 
 The fence is the commit that records an attempt, and a worker sends nothing until it has succeeded. This module only
-names the conditions. `execution.store._commands.units` tests them inside that transaction, under a lock that every
+names the conditions. `execution.store.commands.units` tests them inside that transaction, under a lock that every
 revocation also takes. So either the revocation commits first and the fence is refused, or the attempt was committed
 while it was still authorized, and that one request may be sent. Every retry and every batch has a fence of its own.
 
@@ -15,13 +15,13 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from execution.core._calls.tools import required_token_action
-from execution.core._decisions.apply import gate_of, landed_receipt
-from execution.core._plans.groups import link_of
+from execution.core.calls.tools import required_token_action
 from execution.core.command import Attempt, Command, SagaState, parse_params, plan_hash
+from execution.core.decisions.apply import gate_of, landed_receipt
 from execution.core.definition import SagaDefinition, StepDefinition
 from execution.core.follow_up import step_link_of
 from execution.core.identity import resource_name
+from execution.core.plans.groups import link_of
 from execution.core.states import ApprovalState, CommandKind, EffectClass, Phase
 from execution.core.unit_of_work import Authorization, Fence, PublicationSpacing
 from execution.core.windows import FreezeWindows

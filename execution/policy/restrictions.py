@@ -13,17 +13,17 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from execution.core._stop_here import AFTER
 from execution.core.events import canonical
 from execution.core.identity import ARTICLE
 from execution.core.states import Blocker
+from execution.core.stop_here import AFTER
 from execution.policy import signed_acts
 from execution.policy.approvers import Approvers
 from execution.policy.fence import hold_scope
-from execution.store._access import authority
-from execution.store._commands import registry
-from execution.store._commands.acts import OperatorAct, newest_ms, recent_with_verbs, record
-from execution.store._commands.units import FREEZING
+from execution.store.access import authority
+from execution.store.commands import registry
+from execution.store.commands.acts import OperatorAct, newest_ms, recent_with_verbs, record
+from execution.store.commands.units import FREEZING
 from execution.store.connection import Connection
 from execution.store.writer import Store
 

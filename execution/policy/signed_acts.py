@@ -13,19 +13,19 @@ from typing import Any, Final
 from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN, OperatorKey, sign_act
-from execution.core._decisions.duplicates import duplicates_as_facts
 from execution.core.command import Review
+from execution.core.decisions.duplicates import duplicates_as_facts
 from execution.core.events import canonical
 from execution.core.states import Verdict
 from execution.policy.approvers import Approvers
-from execution.store._commands.acts import OperatorAct
+from execution.store.commands.acts import OperatorAct
 
 RULE: Final = "review rule"
 """The verb of a ruling."""
 TAKING: Final = ("review assign", "review take")
 """The verbs that assign a review to an operator."""
 REAUTHORIZE: Final = "reauthorize"
-"""The verb of authority that is given anew (`execution.engine.reauthorization`). Its subject is the command."""
+"""The verb of authority that is given anew (`engine.approval.reauthorization`). Its subject is the command."""
 
 
 def act_statement(act: OperatorAct) -> bytes:

@@ -14,11 +14,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from execution.articles.ports.site_browser import SiteBrowser
+from execution.articles.ports.wordpress import Article, WordPress
 from execution.core.outcomes import Receipt
-from execution.ports._journal import JournalCipher, JournalReader
-from execution.ports._site_browser import SiteBrowser
 from execution.ports.artifacts import Artifacts
 from execution.ports.cache import PageCache
+from execution.ports.journal import JournalCipher, JournalReader
 from execution.ports.links import LinkChecker
 from execution.ports.listing import Listing, ListsMarkedObjects, MarkedObject
 from execution.ports.machine import Clock, IdGenerator, RandomSource
@@ -30,7 +31,6 @@ from execution.ports.publications import Incident, PublicationRecord, Publicatio
 from execution.ports.repository import BRANCHES, ArchivedFile, ContentVersion, PullRequest, Repository
 from execution.ports.services import Application, Service, ServiceRecords
 from execution.ports.webhook import Webhook, WebhookEvent
-from execution.ports.wordpress import Article, WordPress
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -35,13 +35,13 @@ from sqlalchemy import Connection, insert, select, update
 from _remit import platform
 from capabilities.keyfile import sync_to_disk
 from execution.store import schema
-from execution.store._commands.journal import last_position
-from execution.store._drivers import history
-from execution.store._drivers.engine import FILE_MODE, READING, database_path
-from execution.store._drivers.high_water import HighWaterFile, HighWaterRecord
-from execution.store._fleet import periodic_jobs
-from execution.store._sql.statements import CompiledQuery
+from execution.store.commands.journal import last_position
+from execution.store.drivers import history
+from execution.store.drivers.engine import FILE_MODE, READING, database_path
+from execution.store.drivers.high_water import HighWaterFile, HighWaterRecord
 from execution.store.errors import StoreUnavailable
+from execution.store.fleet import periodic_jobs
+from execution.store.sql.statements import CompiledQuery
 from execution.store.writer import Store
 
 SIDE_BYTES_MAX: Final = 4096

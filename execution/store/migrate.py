@@ -14,10 +14,8 @@ from alembic.config import Config
 from sqlalchemy import Connection, inspect
 from sqlalchemy.exc import DatabaseError
 
-from execution.store._drivers import own_schema
-from execution.store._drivers.engine import OURS, database_url, display_name, writer_engine
-from execution.store._sql.driver_errors import to_store_error
-from execution.store._sql.locking import lock_statement
+from execution.store.drivers import own_schema
+from execution.store.drivers.engine import OURS, database_url, display_name, writer_engine
 from execution.store.errors import StoreTooNew
 from execution.store.opening import (
     HEAD,
@@ -29,6 +27,8 @@ from execution.store.opening import (
     read_without_migrating,
     stored_version,
 )
+from execution.store.sql.driver_errors import to_store_error
+from execution.store.sql.locking import lock_statement
 
 SCRIPTS: Final = Path(__file__).with_name("migrations")
 _FIRST_MISSING_TABLE: Final = {

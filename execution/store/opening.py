@@ -14,11 +14,11 @@ from sqlalchemy import URL, Column, Connection, MetaData, PrimaryKeyConstraint, 
 from sqlalchemy.exc import DatabaseError
 
 from execution.store import schema
-from execution.store._batches.executors import Executor, ThreadExecutor
-from execution.store._batches.readers import ReaderPool
-from execution.store._batches.schema_guard import expect_schema
-from execution.store._drivers import own_schema
-from execution.store._drivers.engine import (
+from execution.store.batches.executors import Executor, ThreadExecutor
+from execution.store.batches.readers import ReaderPool
+from execution.store.batches.schema_guard import expect_schema
+from execution.store.drivers import own_schema
+from execution.store.drivers.engine import (
     OURS,
     database_path,
     database_url,
@@ -27,10 +27,10 @@ from execution.store._drivers.engine import (
     reader_engine,
     writer_engine,
 )
-from execution.store._drivers.pool import POOL_SIZE_DEFAULT, pool_of
-from execution.store._sql.driver_errors import not_writable_error, to_store_error, unwritable_file
+from execution.store.drivers.pool import POOL_SIZE_DEFAULT, pool_of
 from execution.store.errors import StoreError, StoreTooNew, StoreTooOld, StoreUnusable
 from execution.store.incarnation import is_lost
+from execution.store.sql.driver_errors import not_writable_error, to_store_error, unwritable_file
 from execution.store.writer import Store
 
 T = TypeVar("T")
@@ -42,7 +42,7 @@ _OLDER_ARCHIVES: Final = _OF_EARLIER_RELEASES
 """Schemas with which an archive is used as it is. No migration since has changed a table that archives use."""
 STAGED: Final = "incomplete-move"
 RETIRED: Final = "moved-to-postgresql"
-"""Versions that keep every release from opening a journal during and after a move (`_maintenance.transfer`)."""
+"""Versions that keep every release from opening a journal during and after a move (`maintenance.transfer`)."""
 VERSION_TABLE: Final = Table(
     "alembic_version",
     MetaData(),
@@ -98,7 +98,7 @@ def open_store(
         raise
     reader = ReaderPool(url, None if is_sqlite else engine) if readers and (path is not None or not is_sqlite) else None
     if executor is None and not is_sqlite:
-        from execution.store._batches.concurrent_executor import ConcurrentExecutor
+        from execution.store.batches.concurrent_executor import ConcurrentExecutor
 
         executor = ConcurrentExecutor()
     return Store(engine, executor=executor or ThreadExecutor(), reader=reader)
@@ -147,7 +147,7 @@ def prepare_schema(conn: Connection) -> None:
 def lock_schema(conn: Connection) -> None:
     """Keep other processes from creating or migrating tables, and hide other schemas, until the transaction ends."""
     if conn.dialect.name == "postgresql":
-        from execution.store._drivers.postgresql import without_timeouts
+        from execution.store.drivers.postgresql import without_timeouts
 
         without_timeouts(conn)
         own_schema.hide_other_schemas(conn)

@@ -18,10 +18,10 @@ from typing import Final, NamedTuple
 from sqlalchemy import Connection, bindparam, delete, insert, select, update
 
 from _remit import platform
-from execution.store._drivers.engine import FILE_MODE, database_path
-from execution.store._sql.statements import CompiledQuery
+from execution.store.drivers.engine import FILE_MODE, database_path
 from execution.store.errors import StoreError
 from execution.store.schema import RATE_LIMITS
+from execution.store.sql.statements import CompiledQuery
 from execution.store.writer import Store
 
 SUFFIX: Final = ".rates"

@@ -33,7 +33,7 @@ from sqlalchemy import (
     text,
 )
 
-from execution.store import _ended_counts, _outcome_triggers, _rule_triggers
+from execution.store import ended_counts, outcome_triggers, rule_triggers
 from execution.store.columns import COUNTER
 from execution.store.columns import optional_integer as _ms
 from execution.store.columns import optional_text as _maybe
@@ -173,9 +173,9 @@ ENDED_COUNTS: Final = Table(
     _int("commands"),
     Index("ix_ended_counts_state", "tenant", "state"),
 )
-"""How many roots have ended in each state (`execution.store._ended_counts`)."""
+"""How many roots have ended in each state (`execution.store.ended_counts`)."""
 ENDED_COUNTS.add_is_dependent_on(COMMANDS)
-event.listen(ENDED_COUNTS, "after_create", _ended_counts.create_triggers)
+event.listen(ENDED_COUNTS, "after_create", ended_counts.create_triggers)
 
 EVENTS: Final = Table(
     "events",
@@ -207,7 +207,7 @@ LEAVES: Final = Table(
     Column("block", BigInteger, primary_key=True, autoincrement=False),
     Column("packed", LargeBinary, nullable=False),
 )
-"""The hashes of archived events, by their positions (`execution.store._commands.leaves`)."""
+"""The hashes of archived events, by their positions (`execution.store.commands.leaves`)."""
 
 ATTEMPTS: Final = Table(
     "attempts",
@@ -264,9 +264,9 @@ RULE_CHANGES: Final = Table(
     _text("approval_id"),
     Index("ix_rule_changes_approval", "approval_id"),
 )
-"""With the next two tables, the running totals of approval rules (`execution.store._approvals.rule_totals`)."""
+"""With the next two tables, the running totals of approval rules (`execution.store.approvals.rule_totals`)."""
 RULE_CHANGES.add_is_dependent_on(APPROVALS)
-event.listen(RULE_CHANGES, "after_create", _rule_triggers.create_triggers)
+event.listen(RULE_CHANGES, "after_create", rule_triggers.create_triggers)
 
 RULE_ENTRIES: Final = Table(
     "rule_entries",
@@ -317,7 +317,7 @@ ORPHANS: Final = Table(
     _maybe("signature"),
     Index("uq_orphans_open", "tenant", "system", "resource_id", unique=True, **_where("closed_at_ms IS NULL")),
 )
-"""Reviews of external objects that belong to no command (`execution.core._reviews.orphan`)."""
+"""Reviews of external objects that belong to no command (`execution.core.reviews.orphan`)."""
 
 OUTBOX: Final = Table(
     "outbox",
@@ -330,7 +330,7 @@ OUTBOX: Final = Table(
 )
 
 OUTCOME_RECEIVERS: Final = Table("outcome_receivers", METADATA, Column("principal", Text, primary_key=True))
-"""The agents that have a webhook. With the next two tables, see `execution.store._commands.outcome_queue`."""
+"""The agents that have a webhook. With the next two tables, see `execution.store.commands.outcome_queue`."""
 OUTCOME_RECEIVERS.add_is_dependent_on(COMMANDS)
 
 OUTCOME_QUEUE: Final = Table(
@@ -344,7 +344,7 @@ OUTCOME_QUEUE: Final = Table(
     Index("ix_outcome_queue_command", "principal", "root_id"),
 )
 OUTCOME_QUEUE.add_is_dependent_on(OUTCOME_RECEIVERS)
-event.listen(OUTCOME_QUEUE, "after_create", _outcome_triggers.create_triggers)
+event.listen(OUTCOME_QUEUE, "after_create", outcome_triggers.create_triggers)
 
 OUTCOMES_SENT: Final = Table("outcomes_sent", METADATA, Column("root_id", Text, primary_key=True), _text("event_id"))
 
@@ -602,7 +602,7 @@ INVITATIONS: Final = Table(
 HOST_MARKS: Final = Table(
     "host_marks", METADATA, Column("host", Text, primary_key=True), _int("serial"), _int("worked_ms")
 )
-"""A counter for each home, which the home also keeps on its own disk (`execution.store._drivers.high_water`)."""
+"""A counter for each home, which the home also keeps on its own disk (`execution.store.drivers.high_water`)."""
 
 ERASURES: Final = Table(
     "erasures",
@@ -611,7 +611,7 @@ ERASURES: Final = Table(
     _int("at_ms"),
     PrimaryKeyConstraint("sha256", "at_ms"),
 )
-"""Carries the erasure list from one host to the others (`execution.store._maintenance.erased`)."""
+"""Carries the erasure list from one host to the others (`execution.store.maintenance.erased`)."""
 
 REFRESH_TOKENS: Final = Table(
     "refresh_tokens", METADATA, Column("decision_id", Text, primary_key=True), _text("sha256")
@@ -641,7 +641,7 @@ READS: Final = Table(
     Index("ix_reads_recent", "created_at_ms"),
     Index("ix_reads_content", "created_at_ms", **_where("arguments IS NOT NULL")),
 )
-"""Reads of external systems (`execution.store._reads.reads`). They are outside the hash chains."""
+"""Reads of external systems (`execution.store.reads.reads`). They are outside the hash chains."""
 
 ACCESS_CHANGES: Final = Table(
     "access_changes",
@@ -651,7 +651,7 @@ ACCESS_CHANGES: Final = Table(
     _int("at_ms"),
     Index("ix_access_changes_at", "at_ms"),
 )
-"""The audit trail of people, passkeys and rights (`execution.store._access.changes`)."""
+"""The audit trail of people, passkeys and rights (`execution.store.access.changes`)."""
 
 KNOWN_ACCESS: Final = Table(
     "known_access",
@@ -740,7 +740,7 @@ NAME_INDEX: Final = Table(
     PrimaryKeyConstraint("entry", "document"),
     Index("ix_name_index_document", "document"),
 )
-"""From the names of changed objects to their commands (`execution.store._objects.name_index`)."""
+"""From the names of changed objects to their commands (`execution.store.objects.name_index`)."""
 
 SEARCH_TEXTS: Final = Table(
     "search_texts",
@@ -750,7 +750,7 @@ SEARCH_TEXTS: Final = Table(
     PrimaryKeyConstraint("root_id"),
     Index("ix_search_texts_block", "block"),
 )
-"""The searchable text of each command (`execution.store._objects.search_texts`)."""
+"""The searchable text of each command (`execution.store.objects.search_texts`)."""
 # PostgreSQL's statistics would keep samples of the text after its erasure.
 _KEEP_NO_SAMPLES: Final = DDL("ALTER TABLE search_texts ALTER COLUMN text SET STATISTICS 0")  # type: ignore[no-untyped-call]  # untyped in SQLAlchemy
 event.listen(SEARCH_TEXTS, "after_create", _KEEP_NO_SAMPLES.execute_if(dialect="postgresql"))
@@ -767,4 +767,4 @@ SEARCH_FILTERS: Final = Table(
     PrimaryKeyConstraint("bucket", "block"),
     sqlite_with_rowid=False,
 )
-"""Tells which blocks of `search_texts` a search can skip (`execution.store._commands.search_blocks`)."""
+"""Tells which blocks of `search_texts` a search can skip (`execution.store.commands.search_blocks`)."""

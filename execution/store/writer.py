@@ -15,10 +15,10 @@ from sqlalchemy import Connection, Engine
 from sqlalchemy.ext.asyncio import AsyncEngine
 
 from execution.core.unit_of_work import CommitUnit
-from execution.store._batches.batch import StoreJob
-from execution.store._batches.executors import Executor, ThreadExecutor
-from execution.store._batches.outage_log import OutageLog
-from execution.store._batches.readers import ReaderPool
+from execution.store.batches.batch import StoreJob
+from execution.store.batches.executors import Executor, ThreadExecutor
+from execution.store.batches.outage_log import OutageLog
+from execution.store.batches.readers import ReaderPool
 
 T = TypeVar("T")
 

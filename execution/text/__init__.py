@@ -1,1 +1,1 @@
-"""Pure text functions: diffs, invisible characters, timestamps and phrases. `_articles` has those for articles."""
+"""Pure text functions: diffs, invisible characters, timestamps and phrases. `articles` has those for articles."""

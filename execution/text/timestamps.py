@@ -12,7 +12,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
 
-from execution.text._plurals import plural
+from execution.text.plurals import plural
 
 TEXT_CHARS_MAX: Final = 80
 _FORM: Final = re.compile(r"(?P<moment>[^\[\]]+)(?:\[(?P<zone>[^\[\]]+)\])?")

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Final
 
 from _remit.error_codes import ErrorCode
-from execution.core._host_obstacles import HOST_ADVICE
 from execution.core.command import SagaState, parse_params
+from execution.core.host_obstacles import HOST_ADVICE
 from execution.core.states import State
-from execution.text._phrases import StepName, join_phrases, naming_url_setting
+from execution.text.phrases import StepName, join_phrases, naming_url_setting
 
 _REDIRECT: Final = naming_url_setting(
     "The server redirected the request, and Remit does not follow redirects. "

@@ -8,12 +8,12 @@ enforces both limits and the worker verifies the signatures of renewals.
 import json
 from typing import Any
 
-from execution.core._decisions.schedules import long_schedule_of, request_deadline_ms, signed_renewal_ms
-from execution.core._plans.groups import is_group, link_of
 from execution.core.command import Approval, SagaState
+from execution.core.decisions.schedules import long_schedule_of, request_deadline_ms, signed_renewal_ms
+from execution.core.plans.groups import is_group, link_of
 from execution.core.states import EffectClass
-from execution.engine.reauthorization import load_authorizations
-from execution.store._access import authority
+from execution.engine.approval.reauthorization import load_authorizations
+from execution.store.access import authority
 from execution.store.connection import Connection
 
 

@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from typing import Final
 
 from execution.ports import Clock
-from execution.store._commands import journal
-from execution.store._commands.journal import JournalEntry
+from execution.store.commands import journal
+from execution.store.commands.journal import JournalEntry
 from execution.store.writer import Store
 
 BATCH: Final = 500

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from execution.core._saga_outcome import Extent, StepOutcome, command_outcome
 from execution.core.command import SagaState
 from execution.core.definition import SagaDefinition
 from execution.core.follow_up import FollowUp, SagaEnding
+from execution.core.saga_outcome import Extent, StepOutcome, command_outcome
 from execution.core.states import EffectClass, State
 from execution.ports import Ports
 

@@ -6,18 +6,18 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Final
 
+from execution.articles.status.presenter import CACHE_UNKNOWN, CORRECTABLE, ArticlePresenter
 from execution.catalog import StatusWording
 from execution.core import nested
-from execution.core._calls.batches import has_stopped_early, is_amid_batches
-from execution.core._calls.late_pivots import has_pivot_landed_late
-from execution.core._calls.tools import has_tool_error
-from execution.core._decisions.stale_gates import pivot_done
-from execution.core._person import person_of
-from execution.core._principals import PERSON
-from execution.core._saga_outcome import Extent, StepOutcome, step_outcome
-from execution.core._stop_here import is_stopping, was_stopped_here
+from execution.core.calls.batches import has_stopped_early, is_amid_batches
+from execution.core.calls.late_pivots import has_pivot_landed_late
+from execution.core.calls.tools import has_tool_error
 from execution.core.command import SagaState
+from execution.core.decisions.stale_gates import pivot_done
 from execution.core.identity import ARTICLE
+from execution.core.person import person_of
+from execution.core.principals import PERSON
+from execution.core.saga_outcome import Extent, StepOutcome, step_outcome
 from execution.core.states import (
     IN_DOUBT,
     ApprovalState,
@@ -28,9 +28,10 @@ from execution.core.states import (
     RejectionReason,
     State,
 )
+from execution.core.stop_here import is_stopping, was_stopped_here
 from execution.policy.approvers import approvers_needed, describe_awaited_approvers
 from execution.proposal import StatusMessage, WaitingFor
-from execution.text._phrases import (
+from execution.text.phrases import (
     ForAgent,
     OffPage,
     in_plain_words,
@@ -41,7 +42,6 @@ from execution.text._phrases import (
     with_review_hint,
 )
 from execution.text.timestamps import format_timestamp
-from execution.views.articles import CACHE_UNKNOWN, CORRECTABLE, ArticlePresenter
 from execution.views.presenter import Presenter
 
 _SOON: Final = frozenset(

@@ -6,8 +6,9 @@ from dataclasses import replace
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.core._decisions.apply import throttle_name
-from execution.core._decisions.outage import (
+from execution.core.command import Command, SagaState
+from execution.core.decisions.apply import throttle_name
+from execution.core.decisions.outage import (
     BUSY,
     CREDENTIALS_REJECTED,
     LOGIN_REFUSED,
@@ -17,14 +18,13 @@ from execution.core._decisions.outage import (
     is_misconfigured,
     is_unavailable,
 )
-from execution.core._host_obstacles import CACHED, CHALLENGE, HOST_OUTAGES, METHOD_BLOCKED
-from execution.core._plans.groups import is_group, listed_calls
-from execution.core.command import Command, SagaState
 from execution.core.definition import SagaDefinition
 from execution.core.follow_up import step_link_of
+from execution.core.host_obstacles import CACHED, CHALLENGE, HOST_OUTAGES, METHOD_BLOCKED
 from execution.core.outcomes import IN_PROGRESS
+from execution.core.plans.groups import is_group, listed_calls
 from execution.proposal import NOBODY, CommandView, WaitingFor
-from execution.text._phrases import phrase, timestamp
+from execution.text.phrases import phrase, timestamp
 from execution.views.causes import explain_transport_error
 
 TELL_USER_AFTER_S: Final = 300.0

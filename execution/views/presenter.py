@@ -7,16 +7,16 @@ from collections.abc import Mapping
 from functools import cached_property
 
 from execution.catalog import StatusWording
-from execution.core._calls.tools import wrapped_tool_name
-from execution.core._decisions.stale_gates import pivot_done
-from execution.core._left_unknown import is_pivot_left_unknown
-from execution.core._saga_outcome import CommandOutcome, StepOutcome, command_outcome, is_authors_saga
-from execution.core._stop_here import was_stopped_here
+from execution.core.calls.tools import wrapped_tool_name
 from execution.core.command import Command, SagaState, parse_params
+from execution.core.decisions.stale_gates import pivot_done
+from execution.core.left_unknown import is_pivot_left_unknown
+from execution.core.saga_outcome import CommandOutcome, StepOutcome, command_outcome, is_authors_saga
 from execution.core.states import EffectClass
+from execution.core.stop_here import was_stopped_here
 from execution.proposal import StatusMessage
 from execution.store.connection import Connection
-from execution.text._phrases import phrase, step_names
+from execution.text.phrases import phrase, step_names
 from execution.views.titles import SPOKEN_CHARS_MAX, command_title, quoted_title, shorten_title
 
 Findings = tuple[Mapping[str, str], ...]

@@ -12,16 +12,16 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from execution.catalog import Catalog
-from execution.core._calls.attachments import unsealed_saga
-from execution.core._calls.member_order import ordered_arguments
-from execution.core._decisions.apply import action_of, lookup_event_body, resend_policy, step_of
-from execution.core._decisions.recheck import failed_pivot
-from execution.core._reviews.verdicts import default_manual_check, describe_review, describe_verdict, is_unchecked
-from execution.core._saga_outcome import StepOutcome, is_authors_saga, step_outcome
+from execution.core.calls.attachments import unsealed_saga
+from execution.core.calls.member_order import ordered_arguments
 from execution.core.command import Attempt, Command, Review, SagaState
+from execution.core.decisions.apply import action_of, lookup_event_body, resend_policy, step_of
+from execution.core.decisions.recheck import failed_pivot
 from execution.core.definition import SagaDefinition
 from execution.core.events import FactType, JournalEvent
 from execution.core.outcomes import Absent, Present
+from execution.core.reviews.verdicts import default_manual_check, describe_review, describe_verdict, is_unchecked
+from execution.core.saga_outcome import StepOutcome, is_authors_saga, step_outcome
 from execution.core.states import (
     ApprovalState,
     CommandKind,
@@ -33,18 +33,18 @@ from execution.core.states import (
     Verdict,
 )
 from execution.core.transitions import Trigger
-from execution.engine._finished_steps import is_absence_conclusive, is_taken_over, steps_to_look_up
+from execution.engine.finished_steps import is_absence_conclusive, is_taken_over, steps_to_look_up
 from execution.engine.observer import Observer, StepLookup
 from execution.ports import Clock, Ports
 from execution.proposal import SystemMessage
-from execution.store._commands import journal, registry
+from execution.store.commands import journal, registry
 from execution.store.connection import Connection
 from execution.store.errors import FenceRefusalReason
 from execution.store.writer import Store
-from execution.text._phrases import StepName, join_phrases, phrase, step_names, timestamp
-from execution.text._plurals import list_first
-from execution.views._results.responses import system_messages
-from execution.views._review_checks import CheckResult, check_results
+from execution.text.phrases import StepName, join_phrases, phrase, step_names, timestamp
+from execution.text.plurals import list_first
+from execution.views.results.responses import system_messages
+from execution.views.review_checks import CheckResult, check_results
 
 SIGHTINGS: Final = frozenset({FactType.OBSERVED, FactType.VERIFIED, FactType.RULED})
 _READS_SHOWN: Final = 10

@@ -9,11 +9,12 @@ from typing import Final
 
 from execution.core.command import Command
 from execution.core.states import State
-from execution.store._commands import registry
-from execution.store._commands.attachments import readable_params
-from execution.store._commands.registry import PageCursor
-from execution.store._objects import history as object_history
-from execution.store._objects.search import (
+from execution.store.commands import registry
+from execution.store.commands.attachments import readable_params
+from execution.store.commands.registry import PageCursor
+from execution.store.connection import Connection
+from execution.store.objects import history as object_history
+from execution.store.objects.search import (
     OPEN,
     SearchCandidate,
     candidates,
@@ -22,7 +23,6 @@ from execution.store._objects.search import (
     text_of_command,
     with_plain_i,
 )
-from execution.store.connection import Connection
 from execution.views.summary import summarize_saga
 
 SCANNED_MAX: Final = 10_000
@@ -83,7 +83,7 @@ def _candidates_with_words(
 ) -> Iterator[SearchCandidate]:
     text = None
     if words:
-        from execution.store._commands.search_query import TextQuery  # `remit ls` starts faster without it
+        from execution.store.commands.search_query import TextQuery  # `remit ls` starts faster without it
 
         text = TextQuery(words=words, id_words=[word for word in words if len(word) >= _ID_WORD_CHARS_MIN])
     return candidates(conn, wanted.tenant, wanted.state, wanted.principal, after, text)

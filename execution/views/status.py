@@ -17,23 +17,23 @@ from typing import Final
 from execution.admission.history import ObjectState, load_object_state_by_root
 from execution.admission.precedence import next_version
 from execution.admission.repeat import describe_proposer
+from execution.articles.status.objects import ArticleState, ArticleView, article_state_of, recent_articles
 from execution.catalog import Catalog, StatusWording
-from execution.core._agent_withdrawal import is_withdrawn_by_agent
-from execution.core._calls.attachments import is_erased, unsealed_saga
-from execution.core._calls.batches import has_skipped_some, has_stopped_early, runs_in_batches
-from execution.core._calls.late_pivots import has_pivot_landed_late
-from execution.core._calls.losses import DIVERGED
-from execution.core._calls.order import held_after, outdated_by
-from execution.core._calls.requests import reason_of, request_id_of
-from execution.core._decisions.outage import is_outage
-from execution.core._editor_changes import corrected_fields, corrected_title, latest_revision
-from execution.core._person import person_of
-from execution.core._plans.groups import Outcome, is_group, outcome_of, progress_of
-from execution.core._saga_outcome import step_outcome
-from execution.core._stop_here import is_stopping, was_stopped_here
+from execution.core.agent_withdrawal import is_withdrawn_by_agent
+from execution.core.calls.attachments import is_erased, unsealed_saga
+from execution.core.calls.batches import has_skipped_some, has_stopped_early, runs_in_batches
+from execution.core.calls.late_pivots import has_pivot_landed_late
+from execution.core.calls.losses import DIVERGED
+from execution.core.calls.order import held_after, outdated_by
+from execution.core.calls.requests import reason_of, request_id_of
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
+from execution.core.decisions.outage import is_outage
 from execution.core.definition import SagaDefinition
+from execution.core.editor_changes import corrected_fields, corrected_title, latest_revision
 from execution.core.follow_up import ADDED_STEPS, frozen_step_names, step_link_of
+from execution.core.person import person_of
+from execution.core.plans.groups import Outcome, is_group, outcome_of, progress_of
+from execution.core.saga_outcome import step_outcome
 from execution.core.states import (
     ApprovalState,
     Blocker,
@@ -44,6 +44,7 @@ from execution.core.states import (
     ReviewKind,
     State,
 )
+from execution.core.stop_here import is_stopping, was_stopped_here
 from execution.policy.approvers import approvers_needed, approvers_so_far, rule_name
 from execution.policy.signed_acts import REAUTHORIZE
 from execution.ports import Clock, Ports
@@ -56,30 +57,16 @@ from execution.proposal import (
     StepView,
     WaitingFor,
 )
-from execution.store._access import authority
-from execution.store._batches.jobs import PrefetchingWork
-from execution.store._batches.read_ahead import prefetched, rehearsed_queries
-from execution.store._commands import acts, attachments, journal, registry
-from execution.store._objects import history as object_history
-from execution.store._objects.targets import replaced_by
+from execution.store.access import authority
+from execution.store.batches.jobs import PrefetchingWork
+from execution.store.batches.read_ahead import prefetched, rehearsed_queries
+from execution.store.commands import acts, attachments, journal, registry
 from execution.store.connection import Connection
 from execution.store.incarnation import clock_high_ms, installation_of
+from execution.store.objects import history as object_history
+from execution.store.objects.targets import replaced_by
 from execution.store.writer import Store
 from execution.tracing import trace_id
-from execution.views._results.losses import with_loss
-from execution.views._results.read_back import with_notices, with_possible_losses, with_read_back
-from execution.views._results.responses import step_results, system_messages
-from execution.views._results.tool_calls import (
-    is_connector_call,
-    with_media_apart,
-    with_refused_question,
-    with_tool_error,
-    with_tool_result,
-    with_undeclared_arguments,
-)
-from execution.views._results.undone import puts_back_shown_values, with_finished_undo, with_undo_status
-from execution.views._results.verification import Verification, verification_of
-from execution.views._waits.same_object import with_later_write
 from execution.views.follow_ups import follow_ups
 from execution.views.messages import (
     MessageFacts,
@@ -90,9 +77,21 @@ from execution.views.messages import (
     status_message,
 )
 from execution.views.nested import failure_sentences, nested_saga_views
-from execution.views.objects import ArticleState, ArticleView, article_state_of, recent_articles
 from execution.views.outages import with_outage_advice
 from execution.views.presenter import Findings
+from execution.views.results.losses import with_loss
+from execution.views.results.read_back import with_notices, with_possible_losses, with_read_back
+from execution.views.results.responses import step_results, system_messages
+from execution.views.results.tool_calls import (
+    is_connector_call,
+    with_media_apart,
+    with_refused_question,
+    with_tool_error,
+    with_tool_result,
+    with_undeclared_arguments,
+)
+from execution.views.results.undone import puts_back_shown_values, with_finished_undo, with_undo_status
+from execution.views.results.verification import Verification, verification_of
 from execution.views.summary import (
     SagaSummary,
     describe_later_change,
@@ -103,6 +102,7 @@ from execution.views.summary import (
 )
 from execution.views.titles import command_title
 from execution.views.wait_reason import BLOCKER_EVENTS, RaisedBlocker, read_blockers, updated_ms, waiting_for
+from execution.views.waits.same_object import with_later_write
 
 _DIVERGED: Final = frozenset({ReviewKind.DRIFT, ReviewKind.DUPLICATE, ReviewKind.CONFLICT})
 PUBLISHED: Final = "published"
@@ -238,7 +238,7 @@ class StatusReader:
         """This comes last, because it replaces whatever else a status says that Remit is doing."""
         if not self._checks_workers or all(view.waiting_for is None for view in views):
             return tuple(views)
-        from execution.views._waits.no_worker import with_worker_absence  # finished commands do not need it
+        from execution.views.waits.no_worker import with_worker_absence  # finished commands do not need it
 
         return with_worker_absence(conn, views, roots, self._catalog, self._clock.now_ms())
 
@@ -256,8 +256,8 @@ class StatusReader:
         """This comes last, because the article is finished for every other purpose while its steps still run."""
         root = saga.root
         if step_link := step_link_of(root):
-            from execution.views._plans.added_steps import with_doubt_after_restore, with_post_finding
-            from execution.views._step_titles import added_step_title  # most sites have no added steps
+            from execution.articles.status.added_steps import with_doubt_after_restore, with_post_finding
+            from execution.views.step_titles import added_step_title  # most sites have no added steps
 
             view = with_doubt_after_restore(view, saga)
             view = with_post_finding(conn, view, saga)
@@ -266,7 +266,7 @@ class StatusReader:
         is_finished_plan = is_group(root) and root.is_terminal
         if not (has_own_steps or (is_finished_plan and any(ADDED_STEPS in each.subject for each in saga.approvals))):
             return view
-        from execution.views._plans.added_steps import with_added_steps, with_steps_of_calls  # most sites have none
+        from execution.articles.status.added_steps import with_added_steps, with_steps_of_calls  # most sites have none
 
         add_steps = with_added_steps if has_own_steps else with_steps_of_calls
         return add_steps(conn, view, saga, partial(self._load_status_view, conn))
@@ -297,7 +297,7 @@ class StatusReader:
         if presenter.suggests_version and (view.done or view.problems):
             view = replace(view, next_version=next_version(conn, root.tenant, root.workflow_id))
         if view.done and intent and root.error_code == RejectionReason.CHANGES_REQUESTED.code:
-            from execution.views._stops.change_requests import with_change_request
+            from execution.views.stops.change_requests import with_change_request
 
             return with_change_request(conn, view, presenter, intent.revised_by)
         return view
@@ -317,7 +317,7 @@ class StatusReader:
         view = with_possible_losses(view, saga)
         view = self._with_condition(conn, view, saga)
         if view.state == Blocker.AWAITING_TURN or held_after(saga) or outdated_by(saga):
-            from execution.views._waits.turns import with_turn
+            from execution.views.waits.turns import with_turn
 
             view = with_turn(conn, view, saga, self._catalog)
         if is_erased(saga):
@@ -332,8 +332,8 @@ class StatusReader:
     def _with_plan_details(
         self, conn: Connection, view: CommandView, saga: SagaState, *, with_contents: bool
     ) -> CommandView:
-        from execution.views._plans.group_status import with_group_status  # only plans need these
-        from execution.views._results.readiness import with_plan_readiness
+        from execution.views.plans.group_status import with_group_status  # only plans need these
+        from execution.views.results.readiness import with_plan_readiness
 
         # The calls are read on the same connection, so they come from the same snapshot as their plan.
         status_of_call = partial(self._load_status_view, conn)
@@ -350,28 +350,28 @@ class StatusReader:
         view = _with_withdrawal(view, saga)
         view = with_later_write(conn, view, saga)
         if is_connector_call(saga, self._catalog):
-            from execution.views._results.connector_status import with_connector_status
+            from execution.views.results.connector_status import with_connector_status
 
             view = with_connector_status(view, saga, self._catalog)
         view = self._with_lasting_outage(view, saga)
         if runs_in_batches(saga) or has_stopped_early(saga.root) or has_skipped_some(saga.root):
-            from execution.views._results.batches import with_batch_status, with_partial_undos, with_shortfall
+            from execution.views.results.batches import with_batch_status, with_partial_undos, with_shortfall
 
             view = with_batch_status(view, saga, self._clock.now_ms())
             view = with_shortfall(view, saga)
             view = with_partial_undos(conn, view, saga)
         if is_stopping(saga.root) or was_stopped_here(saga):
-            from execution.views._stops.stopped import with_stop
+            from execution.views.stops.stopped import with_stop
 
             view = with_stop(view, saga)
         view = self._with_preview_progress(conn, view, saga)
         if has_pivot_landed_late(saga.root):
-            from execution.views._stops.late_pivot import with_late_pivot
+            from execution.views.stops.late_pivot import with_late_pivot
 
             view = with_late_pivot(view)
         view = with_notices(view, saga)
         if is_connector_call(saga, self._catalog):
-            from execution.views._results.readiness import with_readiness
+            from execution.views.results.readiness import with_readiness
 
             view = with_readiness(conn, view, saga, self._catalog, self._clock.now_ms())
         view = self._with_schedule_obstacle(conn, view, saga)
@@ -381,7 +381,7 @@ class StatusReader:
     def _with_schedule_obstacle(self, conn: Connection, view: CommandView, saga: SagaState) -> CommandView:
         if view.state != Blocker.SCHEDULED:
             return view
-        from execution.views._waits.scheduled import with_schedule_obstacle  # most statuses do not need it
+        from execution.views.waits.scheduled import with_schedule_obstacle  # most statuses do not need it
 
         return with_schedule_obstacle(conn, view, saga, self._catalog)
 
@@ -389,7 +389,7 @@ class StatusReader:
         """Add what is wrong with the system that the command waits for."""
         if view.waiting_for is None or view.waiting_for.system is None:
             return view
-        from execution.views._waits.condition_status import with_condition  # most statuses do not need it
+        from execution.views.waits.condition_status import with_condition  # most statuses do not need it
 
         return with_condition(conn, view, saga, self._catalog, self._clock.now_ms())
 
@@ -398,14 +398,14 @@ class StatusReader:
         was_given_up = view.done and view.ending == "failed" and is_outage(view.error_code)
         if not (was_given_up and is_connector_call(saga, self._catalog) and outcome_of(saga) is Outcome.FAILED):
             return view
-        from execution.views._waits.condition_status import as_given_up
+        from execution.views.waits.condition_status import as_given_up
 
         return as_given_up(view)
 
     def _with_preview_progress(self, conn: Connection, view: CommandView, saga: SagaState) -> CommandView:
         if saga.root.lease_owner is None:
             return view
-        from execution.views._waits.preview_progress import with_preview_progress  # most statuses do not need it
+        from execution.views.waits.preview_progress import with_preview_progress  # most statuses do not need it
 
         return with_preview_progress(conn, view, saga, self._clock.now_ms())
 
@@ -630,7 +630,7 @@ def _follow_up_views(saga: SagaState, definition: SagaDefinition[Ports] | None) 
 def _with_withdrawal(view: CommandView, saga: SagaState) -> CommandView:
     if not is_withdrawn_by_agent(saga.root):
         return view
-    from execution.views._stops.withdrawn import with_withdrawal  # most statuses do not need it
+    from execution.views.stops.withdrawn import with_withdrawal  # most statuses do not need it
 
     return with_withdrawal(view, saga)
 

@@ -8,10 +8,10 @@ from typing import Final
 
 from execution.admission.history import ObjectState, _saved_unpublished_article
 from execution.core import nested
-from execution.core._decisions.stale_gates import is_overtaken
-from execution.core._saga_outcome import StepOutcome, step_outcome, was_never_tried
 from execution.core.command import Command, SagaState
+from execution.core.decisions.stale_gates import is_overtaken
 from execution.core.definition import CheckGate, SagaDefinition
+from execution.core.saga_outcome import StepOutcome, step_outcome, was_never_tried
 from execution.core.states import CANCELLED as CANCELLED
 from execution.core.states import (
     IN_DOUBT,

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from execution.core._calls.attachments import full_params, full_receipt
-from execution.core._calls.check_fields import TITLE_FIELD as TITLE_FIELD
-from execution.core._calls.check_fields import PreviewData
-from execution.core._calls.tools import wrapped_tool_name
-from execution.core._editor_changes import corrected_title
+from execution.core.calls.attachments import full_params, full_receipt
+from execution.core.calls.check_fields import TITLE_FIELD as TITLE_FIELD
+from execution.core.calls.check_fields import PreviewData
+from execution.core.calls.tools import wrapped_tool_name
 from execution.core.command import SagaState, parse_receipt
+from execution.core.editor_changes import corrected_title
 from execution.core.identity import ARTICLE
 from execution.core.states import CommandKind
-from execution.text._titles import TITLE_CHARS_MAX as TITLE_CHARS_MAX
-from execution.text._titles import shorten_title as shorten_title
-from execution.text._titles import undeclared_warning as undeclared_warning
+from execution.text.titles import TITLE_CHARS_MAX as TITLE_CHARS_MAX
+from execution.text.titles import shorten_title as shorten_title
+from execution.text.titles import undeclared_warning as undeclared_warning
 
 SPOKEN_CHARS_MAX: Final = 80
 """For a title inside a sentence."""

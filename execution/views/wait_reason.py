@@ -15,9 +15,9 @@ from execution.core.states import Blocker
 from execution.policy.approvers import describe_awaited_approvers
 from execution.ports import Ports
 from execution.proposal import NOBODY, WaitingFor
-from execution.store._commands import journal
+from execution.store.commands import journal
 from execution.store.connection import Connection
-from execution.text._phrases import StepName, Timestamp, phrase, timestamp
+from execution.text.phrases import StepName, Timestamp, phrase, timestamp
 from execution.views.outages import waiting_for_system
 from execution.views.summary import SagaSummary
 

@@ -1,5 +1,5 @@
 """An in-memory `remit.orders.Shop` for tests."""
 
-from execution._orders.memory import CANCELLABLE, COLLECTIONS, MemoryShop
+from execution.bundled.orders.memory import CANCELLABLE, COLLECTIONS, MemoryShop
 
 __all__ = ["CANCELLABLE", "COLLECTIONS", "MemoryShop"]

@@ -6,9 +6,9 @@ from typing import Annotated, Final, Literal
 
 import typer
 
-from server.cli._typer_internals import get_completion_script
 from server.cli.options import HomeOption, JsonOption
 from server.cli.output import Output
+from server.cli.typer_internals import get_completion_script
 
 COMPLETE_VARIABLE: Final = "_REMIT_COMPLETE"
 """Set by the completion script when it asks for suggestions."""

@@ -56,7 +56,7 @@ def _capability_failure(error: CapabilityError) -> CommandFailed:
             message, fix = describe_key_file_error(error)
             return CommandFailed(str(error.code), message, fix, ExitCode.AUTH)
         case IssueError(code=IssueCode.REVOKED, field="key"):
-            from server._access.key_advice import ROTATE_REVOKED_KEY
+            from server.operations.access.key_advice import ROTATE_REVOKED_KEY
 
             said = "The token was not issued: the signing key is revoked"
             return CommandFailed(str(error.code), said, ROTATE_REVOKED_KEY, ExitCode.AUTH)
@@ -79,9 +79,9 @@ def _capability_failure(error: CapabilityError) -> CommandFailed:
 
 
 def _token_too_large_error(error: IssueError) -> CommandFailed:
-    from capabilities._place_lists import PLACES_MAX
     from capabilities.details import RESOURCES_MAX
     from capabilities.jws import TOKEN_CHARS_MAX
+    from capabilities.place_lists import PLACES_MAX
 
     limit = f"each intent needs 1 to {PLACES_MAX} valid places, with at most {RESOURCES_MAX} single objects in all"
     if error.code is IssueCode.TOKEN_TOO_LONG:

@@ -14,7 +14,7 @@ from typer.core import TyperCommand, TyperGroup
 from server.cli.index import _EVERYDAY, SECTIONS, current_name
 
 if TYPE_CHECKING:
-    from server.cli._typer_internals import Command, Context, HelpFormatter
+    from server.cli.typer_internals import Command, Context, HelpFormatter
 
 WANTED: Final[Mapping[str, tuple[str, ...]]] = {title: tuple(names) for title, names in SECTIONS.items()}
 
@@ -255,13 +255,13 @@ class _PlainCommand(TyperCommand):
         typed = list(args)  # parsing empties the list
         remaining = super().parse_args(ctx, args)
         if _grants_stops_or_undoes(_command_names(ctx)) and not ctx.resilient_parsing:
-            from server.cli._repeated_options import refuse_repeated_options
+            from server.cli.repeated_options import refuse_repeated_options
 
             refuse_repeated_options(self, ctx, typed)
         return remaining
 
     def collect_usage_pieces(self, ctx: Context) -> list[str]:
-        from server.cli._help.parameters import usage_of_arguments, visible
+        from server.cli.help.parameters import usage_of_arguments, visible
 
         return ["[OPTIONS]", *usage_of_arguments(visible(self.params))]
 
@@ -289,7 +289,7 @@ def with_sections(flags_by_heading: Mapping[str, str]) -> type[TyperCommand]:
 
 
 def _write_parameters(command: Command, sections: Mapping[str, str], ctx: Context, formatter: HelpFormatter) -> None:
-    from server.cli._help.parameters import rows_by_section, visible
+    from server.cli.help.parameters import rows_by_section, visible
 
     for heading, rows in rows_by_section(visible(command.get_params(ctx)), sections).items():
         with formatter.section(heading):

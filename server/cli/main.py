@@ -15,17 +15,17 @@ import typer
 
 from _remit.collector import begin_start_up
 from _remit.error_codes import ErrorCode
-from server.cli._typer_internals import completion_init
 from server.cli.errors import as_failure, expected_errors
 from server.cli.help_text import _ALL_COMMANDS, CommandGroup, parser_with_examples, walk_commands
 from server.cli.index import COMMANDS, RENAMED
 from server.cli.options import with_home
 from server.cli.output import Output
 from server.cli.short_names import accepting_short_names
+from server.cli.typer_internals import completion_init
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
-    from server.cli._typer_internals import Command, Context
+    from server.cli.typer_internals import Command, Context
 
 _ABOUT: Final = (
     "Remit lets AI agents propose changes to production systems. People approve the changes, and Remit carries "
@@ -57,7 +57,7 @@ def _prepare_process(arguments: Sequence[str]) -> Sequence[str]:
     if words[:1] != ["up"] or {"-h", "--help"} & set(words) or any(map(UNREADABLE.search, words)):
         return arguments
     try:
-        from server.cli._run.up_forks import prepare
+        from server.cli.run.up_forks import prepare
 
         return prepare(arguments, _home_from_arguments(words))
     except KeyboardInterrupt:

@@ -14,14 +14,14 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 import typer
 
 from _remit.error_codes import ErrorCode
-from server.cli._typer_internals import get_current_context
+from server.cli.typer_internals import get_current_context
 
 if TYPE_CHECKING:
-    from server._access.signing import ActingOperator
-    from server.cli._open_home import OpenHome
+    from server.cli.open_home import OpenHome
     from server.configuration.loader import Config
     from server.configuration.roles import OperatorVerb
-    from server.installation import Installation
+    from server.operations.access.signing import ActingOperator
+    from server.runtime.installation import Installation
 
 T = TypeVar("T")
 
@@ -82,7 +82,7 @@ def keeping_home_open(home: Path | None, work: Callable[[Installation], Awaitabl
     A home that only urgent commands can open is closed again, so that the next one decides whether to report that.
     """
     from execution.store.errors import StoreUnusable
-    from server.cli._open_home import OpenHome
+    from server.cli.open_home import OpenHome
     from server.configuration.loader import ConfigError
     from server.exits import CommandFailed
 
@@ -119,7 +119,7 @@ def with_home(advice: str, home: Path | None) -> str:
     if home is None:
         return advice
     if os.path.exists(os.path.join(home, "isolated.json")):  # checked first, to keep the import out of other commands
-        from server.configuration._isolation import isolated_home
+        from server.configuration.isolation import isolated_home
 
         if isolation := isolated_home(Path(home)):
             return _TAKES_HOME.sub(lambda match: f"`{isolation.as_typed(match[1])}`", advice)
@@ -150,13 +150,13 @@ def parse_duration_s(text: str) -> int:
 
 def acting_operator(at: Installation, named: str | None, verb: OperatorVerb) -> ActingOperator:
     """Identify the operator by key and check that their role allows `verb`."""
-    from server._access.signing import acting_with_key
+    from server.operations.access.signing import acting_with_key
 
     return acting_with_key(at, named, verb)
 
 
 async def sign_and_apply(who: ActingOperator, subject: str, /, **what: Any) -> bool:
     """Sign and apply an action. Return whether anything changed."""
-    from server._repair.apply_act import apply_signed_act
+    from server.operations.repair.apply_act import apply_signed_act
 
     return await apply_signed_act(who.at, await who.signed(subject, **what))

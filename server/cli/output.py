@@ -19,8 +19,8 @@ from rich.console import Console, ConsoleOptions, RenderableType, RenderResult
 from rich.table import Table
 from rich.text import Text
 
-from execution.text._plurals import plural
 from execution.text.invisible_chars import escape_invisible
+from execution.text.plurals import plural
 from execution.text.timestamps import format_timestamp
 from server.exits import CommandFailed, ExitCode
 

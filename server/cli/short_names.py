@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from server.cli.options import keeping_home_open, with_installation
 
 if TYPE_CHECKING:
-    from server.installation import Installation
+    from server.runtime.installation import Installation
 
 _KINDS: Final = {"command": "cmd", "review_id": "rev", "decision_id": "dec", "decision": "dec"}
 """The kind of ID that a parameter of each name holds."""
@@ -41,7 +41,7 @@ def _is_short(typed: object) -> bool:
 
 
 async def _full_ids(at: Installation, short: dict[str, str], *, took_effect: bool) -> dict[str, str]:
-    from server._history.names import resolve_id
+    from server.operations.history.names import resolve_id
 
     return {
         parameter: await resolve_id(at, _KINDS[parameter], typed, took_effect=took_effect)

@@ -23,11 +23,11 @@ from pydantic import BaseModel, ValidationError
 
 from _remit import files, programs
 from _remit import import_path as _import_path
-from adapters.transport.network import NetworkSettings, Proxy, tls_context
+from adapters.http.network import NetworkSettings, Proxy, tls_context
 from capabilities.errors import KeyFileError
 from capabilities.file_cache import cache_until_changed
 from capabilities.keyfile import checked_script, is_script, read_private_file, read_secret
-from server.configuration import _isolation, _known_homes, _removed_people
+from server.configuration import isolation, known_homes, removed_people
 from server.configuration.connectors import with_connectors
 from server.configuration.listeners import ConfigSection
 from server.configuration.private_files import describe_key_file_error
@@ -322,16 +322,16 @@ def existing_home(option: Path | None) -> Path:
     home = find_home(option)
     if option or environment_variable(HOME_VARIABLE) or os.path.lexists(home):
         return home
-    known = _known_homes.existing_homes(state_folder(), CONFIG_NAME)
+    known = known_homes.existing_homes(state_folder(), CONFIG_NAME)
     if len(known) > 1:
         fix = f"Choose one with --home DIR or {HOME_VARIABLE}: {', '.join(map(str, known))}."
         raise ConfigError(str(home.parent), "this folder has no home, and you have several elsewhere", fix)
-    return next(iter(known or _known_homes.hidden_homes(state_folder(), CONFIG_NAME)), home)
+    return next(iter(known or known_homes.hidden_homes(state_folder(), CONFIG_NAME)), home)
 
 
 def _refuse_if_joined() -> None:
     """Name the team's server, so that someone who has joined one is not told to create a home."""
-    from server.configuration._sign_in_files import saved_urls
+    from server.configuration.sign_in_files import saved_urls
 
     if servers := sorted({url.removesuffix("/mcp") for url in saved_urls(state_folder()).values() if url}):
         fix = (
@@ -342,7 +342,7 @@ def _refuse_if_joined() -> None:
 
 
 def _remember_home(home: Path) -> None:
-    _known_homes.remember_home(state_folder(), home)
+    known_homes.remember_home(state_folder(), home)
 
 
 def state_folder() -> Path:
@@ -363,17 +363,17 @@ def load_config(
     home = existing_home(option)
     if not (option or environment_variable(HOME_VARIABLE) or os.path.lexists(home)):
         _refuse_if_joined()
-    if moved := _isolation.former_home(home):
+    if moved := isolation.former_home(home):
         fix = f"Use its console, or put `sudo {moved.admin}` in place of `remit` and leave out --home."
         raise ConfigError(str(home), f"this home was moved to the account {moved.account}", fix)
     settings, ignored_timings = _load_settings(home / CONFIG_NAME)
-    settings = _removed_people.without_removed(settings, home)
+    settings = removed_people.without_removed(settings, home)
     if any(person.sso for person in settings.operator.values()):
-        from server.configuration._sso.access import with_current_access
+        from server.configuration.sso.access import with_current_access
 
         settings = with_current_access(settings, home)
     if any(person.until for person in settings.operator.values()):
-        from server.configuration._end_dates import without_ended_access
+        from server.configuration.end_dates import without_ended_access
 
         settings = without_ended_access(settings)
     instead = {name: value for name, value in (("host", http_host), ("port", http_port)) if value is not None}
@@ -529,7 +529,7 @@ def parse_settings(text: str, file: Path) -> Settings:
         raise _explain_validation_error(error, file, text) from None
     _check_settings(settings, file, text)
     if any(person.systems is not None for person in settings.operator.values()):
-        from server.configuration._system_limits import with_implied_limits
+        from server.configuration.system_limits import with_implied_limits
 
         return with_implied_limits(settings)
     return settings
@@ -556,7 +556,7 @@ def _read_config_file(file: Path) -> str:
     except PermissionError as error:
         raise ConfigError(str(file), error.strerror or "unreadable", _CLOSED_HOME_FIX) from None
     except FileNotFoundError:
-        if file.parent.resolve() in _known_homes.hidden_homes(state_folder(), CONFIG_NAME):
+        if file.parent.resolve() in known_homes.hidden_homes(state_folder(), CONFIG_NAME):
             raise ConfigError(str(file), "the home is hidden from this process", _CLOSED_HOME_FIX) from None
         fix = (
             f"If you already have a home, pass --home DIR or set {HOME_VARIABLE}. To create one, run "
@@ -619,7 +619,7 @@ def _key_document(path: Path) -> str | None:
 
 def _secret_from_script(where: str, path: Path, home: Path, section: str, *, ascii_only: bool) -> ConfigSecret:
     """The script gets the whole environment, from which a password manager takes its own settings."""
-    from server.configuration._secret_scripts import Launch, ScriptFailed, script_value
+    from server.configuration.secret_scripts import Launch, ScriptFailed, script_value
 
     checked_script(path)
     try:

@@ -2,7 +2,7 @@
 
 `issue` grants or reinstates authority. `approve` approves and rejects. `repair` stops commands, revokes authority and
 rules on reviews. `audit` compares the journal with the external systems. `use` signs access for the person's own
-agents, within the limits in `server._access.own_agents`.
+agents, within the limits in `server.operations.access.own_agents`.
 """
 
 from __future__ import annotations

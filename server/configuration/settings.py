@@ -13,17 +13,14 @@ from typing import Annotated, Any, Final, Literal
 
 from pydantic import AfterValidator, ConfigDict, Field, field_validator
 
-from adapters.transport.network import LOOPBACK, Proxy
-from capabilities._access_limits import AccessLimits
-from capabilities._passkeys import Passkey
+from adapters.http.network import LOOPBACK, Proxy
+from capabilities.access_limits import AccessLimits
 from capabilities.details import APPROVERS_MAX, GrantAction
 from capabilities.issuer import RiskClass
+from capabilities.passkeys import Passkey
 from capabilities.token import LIFETIME_S_MAX
 from execution.core.definition import APPROVAL_TTL_S
-from server.configuration._limit_keys import EndTime, SystemTable, limits_from
-from server.configuration._sso_sections import LinkSection, SsoSection
-from server.configuration._team import TeamSection
-from server.configuration._urls import has_password
+from server.configuration.limit_keys import EndTime, SystemTable, limits_from
 from server.configuration.listeners import (
     ConfigSection,
     ConnectorsSection,
@@ -33,6 +30,9 @@ from server.configuration.listeners import (
     TokenEndpointSection,
 )
 from server.configuration.roles import OperatorRole
+from server.configuration.sso_sections import LinkSection, SsoSection
+from server.configuration.team import TeamSection
+from server.configuration.urls import has_password
 
 Seconds = float
 LogLevel = Literal["debug", "info", "warning", "error"]
@@ -736,7 +736,7 @@ class RetentionSection(ConfigSection):
 
 
 def _validate_recipient(text: str) -> str:
-    from server.configuration._recipients import parse_recipient  # most homes have none
+    from server.configuration.recipients import parse_recipient  # most homes have none
 
     with suppress(ImportError):  # only the host that makes backups needs the extra, and they fail without it
         parse_recipient(text.strip())

@@ -15,11 +15,11 @@ from pydantic import ValidationError
 
 from capabilities.identifiers import is_segment
 from execution.text.timestamps import InvalidTimestamp, zone_named
-from server.configuration._urls import contains_url_with_password
-from server.configuration._urls import is_safe_url as is_safe_url
 from server.configuration.listeners import ConsoleSection, HttpSection, ListenerSection
 from server.configuration.policy import places_lacking_approvers
 from server.configuration.settings import CloudflareSection, NotifyList, Settings, TimeBoundedSection
+from server.configuration.urls import contains_url_with_password
+from server.configuration.urls import is_safe_url as is_safe_url
 from server.configuration.windows import UnusableWindow, parse_window, permanently_frozen_sites
 
 RESERVED_INTENTS: Final = frozenset(
@@ -238,7 +238,7 @@ def _token_endpoint_problems(settings: Settings) -> Iterator[ConfigProblem]:
 
 def _purge_problems(section: CloudflareSection, where: str) -> Iterator[ConfigProblem]:
     """Reject purge settings that would otherwise fail only after publication."""
-    from execution.sagas._purge_urls import BATCHES_MAX, LIVE, is_purge_entry, max_batch_count
+    from execution.articles.purge_urls import BATCHES_MAX, LIVE, is_purge_entry, max_batch_count
 
     for entry in section.purge:
         if not is_purge_entry(entry):

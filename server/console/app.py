@@ -21,33 +21,35 @@ from starlette.routing import Route, Router
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from _remit.error_codes import ErrorCode
-from capabilities._passkeys import BATCH_MAX, PREFIX, SIGNATURE_CHARS_MAX
+from capabilities.passkeys import BATCH_MAX, PREFIX, SIGNATURE_CHARS_MAX
 from execution.store.errors import StoreError
-from server.agent_api.errors import Refusal
 from server.configuration.listeners import CONSOLE_NAME, LOOPBACK
 from server.configuration.loader import ConfigError, load_config
 from server.configuration.settings import OperatorSection
-from server.console import _pictures, _rejections, pages, signing
-from server.console._access import AccessPages
-from server.console._agents import actions as agent_actions
-from server.console._agents import pages as agent_pages
-from server.console._agents import report
-from server.console._approvals import emergency, export, selected
-from server.console._approvals.all_changes import all_changes_csv, all_changes_page, deleted_download
-from server.console._approvals.new_preview import request_new_preview
-from server.console._approvals.own_proposals import confirm_agent, withdraw_proposal
-from server.console._approvals.pending import load_attention
-from server.console._approvals.preview import preview_page, serve_picture
-from server.console._audit_export import history_csv
-from server.console._failures import with_error_page
-from server.console._inbox import inbox_page
-from server.console._links import PageRoute, without_dead_links
-from server.console._people import pages as people_pages
-from server.console._people.drafts import PeopleDrafts
-from server.console._rules import RuleForms
-from server.console._run_later import later_approval_page, prepare_later_approval
-from server.console._sign_in import enrollment
-from server.console._sign_in.login import (
+from server.console import pages, pictures, rejections, signing
+from server.console.access import AccessPages
+from server.console.agents import actions as agent_actions
+from server.console.agents import pages as agent_pages
+from server.console.agents import report
+from server.console.approvals import emergency, export, selected
+from server.console.approvals.all_changes import all_changes_csv, all_changes_page, deleted_download
+from server.console.approvals.new_preview import request_new_preview
+from server.console.approvals.own_proposals import confirm_agent, withdraw_proposal
+from server.console.approvals.pending import load_attention
+from server.console.approvals.preview import preview_page, serve_picture
+from server.console.audit_export import history_csv
+from server.console.consent import ConsentPages
+from server.console.failures import with_error_page
+from server.console.inbox import inbox_page
+from server.console.links import PageRoute, without_dead_links
+from server.console.people import pages as people_pages
+from server.console.people.drafts import PeopleDrafts
+from server.console.rendering import OperatorRequest, render_page, serve_static
+from server.console.rules import RuleForms
+from server.console.run_later import later_approval_page, prepare_later_approval
+from server.console.sessions import SessionStore
+from server.console.sign_in import enrollment
+from server.console.sign_in.login import (
     ATTEMPTS_MAX,
     LoginChallenges,
     lacks_user_verification,
@@ -55,28 +57,26 @@ from server.console._sign_in.login import (
     passkey_signer,
     signer_of,
 )
-from server.console._sign_in.login_link import LoginLinkPads, link_id
-from server.console._undo import request_undo
-from server.console._visibility import Audience, check_route
-from server.console.consent import ConsentPages
-from server.console.rendering import OperatorRequest, render_page, serve_static
-from server.console.sessions import SessionStore
-from server.exits import CommandFailed
-from server.installation import Installation
-from server.jobs._removal_watch import follow_removals
-from server.machine import SystemClock, new_secret
-from server.rate_limit import RateLimiter
-from server.transport.forms import BadForm, read_form
-from server.transport.http_guard import (
+from server.console.sign_in.login_link import LoginLinkPads, link_id
+from server.console.undo import request_undo
+from server.console.visibility import Audience, check_route
+from server.endpoints.forms import BadForm, read_form
+from server.endpoints.http_guard import (
     HttpRefused,
     RequestGuard,
     allowed_hosts_and_origins,
     handle_with_timeout,
     json_response,
 )
+from server.exits import CommandFailed
+from server.gateway.errors import Refusal
+from server.jobs.removal_watch import follow_removals
+from server.machine import SystemClock, new_secret
+from server.rate_limit import RateLimiter
+from server.runtime.installation import Installation
 
 if TYPE_CHECKING:
-    from server.console._sso.pages import SsoPages
+    from server.console.sso.pages import SsoPages
 
 COOKIE: Final = "__Host-remit"
 LOCAL_COOKIE: Final = "remit-local"
@@ -139,9 +139,9 @@ def console_app(at: Installation) -> ASGIApp:
         door.form(selected.NEXT_PATH, selected.approve_next, Audience.EVERYONE),
         door.form("/undo/{command_id}", request_undo, Audience.APPROVERS),
         *_own_change_routes(door),
-        door.form("/rejections", _rejections.prepare_rejections, Audience.APPROVERS),
-        door.page("/rejections/{act_id}", _rejections.rejections_page, Audience.APPROVERS),
-        door.form("/rejections/{act_id}", _rejections.reject_selection, Audience.APPROVERS),
+        door.form("/rejections", rejections.prepare_rejections, Audience.APPROVERS),
+        door.page("/rejections/{act_id}", rejections.rejections_page, Audience.APPROVERS),
+        door.form("/rejections/{act_id}", rejections.reject_selection, Audience.APPROVERS),
         door.page("/commands/{command_id}/changes", all_changes_page, Audience.EVERYONE),
         door.page("/commands/{command_id}/changes.csv", all_changes_csv, Audience.EVERYONE),
         door.page("/commands/{command_id}/deleted", deleted_download, Audience.EVERYONE),
@@ -157,10 +157,10 @@ def console_app(at: Installation) -> ASGIApp:
         *_run_later_routes(door),
         *_people_routes(door),
         door.page("/previews/{command_id}", preview_page, Audience.EVERYONE),
-        door.page("/pictures", _pictures.uploads_page),
-        Route("/pictures", door.guard_upload(_pictures.prepare_upload), methods=["POST"]),
-        Route("/uploads", door.guard_upload(_pictures.store_upload), methods=["POST"]),
-        door.page("/uploads/pictures/{name}", _pictures.serve_upload),
+        door.page("/pictures", pictures.uploads_page),
+        Route("/pictures", door.guard_upload(pictures.prepare_upload), methods=["POST"]),
+        Route("/uploads", door.guard_upload(pictures.store_upload), methods=["POST"]),
+        door.page("/uploads/pictures/{name}", pictures.serve_upload),
         door.page("/pictures/{command_id}", serve_picture, Audience.EVERYONE),
         *(door.form(path, deed, pages.audience_of(path)) for path, deed in signing.DEEDS.items()),
     ]
@@ -398,7 +398,7 @@ class SessionGuard:
     @cached_property
     def sso(self) -> SsoPages:
         """The pages of single sign-on, which load its library."""
-        from server.console._sso.pages import SsoPages
+        from server.console.sso.pages import SsoPages
 
         return SsoPages(self._reloaded_installation, self._begin_sso_session)
 

@@ -18,31 +18,31 @@ from starlette.responses import Response
 
 from _remit.error_codes import ErrorCode
 from capabilities import base64url
-from capabilities._grouped_details import NAMES_CHARS_MAX, grouped_names_length
-from capabilities._place_lists import PLACES_MAX, SITE_NAMES_CHARS_MAX
 from capabilities.details import grant_action_named
+from capabilities.grouped_details import NAMES_CHARS_MAX, grouped_names_length
 from capabilities.identifiers import is_segment
 from capabilities.issuer import RiskClass
 from capabilities.keys import ACT_DOMAIN
+from capabilities.place_lists import PLACES_MAX, SITE_NAMES_CHARS_MAX
 from capabilities.token import LIFETIME_S_MAX
-from execution.core._principals import PERSON
 from execution.core.events import canonical
+from execution.core.principals import PERSON
 from execution.policy import signed_acts
-from execution.store._access import authority
-from execution.store._commands import acts
-from execution.store._commands.acts import OperatorAct
+from execution.store.access import authority
+from execution.store.commands import acts
+from execution.store.commands.acts import OperatorAct
 from execution.text.timestamps import format_timestamp
-from server._access import connectors, own_agents, tokens
-from server._access.connectors import Consent, ConsentRequest
-from server._access.read_grants import as_decision_resources, describe_reads, listed_reads, read_scopes
-from server._access.signing import unsigned_act, verify_act, verify_and_record
-from server._permissions.operators import approvers_within, check_others_approve, check_role, known_operators
-from server.configuration._system_limits import known_systems
 from server.configuration.policy import risk_minimum_of
 from server.configuration.roles import OperatorRole, OperatorVerb
+from server.configuration.system_limits import known_systems
 from server.console.rendering import OperatorRequest, render_page
 from server.exits import CommandFailed, ExitCode
 from server.machine import new_secret
+from server.operations.access import connectors, own_agents, tokens
+from server.operations.access.connectors import Consent, ConsentRequest
+from server.operations.access.read_grants import as_decision_resources, describe_reads, listed_reads, read_scopes
+from server.operations.access.signing import unsigned_act, verify_act, verify_and_record
+from server.permissions.operators import approvers_within, check_others_approve, check_role, known_operators
 
 DRAFTS_MAX: Final = 100
 DAYS_MAX: Final = 365

@@ -7,16 +7,16 @@ from dataclasses import dataclass
 from functools import cache, partial
 from typing import Final
 
-from execution.core._decisions.outage import Pause
 from execution.core.command import Command
+from execution.core.decisions.outage import Pause
 from execution.core.states import State
-from execution.store._commands import registry
-from execution.store._fleet import pauses
-from execution.store._objects.search import latest_writes
+from execution.store.commands import registry
 from execution.store.connection import Connection
+from execution.store.fleet import pauses
+from execution.store.objects.search import latest_writes
 from execution.views.outages import system_of
-from server.installation import Installation
-from server.jobs.outages import SystemOutage, current_outages
+from server.jobs.alerts.outages import SystemOutage, current_outages
+from server.runtime.installation import Installation
 
 RECENT_COMMANDS: Final = 200
 

@@ -13,82 +13,82 @@ from typing import Any, Final
 
 from starlette.responses import RedirectResponse, Response
 
-from execution.core._calls.undo import undoes
-from execution.core._person import responsible_person
-from execution.core._plans.groups import link_of
-from execution.core._principals import PERSON
-from execution.core._reviews.orphan import BY_HAND, OPTIONS
+from execution.articles.status.draft_states import public_draft_label
+from execution.core.calls.undo import undoes
 from execution.core.command import Review, SagaState
 from execution.core.definition import AGENT_ADVICE
 from execution.core.identity import ARTICLE
+from execution.core.person import responsible_person
+from execution.core.plans.groups import link_of
+from execution.core.principals import PERSON
+from execution.core.reviews.orphan import BY_HAND, OPTIONS
 from execution.policy.restrictions import restrictions_with_effect
 from execution.proposal import CommandView
-from execution.store._approvals import orphans
-from execution.store._commands import registry
-from execution.store._objects.search import OPEN
-from execution.text._phrases import for_people
-from execution.views._draft_states import public_draft_label
-from execution.views._stops.cancellation import describe_cancellation
+from execution.store.approvals import orphans
+from execution.store.commands import registry
+from execution.store.objects.search import OPEN
+from execution.text.phrases import for_people
 from execution.views.causes import causes_of
 from execution.views.review_case import ReviewCase, load_review_case
 from execution.views.search import SearchCriteria, search
-from server._access.agent_names import resolve_proposer
-from server._access.freezes import describe_scope, restrictions_blocking
-from server._access.signing import recent_acts_json
-from server._approvals import approvals
-from server._approvals.diff import GONE, edited_fields, read_text
-from server._approvals.draft_check import check_draft, is_being_renewed, read_draft_notice
-from server._approvals.live_article import live_article
-from server._approvals.new_preview import can_unguard_changes, new_preview_obstacle
-from server._approvals.notes import approval_notes
-from server._approvals.recheck import is_outdated, recheck_diff
-from server._approvals.revisions import RevisionComparison, compare_with_rejected
-from server._approvals.rule_suspension import suspension_warning
-from server._history.event_text import format_value
-from server._history.lookup import find_review, find_status, saga_of
-from server._history.names import workflows_named
-from server._history.read_log import describe_retention, recent_reads
-from server._permissions.approving import possible_approvers
-from server._permissions.operators import approvers_for, operators_with_role
-from server._repair.apply_act import freeze_scopes
-from server._repair.blocked_undo import find_blocked_undo
-from server._repair.review_answers import Answer
-from server._repair.step_runs import offered_steps
-from server._repair.worker_lookups import look_up_again
-from server._rules.similar_calls import similar_calls
+from execution.views.stops.cancellation import describe_cancellation
 from server.configuration.roles import OperatorRole, OperatorVerb
 from server.console import signing
-from server.console._agents import report
-from server.console._approvals.article import article_layout
-from server.console._approvals.correcting import CHECK_DRAFT, draft_editing
-from server.console._approvals.corrections import read_corrections
-from server.console._approvals.differences import diffs_against_live
-from server.console._approvals.emergency import list_emergencies
-from server.console._approvals.hour import hour_dialog
-from server.console._approvals.overlap import overtaken
-from server.console._approvals.own_proposals import is_own, obstacle_to_withdrawal
-from server.console._approvals.pending import Attention, load_attention
-from server.console._approvals.queue import calls_shown, change_shown, sequence_of
-from server.console._approvals.risks import notes_of, risks_of
-from server.console._approvals.rows import row_values
-from server.console._erasure import stored_values
-from server.console._history import history_page, parse_cursor
-from server.console._inbox import inbox_page, load_views
-from server.console._layout.word_diff import DiffPassage, word_diff
-from server.console._layout.wording import STATES
-from server.console._observations import observed_changes
-from server.console._offers import approval_obstacle, command_actions, freeze_choices, may_stop_here, permitted_answers
-from server.console._people.pages import people_page
-from server.console._rules import rules_page
-from server.console._systems import systems_page as systems_page
-from server.console._undo import undo_offer, undo_outlook, undone_call
-from server.console._visibility import Audience, without_hidden_commands
-from server.console._withdrawal import withdrawal_offer
+from server.console.agents import report
+from server.console.approvals.article import article_layout
+from server.console.approvals.correcting import CHECK_DRAFT, draft_editing
+from server.console.approvals.corrections import read_corrections
+from server.console.approvals.differences import diffs_against_live
+from server.console.approvals.emergency import list_emergencies
+from server.console.approvals.hour import hour_dialog
+from server.console.approvals.overlap import overtaken
+from server.console.approvals.own_proposals import is_own, obstacle_to_withdrawal
+from server.console.approvals.pending import Attention, load_attention
+from server.console.approvals.queue import calls_shown, change_shown, sequence_of
+from server.console.approvals.risks import notes_of, risks_of
+from server.console.approvals.rows import row_values
+from server.console.erasure import stored_values
+from server.console.history import history_page, parse_cursor
+from server.console.inbox import inbox_page, load_views
+from server.console.layout.word_diff import DiffPassage, word_diff
+from server.console.layout.wording import STATES
+from server.console.observations import observed_changes
+from server.console.offers import approval_obstacle, command_actions, freeze_choices, may_stop_here, permitted_answers
+from server.console.people.pages import people_page
 from server.console.rendering import OperatorRequest, render_page
+from server.console.rules import rules_page
+from server.console.systems import systems_page as systems_page
 from server.console.timeline import passed_checks, timeline_of
+from server.console.undo import undo_offer, undo_outlook, undone_call
+from server.console.visibility import Audience, without_hidden_commands
+from server.console.withdrawal import withdrawal_offer
 from server.exits import CommandFailed
-from server.jobs.archive import load_saga_events
-from server.wrapping._preview_hints import preview_hints
+from server.jobs.journal.archive import load_saga_events
+from server.operations.access.agent_names import resolve_proposer
+from server.operations.access.freezes import describe_scope, restrictions_blocking
+from server.operations.access.signing import recent_acts_json
+from server.operations.approvals import approvals
+from server.operations.approvals.articles.draft_check import check_draft, is_being_renewed, read_draft_notice
+from server.operations.approvals.articles.live_article import live_article
+from server.operations.approvals.diff import GONE, edited_fields, read_text
+from server.operations.approvals.new_preview import can_unguard_changes, new_preview_obstacle
+from server.operations.approvals.notes import approval_notes
+from server.operations.approvals.recheck import is_outdated, recheck_diff
+from server.operations.approvals.revisions import RevisionComparison, compare_with_rejected
+from server.operations.approvals.rule_suspension import suspension_warning
+from server.operations.history.event_text import format_value
+from server.operations.history.lookup import find_review, find_status, saga_of
+from server.operations.history.names import workflows_named
+from server.operations.history.read_log import describe_retention, recent_reads
+from server.operations.repair.apply_act import freeze_scopes
+from server.operations.repair.blocked_undo import find_blocked_undo
+from server.operations.repair.review_answers import Answer
+from server.operations.repair.step_runs import offered_steps
+from server.operations.repair.worker_lookups import look_up_again
+from server.operations.rules.similar_calls import similar_calls
+from server.permissions.approving import possible_approvers
+from server.permissions.operators import approvers_for, operators_with_role
+from server.setup.wrapping.preview_hints import preview_hints
 
 LISTED_MAX: Final = 50
 ACTS_MAX: Final = 100
@@ -378,7 +378,7 @@ async def _diffs_of_edit(visit: OperatorRequest, shown: approvals.RequestScreen)
 
 async def review_page(visit: OperatorRequest) -> Response:
     """Show a review's evidence and available verdicts."""
-    from server._repair.review_briefing import load_briefing
+    from server.operations.repair.review_briefing import load_briefing
 
     at, review_id = visit.at, visit.request.path_params["review_id"]
     others = operators_with_role(at.config.settings, OperatorRole.REPAIR)

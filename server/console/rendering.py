@@ -15,33 +15,33 @@ from markupsafe import Markup
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response
 
-from execution.core._calls.list_summary import is_irregularity
-from execution.core._calls.signed_changes import is_exception
-from execution.core._person import agent_with_person, person_of, requester_of, undo_requester_of
-from execution.core._plans.step_runs import kind_label
+from execution.articles.status.kept_drafts import was_left_in_place
+from execution.articles.status.objects import ArticleState
+from execution.core.calls.list_summary import is_irregularity
+from execution.core.calls.signed_changes import is_exception
 from execution.core.command import Command
-from execution.policy._permissions import Action
-from execution.text._phrases import Remark, added_step_label
+from execution.core.person import agent_with_person, person_of, requester_of, undo_requester_of
+from execution.core.plans.step_runs import kind_label
+from execution.policy.permissions import Action
 from execution.text.invisible_chars import escape_invisible
-from execution.views._kept_drafts import was_left_in_place
-from execution.views._stops.change_requests import NO_REASON
+from execution.text.phrases import Remark, added_step_label
 from execution.views.causes import explain_transport_error
-from execution.views.objects import ArticleState
-from server._approvals.argument_layout import check_heading
-from server._approvals.call_summary import summarize_call
-from server._approvals.stored_wording import says_no_rule_exists
-from server._history.event_text import event_summary
-from server._permissions.approving import remaining_approvers, unconfirmed_signers
-from server._permissions.operators import available_operators
-from server._permissions.policy import refusal_of
-from server._permissions.viewer import Viewer
+from execution.views.stops.change_requests import NO_REASON
 from server.configuration.roles import OperatorVerb, verbs_of
-from server.console._layout import times, wording
-from server.console._layout.call_tables import with_tables
-from server.console._layout.change import is_unpredicted
+from server.console.layout import times, wording
+from server.console.layout.call_tables import with_tables
+from server.console.layout.change import is_unpredicted
 from server.console.sessions import ConsoleSession
-from server.installation import Installation
-from server.transport.http_guard import json_response
+from server.endpoints.http_guard import json_response
+from server.operations.approvals.argument_layout import check_heading
+from server.operations.approvals.call_summary import summarize_call
+from server.operations.approvals.stored_wording import says_no_rule_exists
+from server.operations.history.event_text import event_summary
+from server.permissions.approving import remaining_approvers, unconfirmed_signers
+from server.permissions.operators import available_operators
+from server.permissions.policy import refusal_of
+from server.permissions.viewer import Viewer
+from server.runtime.installation import Installation
 
 HERE: Final = Path(__file__).parent
 KINDS: Final[Mapping[str, str]] = {

@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from capabilities import base64url
-from capabilities._passkeys import Passkey
+from capabilities.passkeys import Passkey
 from execution.ports import Clock
-from execution.store._commands.acts import OperatorAct
+from execution.store.commands.acts import OperatorAct
 from server.configuration.settings import Settings
 
 IDLE_S: Final = 15 * 60.0
@@ -32,7 +32,7 @@ class ConsoleSession:
     The operator logged in with `passkey`, or else with `key`. `asked` holds actions awaiting a signature, and `told`
     is the message to show on the next page. `upload` is the action that awaits its file, and `rejections` a
     selection that awaits its signature. `decided` lists the commands whose results the inbox shows, and
-    `selection` those of the latest decision if it approved a selection. `_approvals.selected` keeps its progress in
+    `selection` those of the latest decision if it approved a selection. `approvals.selected` keeps its progress in
     `approving`.
 
     After single sign-on, `account_id` names the account, and any of the operator's passkeys can sign. `may_link` is

@@ -1,8 +1,9 @@
 """Handles operator actions in the console.
 
 A form prepares the action, a confirmation page shows the exact text to sign, the browser signs it, and
-`server._repair.apply_act` applies it. An approval is signed on the proposal's own page, where at high risk the operator
-first types a short code. For a rejection, the browser signs the confirmation page's text without leaving the proposal.
+`server.operations.repair.apply_act` applies it. An approval is signed on the proposal's own page, where at high risk
+the operator first types a short code. For a rejection, the browser signs the confirmation page's text without leaving
+the proposal.
 """
 
 from __future__ import annotations
@@ -19,37 +20,37 @@ from _remit.error_codes import ErrorCode
 from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN, APPROVAL_DOMAIN
 from execution.admin.operations import REASON_CHARS_MAX, Beside
-from execution.core._plans.selection import is_work_undo
-from execution.core._principals import PERSON
-from execution.core._run_time import timed_signature
-from execution.core._stop_here import KEEP_DONE
+from execution.core.plans.selection import is_work_undo
+from execution.core.principals import PERSON
+from execution.core.run_time import timed_signature
 from execution.core.states import RejectionReason, ReviewKind, Verdict
+from execution.core.stop_here import KEEP_DONE
 from execution.policy import signed_acts
-from execution.policy._emergency import emergency_signature
-from execution.store._commands.acts import OperatorAct
-from execution.text._phrases import OffPage, Quotation, join_phrases, parts_of
-from execution.views._plans.under_rules import KEEPS_FINISHED_CALLS, keeps_finished_calls
-from execution.views._stops.cancellation import describe_cancellation
-from execution.views._stops.change_requests import NO_REASON
-from execution.views._stops.stopped import describe_stop
+from execution.policy.emergency import emergency_signature
+from execution.store.commands.acts import OperatorAct
+from execution.text.phrases import OffPage, Quotation, join_phrases, parts_of
+from execution.views.plans.under_rules import KEEPS_FINISHED_CALLS, keeps_finished_calls
 from execution.views.review_case import load_review_case
-from server._access.freezes import describe_scope
-from server._access.signing import next_act_time_ms, unsigned_act
-from server._approvals import approvals
-from server._approvals.selection import Selection
-from server._history.lookup import find_review, find_status, saga_of
-from server._permissions.operators import named_operator
-from server._repair.apply_act import apply_signed_act, check_ruling, start_step_run, start_withdrawal
-from server._repair.review_answers import answers_of, ruling_consequence
+from execution.views.stops.cancellation import describe_cancellation
+from execution.views.stops.change_requests import NO_REASON
+from execution.views.stops.stopped import describe_stop
 from server.configuration.roles import OperatorVerb
-from server.console._agents.actions import agent_named_by, submit_stop
-from server.console._agents.selection import agent_path
-from server.console._approvals.queue import next_page
-from server.console._erasure import erase_signed
-from server.console._layout.wording import display_name, quoted_title
-from server.console._undo import submit_undo
+from server.console.agents.actions import agent_named_by, submit_stop
+from server.console.agents.selection import agent_path
+from server.console.approvals.queue import next_page
+from server.console.erasure import erase_signed
+from server.console.layout.wording import display_name, quoted_title
 from server.console.rendering import OperatorRequest, render_page
+from server.console.undo import submit_undo
 from server.exits import CommandFailed, ExitCode
+from server.operations.access.freezes import describe_scope
+from server.operations.access.signing import next_act_time_ms, unsigned_act
+from server.operations.approvals import approvals
+from server.operations.approvals.selection import Selection
+from server.operations.history.lookup import find_review, find_status, saga_of
+from server.operations.repair.apply_act import apply_signed_act, check_ruling, start_step_run, start_withdrawal
+from server.operations.repair.review_answers import answers_of, ruling_consequence
+from server.permissions.operators import named_operator
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -12,7 +12,7 @@ from execution.core.states import Blocker, CommandKind, State
 from execution.proposal import NestedSagaView
 from execution.views.nested import nested_saga_views
 from execution.views.summary import shown_state
-from server._history.event_text import is_displayed
+from server.operations.history.event_text import is_displayed
 
 
 @dataclass(slots=True)

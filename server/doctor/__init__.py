@@ -14,17 +14,16 @@ from typing import Final
 
 from execution.ports import Severity, Symptom
 from execution.store.errors import StoreError
-from server._children.sandbox_process import is_listening
 from server.app import open_for_inspection
-from server.configuration._isolation import former_home
 from server.configuration.home_role import has_role
+from server.configuration.isolation import former_home
 from server.configuration.loader import Config, ConfigError, load_config
 from server.configuration.sandbox_timings import SANDBOX_VALUES, is_sandbox
 from server.doctor import (
-    _bypasses,
-    _connectors,
+    bypasses,
     checkpoints,
     clock,
+    connectors,
     decisions,
     disk,
     files,
@@ -39,11 +38,12 @@ from server.doctor import (
     postgresql,
     systems,
 )
-from server.doctor._advice import with_hardening_as_notes
-from server.doctor._backups import check_backups, check_last_backup, check_personal_backups
+from server.doctor.advice import with_hardening_as_notes
+from server.doctor.backups import check_backups, check_last_backup, check_personal_backups
 from server.doctor.report import CheckResult, DoctorReport, label_symptoms
-from server.installation import Installation
 from server.machine import SystemClock
+from server.runtime.children.sandbox_process import is_listening
+from server.runtime.installation import Installation
 
 __all__ = ["DoctorReport", "run_checks", "startup_checks"]
 
@@ -58,12 +58,12 @@ _NOT_RUNNING: Final = Symptom(
 async def run_checks(home: Path, *, offline: bool) -> DoctorReport:
     """Run all checks. `offline` skips external systems."""
     if moved := former_home(home):
-        return DoctorReport(checked=label_symptoms("agent", _bypasses.check_isolated_account(moved)))
+        return DoctorReport(checked=label_symptoms("agent", bypasses.check_isolated_account(moved)))
     return with_hardening_as_notes(await _check_home(home, offline=offline), home)
 
 
 async def _check_home(home: Path, *, offline: bool) -> DoctorReport:
-    from server.doctor._rules import check_rules  # `startup_checks` does not need it
+    from server.doctor.rules import check_rules  # `startup_checks` does not need it
 
     checked, config = _checks_without_journal(home)
     if config is None:
@@ -83,7 +83,7 @@ async def _check_home(home: Path, *, offline: bool) -> DoctorReport:
             content += label_symptoms("backups", (*await check_personal_backups(at), *await check_last_backup(at)))
             content += label_symptoms("workers", await fleet.check_workers(at, offline=offline))
             if config.settings.sso is not None:
-                from server.doctor._sso import check_sso
+                from server.doctor.sso import check_sso
 
                 content += label_symptoms("sso", await check_sso(config, offline=offline))
             report = await _check_systems(at, offline=offline)
@@ -111,8 +111,8 @@ def _check_shared_folder(config: Config) -> Iterator[Symptom]:
 
 def _checks_without_journal(home: Path) -> tuple[tuple[CheckResult, ...], Config | None]:
     """Run the checks that need no open journal. The configuration is omitted if the journal cannot be opened."""
-    from server.doctor._confinement import check_confinement
-    from server.doctor._launchers import check_client_entries, check_service  # `startup_checks` does not need them
+    from server.doctor.confinement import check_confinement
+    from server.doctor.launchers import check_client_entries, check_service  # `startup_checks` does not need them
 
     ours = SystemClock()
     checked = label_symptoms("packages", packages.check_packages())
@@ -132,7 +132,7 @@ def _checks_without_journal(home: Path) -> tuple[tuple[CheckResult, ...], Config
     checked += (*label_symptoms("configuration", _check_configuration(config)), *_check_files_and_keys(config, ours))
     checked += label_symptoms("backups", check_backups(config, ours.now_ms()))
     checked += label_symptoms("intents", intents.check_intents(config))
-    checked += label_symptoms("agent", _bypasses.check_bypasses(config))
+    checked += label_symptoms("agent", bypasses.check_bypasses(config))
     checked += label_symptoms("clients", check_client_entries(config))
     checked += label_symptoms("clients", check_confinement(config))
     checked += label_symptoms("service", check_service(config))
@@ -171,7 +171,7 @@ async def _check_systems(at: Installation, *, offline: bool) -> DoctorReport:
         else:
             probed = () if offline else await systems.run_probes(outside.ports)
         if not offline:
-            report = await _connectors.check_connectors(at, outside.ports, conditions)
+            report = await connectors.check_connectors(at, outside.ports, conditions)
         bounds = systems.bound_reports(outside.ports)
     finally:
         await outside.aclose()

@@ -10,12 +10,18 @@ from typing import Final
 from _remit import platform
 from capabilities.errors import CapabilityError, KeyFileError
 from execution.ports import Severity, Symptom
-from execution.store._commands.journal import count_events
+from execution.store.commands.journal import count_events
 from execution.text.timestamps import format_age
 from server.configuration.loader import ConfigError
 from server.configuration.private_files import describe_key_file_error
-from server.installation import Installation
-from server.jobs.checkpoints import ExportedCheckpoints, export_file, load_public_key, read_exported, with_restart
+from server.jobs.journal.checkpoints import (
+    ExportedCheckpoints,
+    export_file,
+    load_public_key,
+    read_exported,
+    with_restart,
+)
+from server.runtime.installation import Installation
 
 GET_FLAGS: Final = platform.GET_FLAGS
 APPEND_ONLY: Final = platform.APPEND_ONLY

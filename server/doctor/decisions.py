@@ -6,14 +6,14 @@ from functools import partial
 from typing import Final
 
 from execution.ports import Severity, Symptom
-from execution.store._access import authority
-from execution.store._commands import acts
+from execution.store.access import authority
+from execution.store.commands import acts
 from execution.store.connection import Connection
-from server._access.tokens import is_signed
-from server._permissions.operators import known_operators
 from server.configuration.roles import OperatorVerb
-from server.installation import Installation
-from server.jobs._reminders import access_reminders
+from server.jobs.alerts.reminders import access_reminders
+from server.operations.access.tokens import is_signed
+from server.permissions.operators import known_operators
+from server.runtime.installation import Installation
 
 LOOKED_AT_MAX: Final = 1_000
 NAMED_MAX: Final = 5

@@ -11,7 +11,7 @@ from typing import Final
 from _remit import platform
 from execution.ports import Clock, Severity, Symptom
 from server.configuration.loader import DATABASE_NAME
-from server.jobs._backups.disk import disk_room
+from server.jobs.backups.disk import disk_room
 
 MOUNTS: Final = platform.MOUNTS
 SYNCS: Final = 8

@@ -15,12 +15,12 @@ from _remit.error_codes import ErrorCode
 from capabilities.errors import KeyFileError
 from capabilities.keyfile import follow_links, is_mounted_secret
 from execution.ports import Severity, Symptom
-from execution.text._phrases import join_phrases
-from execution.text._plurals import list_first
-from server.configuration._isolation import isolated_home
+from execution.text.phrases import join_phrases
+from execution.text.plurals import list_first
 from server.configuration.home_role import exported_role
+from server.configuration.isolation import isolated_home
 from server.configuration.loader import CONFIG_NAME, DATABASE_NAME, Config, ConfigError, own_command
-from server.doctor._advice import IsolationAdvice
+from server.doctor.advice import IsolationAdvice
 from server.intents.places import known_secret_sources
 
 _OTHERS: Final = 0o077

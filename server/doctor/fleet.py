@@ -8,10 +8,10 @@ import anyio
 
 from execution.bus.network import TIMEOUT_S, run_capturing_error
 from execution.ports import Severity, Symptom
-from execution.store._fleet import workers
-from server._connections.bus import bus_server
+from execution.store.fleet import workers
 from server.configuration.loader import ConfigError
-from server.installation import Installation
+from server.runtime.connections.bus import bus_server
+from server.runtime.installation import Installation
 
 
 async def check_workers(at: Installation, *, offline: bool) -> list[Symptom]:

@@ -8,15 +8,15 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from _remit.error_codes import ErrorCode
-from adapters.upstream._folders import folder_problem
-from adapters.upstream._programs import current_program
-from execution.core._calls.tools import wrapped_tool_name
+from adapters.upstream.folders import folder_problem
+from adapters.upstream.programs import current_program
+from execution.core.calls.tools import wrapped_tool_name
 from execution.ports import Severity, Symptom
 from server.configuration.home_role import has_role
 from server.configuration.loader import Config, ConfigError
-from server.doctor._wrapped_servers import check_server_file
 from server.doctor.report import UNTESTED
-from server.intents._accounts import sign_ins_of
+from server.doctor.wrapped_servers import check_server_file
+from server.intents.accounts import sign_ins_of
 from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.loading import load_server
 from server.intents.places import secret_sources

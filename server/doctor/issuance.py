@@ -7,11 +7,11 @@ from typing import Final
 
 from capabilities.revocation import RevocationKind, RevocationScope
 from execution.ports import Severity, Symptom
-from execution.store._access import authority
+from execution.store.access import authority
 from execution.store.connection import Connection
-from server._access.tokens import ISSUED_LINES_MAX, issued_log_file, read_issued_log
 from server.configuration.home_role import has_role
-from server.installation import Installation
+from server.operations.access.tokens import ISSUED_LINES_MAX, issued_log_file, read_issued_log
+from server.runtime.installation import Installation
 
 USED_MAX: Final = 10_000
 """How many of the most recently used tokens are checked."""

@@ -10,28 +10,28 @@ from typing import Final
 from _remit.error_codes import ErrorCode
 from execution.policy.restrictions import lifted_without_signature, restrictions_with_effect
 from execution.ports import Severity, Symptom
-from execution.store._access.authority import Restriction
-from execution.store._commands import registry
-from execution.store._commands.registry import ByDefinition
-from execution.store._fleet import periodic_jobs, workers
-from execution.store._fleet.absence import LASTING_MS, WorkerAbsence, find_absence
-from execution.store._fleet.periodic_jobs import JobRun
-from execution.store._maintenance import archives, diagnostics, erased
-from execution.store._maintenance.diagnostics import WAL_BYTES_MAX, Backlog, FileCondition
+from execution.store.access.authority import Restriction
+from execution.store.commands import registry
+from execution.store.commands.registry import ByDefinition
 from execution.store.connection import Connection
 from execution.store.errors import StoreError, StoreUnusable
+from execution.store.fleet import periodic_jobs, workers
+from execution.store.fleet.absence import LASTING_MS, WorkerAbsence, find_absence
+from execution.store.fleet.periodic_jobs import JobRun
 from execution.store.incarnation import has_changed
+from execution.store.maintenance import archives, diagnostics, erased
+from execution.store.maintenance.diagnostics import WAL_BYTES_MAX, Backlog, FileCondition
 from execution.store.opening import HEAD, read_without_migrating
 from execution.text.timestamps import format_age
 from execution.views.wait_reason import KEEP_OLDER_VERSION
-from server._access.freezes import describe_origin, describe_scope, freezes_widest_first, lift_command
-from server._permissions.operators import known_operators
-from server._setup.upgrade import format_counts
 from server.configuration.home_role import exported_role
 from server.doctor.open_files import FileHolder, processes_holding
 from server.doctor.report import ARCHIVES_ABSENT, FROZEN, NO_WORKER
-from server.installation import Installation
-from server.jobs.archive import archive_folder
+from server.jobs.journal.archive import archive_folder
+from server.operations.access.freezes import describe_origin, describe_scope, freezes_widest_first, lift_command
+from server.permissions.operators import known_operators
+from server.runtime.installation import Installation
+from server.setup.installing.upgrade import format_counts
 
 FRAMES_KEPT_MAX: Final = 2_000
 CLOCK_BACK_S: Final = 2.0

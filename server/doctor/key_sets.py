@@ -14,17 +14,17 @@ from typing import Final
 from capabilities.errors import KeyFileError
 from execution.policy.signed_acts import signature_problem
 from execution.ports import Severity, Symptom
-from execution.store._commands import acts, journal
-from execution.store._commands.acts import OperatorAct
+from execution.store.commands import acts, journal
+from execution.store.commands.acts import OperatorAct
 from execution.store.connection import Connection
-from server._access.key_advice import ROTATE_REVOKED_KEY
-from server._access.key_rotation import key_set_digest, signing_kid
-from server._access.revocations import revoked_names
-from server._permissions.operators import known_operators
-from server.agent_api.results import format_time
 from server.configuration.home_role import exported_role, has_role
 from server.configuration.roles import OperatorVerb
-from server.installation import Installation
+from server.gateway.results import format_time
+from server.operations.access.key_advice import ROTATE_REVOKED_KEY
+from server.operations.access.key_rotation import key_set_digest, signing_kid
+from server.operations.access.revocations import revoked_names
+from server.permissions.operators import known_operators
+from server.runtime.installation import Installation
 
 ACCEPTED_MAX: Final = 10_000
 """How many of the most recent acceptances are checked."""

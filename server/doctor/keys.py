@@ -15,13 +15,13 @@ from capabilities.keys import SigningKey, decode_operator_key, load_client_key, 
 from capabilities.token import SKEW_S, TokenVerifier
 from execution.ports import Clock, Severity, Symptom
 from execution.text.timestamps import format_age
-from server._permissions.operators import approvers_of, approvers_within, operators_with_role
 from server.configuration.home_role import has_role
 from server.configuration.loader import Config
 from server.configuration.policy import risk_minimum_of
 from server.configuration.private_files import describe_key_file_error
 from server.configuration.roles import OperatorRole
 from server.configuration.settings import OperatorSection, Settings
+from server.permissions.operators import approvers_of, approvers_within, operators_with_role
 
 KEY_OLD_S: Final = 90 * 86_400.0
 TOKENS_LOOKED_AT_MAX: Final = 50

@@ -7,10 +7,10 @@ from functools import partial
 
 from _remit.error_codes import ErrorCode
 from execution.ports import Severity, Symptom
-from execution.views._waits.conditions import WEBHOOK_FAILING, Condition
-from server._conditions.current import current_conditions
+from execution.views.waits.conditions import WEBHOOK_FAILING, Condition
 from server.doctor.report import FAILING, WAITING
-from server.installation import Installation
+from server.runtime.conditions.current import current_conditions
+from server.runtime.installation import Installation
 
 
 async def check_outages(at: Installation) -> list[Symptom]:

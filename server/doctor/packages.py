@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from execution.ports import Severity, Symptom
-from execution.text._plurals import list_first
+from execution.text.plurals import list_first
 
 PACKAGES: Final = ("server", "adapters", "execution", "capabilities")
 MIXED: Final = "packages_mixed"

@@ -6,15 +6,15 @@ from collections.abc import Iterator
 from typing import Final
 
 from execution.ports import Severity, Symptom
-from execution.store._drivers import history
-from execution.store._drivers import server_probes as probes
-from execution.store._drivers.engine import display_name
-from execution.store._drivers.history import ServerWitness, SynchronousStandbys
-from execution.store._maintenance import diagnostics
-from execution.store._maintenance.diagnostics import ServerCondition
+from execution.store.drivers import history
+from execution.store.drivers import server_probes as probes
+from execution.store.drivers.engine import display_name
+from execution.store.drivers.history import ServerWitness, SynchronousStandbys
+from execution.store.maintenance import diagnostics
+from execution.store.maintenance.diagnostics import ServerCondition
 from execution.store.opening import HEAD
-from server.installation import Installation
-from server.jobs.archive import archive_folder
+from server.jobs.journal.archive import archive_folder
+from server.runtime.installation import Installation
 
 CONNECTIONS_USED_MAX: Final = 0.8
 TRANSACTION_OLD_S: Final = 600
@@ -45,8 +45,8 @@ async def check_postgresql(at: Installation) -> tuple[Symptom, ...]:
 
 def _check_certificate(at: Installation) -> Iterator[Symptom]:
     # These load the driver, which a SQLite home does not need.
-    from adapters._database.postgresql.tls import CHECK_ADVICE, is_remote_and_unchecked
-    from execution.store._drivers.postgresql import connection_parameters
+    from adapters.database.postgresql.tls import CHECK_ADVICE, is_remote_and_unchecked
+    from execution.store.drivers.postgresql import connection_parameters
 
     url = at.store.engine.url
     if is_remote_and_unchecked(connection_parameters(url)):

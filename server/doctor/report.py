@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.ports import Severity, Symptom
-from execution.views._waits.conditions import Condition
+from execution.views.waits.conditions import Condition
 
 FROZEN: Final = ErrorCode.FROZEN
 WAITING: Final = "commands_waiting"

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from capabilities.credential import redact
-from execution.core._calls.check_fields import (
+from execution.core.calls.check_fields import (
     ALL_CHANGES_FIELD,
     APPROVED_FIELD,
     CHANGE_CONTEXT_FIELD,
@@ -41,22 +41,22 @@ from execution.core._calls.check_fields import (
     TITLE_FIELD,
     WARNING_FIELD,
 )
-from execution.core._calls.read_back import LOST_VALUES, NEW_KEYS, NOT_STORED, STORED
+from execution.core.calls.read_back import LOST_VALUES, NEW_KEYS, NOT_STORED, STORED
 from execution.core.command import Approval, Command, SagaState
 from execution.core.events import JournalEvent, canonical
 from execution.proposal import CommandView
-from execution.store._access import authority
-from execution.store._access.authority import Grant, Restriction
-from execution.store._maintenance.diagnostics import SQLITE_VERSION
+from execution.store.access import authority
+from execution.store.access.authority import Grant, Restriction
 from execution.store.connection import Connection
-from server.agent_api.results import format_time, full_status
-from server.configuration._urls import hide_url_passwords
+from execution.store.maintenance.diagnostics import SQLITE_VERSION
 from server.configuration.loader import Config, ConfigError, ConfigSecret
+from server.configuration.urls import hide_url_passwords
 from server.doctor import run_checks
-from server.installation import Installation
+from server.gateway.results import format_time, full_status
 from server.intents.places import known_secret_sources
-from server.jobs.archive import load_content, load_saga_events
+from server.jobs.journal.archive import load_content, load_saga_events
 from server.observability.logs import HIDDEN, SECRET_CHARS_MIN
+from server.runtime.installation import Installation
 
 ROOT: Final = "remit-bundle"
 FILE_MODE: Final = 0o600

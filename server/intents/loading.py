@@ -19,14 +19,14 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Final
 
 from _remit import files
-from execution.api.model import DefinitionError, Intent
+from execution.intents.model import DefinitionError, Intent
 from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError
 
 if TYPE_CHECKING:
-    from execution.api._connectors.definition import Connector
-    from server.intents._wrapped.compiler import WrappedServer
-    from server.intents._wrapped.file import WrappedFile
+    from execution.intents.connectors.definition import Connector
     from server.intents.declared.runtime import IntentRuntime
+    from server.intents.wrapped.compiler import WrappedServer
+    from server.intents.wrapped.file import WrappedFile
 
 SERVER_BYTES_MAX: Final = 8 * 1024 * 1024
 GROUP: Final = "remit.intents"
@@ -35,10 +35,10 @@ BUNDLED: Final[dict[str, str]] = {
 }
 """Intents that ship with Remit, in the syntax of entry points. One may be a function of the `Config`."""
 SHIPPED: Final[dict[str, str]] = {
-    "github_merge": "server.intents._shipped.github_merge:intent",
-    "github_pull_request": "server.intents._shipped.github_pull_request:intent",
-    "mail": "server.intents._shipped.mail:intent",
-    "webhook": "server.intents._shipped.webhook:intent",
+    "github_merge": "server.intents.shipped.github_merge:intent",
+    "github_pull_request": "server.intents.shipped.github_pull_request:intent",
+    "mail": "server.intents.shipped.mail:intent",
+    "webhook": "server.intents.shipped.webhook:intent",
 }
 """Like `BUNDLED`, for the Python intents that `remit wrap` enables. A connector may have one of these names."""
 MODULES_KEPT_MAX: Final = 256
@@ -46,8 +46,8 @@ _SERVERS_KEPT_MAX: Final = 32
 CONNECTOR_KEY: Final = "connector"
 _CONNECTOR_GROUP: Final = "remit.connectors"
 _BUNDLED_CONNECTORS: Final = {
-    "database": "adapters._database:connector",
-    "kubernetes": "adapters._kubernetes:connector",
+    "database": "adapters.database:connector",
+    "kubernetes": "adapters.kubernetes:connector",
 }
 
 
@@ -76,8 +76,8 @@ def load_server_file(config: Config | None, name: str, path: Path) -> WrappedSer
     """Load a wrapped server, or return None for any other kind of intent file. Raises ConfigError."""
     if (text := server_text(config, name, path)) is None:
         return None
-    from server.intents._wrapped.compiler import WrappedServer
-    from server.intents._wrapped.file import with_history
+    from server.intents.wrapped.compiler import WrappedServer
+    from server.intents.wrapped.file import with_history
 
     runtime = replace(_intent_runtime(config), directory=path.absolute().parent)
     return WrappedServer(with_history(parse_server(text, path), runtime.history and runtime.history / name), runtime)
@@ -86,7 +86,7 @@ def load_server_file(config: Config | None, name: str, path: Path) -> WrappedSer
 @lru_cache(maxsize=_SERVERS_KEPT_MAX)
 def parse_server(text: str, path: Path) -> WrappedFile:
     """Parse each text once, because the catalog and every search for secrets load it. Raises ConfigError."""
-    from server.intents._wrapped.file import parse_wrapped_file
+    from server.intents.wrapped.file import parse_wrapped_file
 
     return parse_wrapped_file(text, str(path))
 
@@ -192,7 +192,7 @@ def load_connector(config: Config, name: str) -> Connector | None:
     path = config.path(config.settings.intent[name].file or "")
     if path.suffix != ".py":
         return None
-    from execution.api._connectors.definition import Connector  # only homes that may use it pay for the import
+    from execution.intents.connectors.definition import Connector  # only homes that may use it pay for the import
 
     with _explain_file_errors(config, name, path):
         found = vars(_import_file(path, files.read_text(path, bytes_max=CONFIG_BYTES_MAX))).get(CONNECTOR_KEY)
@@ -200,7 +200,7 @@ def load_connector(config: Config, name: str) -> Connector | None:
 
 
 def _load_installed_connector(name: str, where: str) -> Connector:
-    from execution.api._connectors.definition import Connector
+    from execution.intents.connectors.definition import Connector
 
     value = _BUNDLED_CONNECTORS.get(name)
     if value is None:

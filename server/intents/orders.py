@@ -5,8 +5,8 @@ from __future__ import annotations
 from pydantic import field_validator
 
 from adapters.shop import MAX_RUN_S, HttpShop
-from execution import _orders as orders
-from execution.api.model import Intent, Secret
+from execution.bundled import orders
+from execution.intents.model import Intent, Secret
 from server.configuration.loader import Config
 
 

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any, Final, get_args
 
 from pydantic import BaseModel, ValidationError, create_model
 
-from execution.api import model as api
-from execution.api.user_code import UserCodeError, catch_user_errors
 from execution.catalog import Place
+from execution.intents import model as api
+from execution.intents.user_code import UserCodeError, catch_user_errors
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError, ConfigSecret, SecretScriptError
 from server.configuration.policy import risk_minimum_of
 from server.configuration.settings import PlaceSection
@@ -22,7 +22,7 @@ from server.intents.loading import CONNECTOR_KEY, connector_name, load_connector
 from server.observability.logs import hide_in_logs
 
 if TYPE_CHECKING:
-    from server.intents._wrapped.compiler import WrappedServer
+    from server.intents.wrapped.compiler import WrappedServer
 
 _SOURCES: Final = ("file", "env")
 
@@ -54,7 +54,7 @@ class _SecretReader:
             self._last = self._source.read()
         except SecretScriptError as error:
             if self._last is None:
-                from server.intents._scripted_secrets import as_unavailable
+                from server.intents.scripted_secrets import as_unavailable
 
                 raise as_unavailable(error) from None
         except ConfigError:
@@ -66,7 +66,7 @@ class _SecretReader:
     async def renew(self) -> None:
         """Run the secret's script again, if it has one. `Secret.renew` calls this."""
         if self._last is not None and self._last.is_from_script:
-            from server.configuration._secret_scripts import renewing
+            from server.configuration.secret_scripts import renewing
 
             with renewing():
                 await asyncio.to_thread(self)

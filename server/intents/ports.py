@@ -13,33 +13,33 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Final, Protocol, TypeVar, cast
 
 from _remit.error_codes import ErrorCode
-from adapters.links import PublicLinkChecker
-from adapters.oauth import AccessTokens
-from adapters.webhook import WebhookEndpoint
+from adapters.http.oauth import AccessTokens
+from adapters.notify.webhook import WebhookEndpoint
+from adapters.web.links import PublicLinkChecker
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.core.quiescence import Bounds
 from execution.ports import Artifacts, Clock, Ports
-from execution.store._commands import artifacts
+from execution.store.commands import artifacts
 from execution.store.writer import Store
-from server.configuration._secret_scripts import never_block_this_loop
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError, ConfigSecret, SecretScriptError
 from server.configuration.sandbox_timings import time_scale_of
+from server.configuration.secret_scripts import never_block_this_loop
 from server.configuration.settings import CloudflareSection, MailSection, TimeBoundedSection
-from server.installation import Installation
-from server.intents._cipher import HomeCipher
-from server.intents._scripted_secrets import with_stand_ins
+from server.intents.cipher import HomeCipher
 from server.intents.places import secret_sources
 from server.intents.rotation import SecretReader, rotating_adapter, sub_adapter
+from server.intents.scripted_secrets import with_stand_ins
+from server.runtime.installation import Installation
 
 if TYPE_CHECKING:
-    from adapters.cloudflare import CloudflareCache
+    from adapters.business_tables.monitoring import SqlMonitoring
+    from adapters.business_tables.provisioning import SqlServices
+    from adapters.business_tables.publications import SqlPublications
     from adapters.github import GitHubRepository
-    from adapters.healthchecks import Healthchecks
-    from adapters.mail import SmtpLogin, SmtpMail
-    from adapters.page_status import PageStatusChecker
-    from adapters.sql.monitoring import SqlMonitoring
-    from adapters.sql.provisioning import SqlServices
-    from adapters.sql.publications import SqlPublications
+    from adapters.notify.mail import SmtpLogin, SmtpMail
+    from adapters.web.cloudflare import CloudflareCache
+    from adapters.web.healthchecks import Healthchecks
+    from adapters.web.page_status import PageStatusChecker
     from adapters.wordpress import WordPressSite
 
 A = TypeVar("A")
@@ -64,7 +64,7 @@ class StoredArtifacts:
 
     async def put(self, content: bytes, *, media_type: str, now_ms: int) -> str:
         """Store a downloaded image and return its SHA-256."""
-        from execution.text._images import IMAGE_BYTES_MAX
+        from execution.text.images import IMAGE_BYTES_MAX
 
         put = partial(artifacts.put, content=content, media_type=media_type, now_ms=now_ms, bytes_max=IMAGE_BYTES_MAX)
         return await self._store.transact(put, locks=())
@@ -185,8 +185,8 @@ def _alert_systems(config: Config, clock: Clock) -> ExternalSystems:
 
 def build_page_checker(config: Config) -> PageStatusChecker:
     """Return a page checker for the configured sites. The caller closes it."""
-    from adapters.page_status import PageStatusChecker
-    from execution.sagas._purge_urls import is_purge_entry
+    from adapters.web.page_status import PageStatusChecker
+    from execution.articles.purge_urls import is_purge_entry
 
     urls = (url for site in config.settings.site.values() for url in (site.url, site.public_url))
     return PageStatusChecker((url for url in urls if is_purge_entry(url)), network=config.network())
@@ -274,9 +274,9 @@ def github_adapter(config: Config) -> GitHubRepository | None:
 
 def _cache_adapter(config: Config, name: str, section: CloudflareSection) -> CloudflareCache:
     """Purges are verified only on hosts that the configuration names."""
-    from adapters.cloudflare import CloudflareCache
-    from adapters.public_pages import PublicPages
-    from execution.sagas._purge_urls import LIVE
+    from adapters.web.cloudflare import CloudflareCache
+    from adapters.web.public_pages import PublicPages
+    from execution.articles.purge_urls import LIVE
 
     site, token = config.settings.site[name], config.cloudflare_token(name).value
     known = (site.url, site.public_url, *(entry for entry in section.purge if not entry.startswith(LIVE)))
@@ -297,9 +297,9 @@ def _cache_adapter(config: Config, name: str, section: CloudflareSection) -> Clo
 
 def make_tables(config: Config) -> None:
     """Create missing tables in the business databases. Raises ConfigError."""
-    from adapters.sql.monitoring import SqlMonitoring
-    from adapters.sql.provisioning import SqlServices
-    from adapters.sql.publications import SqlPublications
+    from adapters.business_tables.monitoring import SqlMonitoring
+    from adapters.business_tables.provisioning import SqlServices
+    from adapters.business_tables.publications import SqlPublications
 
     settings = config.settings
     if settings.publications is not None:
@@ -321,7 +321,7 @@ def make_tables(config: Config) -> None:
 
 
 def _create_table(config: Config, section: str, table: SqlPublications | SqlMonitoring | SqlServices) -> None:
-    from adapters.sql.errors import advice_for_code, cause_error_code
+    from adapters.business_tables.errors import advice_for_code, cause_error_code
 
     try:
         table.create_table()
@@ -343,7 +343,7 @@ def _sql_adapter(
 
 
 def _publications_adapter(config: Config) -> SqlPublications | None:
-    from adapters.sql.publications import SqlPublications
+    from adapters.business_tables.publications import SqlPublications
 
     section = config.settings.publications
     if section is None:
@@ -353,7 +353,7 @@ def _publications_adapter(config: Config) -> SqlPublications | None:
 
 
 def _service_adapter(config: Config, name: str) -> SqlServices:
-    from adapters.sql.provisioning import SqlServices
+    from adapters.business_tables.provisioning import SqlServices
 
     section = config.settings.service[name]
     bounds = None if section.max_run_s is None else configured_bounds(section, time_scale_of(config.settings, section))
@@ -361,8 +361,8 @@ def _service_adapter(config: Config, name: str) -> SqlServices:
 
 
 def _monitoring_adapter(config: Config) -> SqlMonitoring | Healthchecks | None:
-    from adapters.healthchecks import Healthchecks
-    from adapters.sql.monitoring import SqlMonitoring
+    from adapters.business_tables.monitoring import SqlMonitoring
+    from adapters.web.healthchecks import Healthchecks
 
     section = config.settings.monitoring
     if section is None:
@@ -409,7 +409,7 @@ def _webhook_adapter(config: Config, clock: Clock, name: str) -> WebhookEndpoint
 
 def mail_adapter(config: Config, clock: Clock, section: MailSection) -> SmtpMail:
     """Return the relay of `[mail]`, with its present password. Raises ConfigError."""
-    from adapters.mail import SmtpMail, SmtpSecurity
+    from adapters.notify.mail import SmtpMail, SmtpSecurity
 
     where = f"{config.home / CONFIG_NAME}, [mail]"
     ca_file = str(config.path(section.ca_file)) if section.ca_file else None
@@ -431,7 +431,7 @@ def mail_adapter(config: Config, clock: Clock, section: MailSection) -> SmtpMail
 
 
 def _mail_login(config: Config, clock: Clock, section: MailSection) -> SmtpLogin | None:
-    from adapters.mail import SmtpLogin
+    from adapters.notify.mail import SmtpLogin
 
     password, tokens = config.mail_password(), None
     if not section.user or password is None:

@@ -13,17 +13,17 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from pydantic import PydanticUserError
 
 from capabilities.details import GrantAction
+from execution.articles.publishing.settings import PublishSettings, SiteRules
 from execution.catalog import AddedStepSettings, AddedStepSupport, Catalog, CatalogEntry, DeferredIntent, ToolServer
 from execution.core.definition import UnsafeDefinition
 from execution.core.follow_up import STEP_RUN, STEP_RUN_INTENT
 from execution.policy.risk import RiskMinimum
-from execution.sagas._publish_settings import PublishSettings, SiteRules
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError, SecretScriptError
 from server.configuration.policy import risk_minimum_of
 from server.configuration.settings import RequirementsSection, SiteSection
 
 if TYPE_CHECKING:
-    from execution.sagas.provisioning.plan import ProvisionSettings
+    from execution.bundled.provisioning.plan import ProvisionSettings
 MAIL_DOMAIN: Final = "remit.invalid"
 
 log = logging.getLogger("remit.server")
@@ -66,7 +66,7 @@ def _added_step_settings(config: Config, catalog: Catalog, *, skip_invalid: bool
     """Steps that were approved earlier are rendered even if the home no longer has any."""
     by_site = {}
     for site in (name for name, section in config.settings.site.items() if section.steps):
-        from server.intents._added_steps import configured_steps
+        from server.intents.added_steps import configured_steps
 
         try:
             by_site[site] = configured_steps(config, catalog, site)
@@ -84,7 +84,7 @@ def _render_templates(templates: Any, scope: Mapping[str, Any]) -> Any:
 
 
 def _load_article_steps() -> AddedStepSupport:
-    from execution.sagas.publishing._steps.added_steps import ArticleSteps
+    from execution.articles.publishing.steps.added_steps import ArticleSteps
 
     return ArticleSteps()
 
@@ -130,8 +130,8 @@ def _site_secrets(config: Config, site: str) -> list[str]:
 
 
 def _load_publishing(config: Config) -> CatalogEntry:
-    from execution.sagas.publishing._site.reads import site_reads
-    from execution.sagas.publishing.saga import publish_intent
+    from execution.articles.publishing.saga import publish_intent
+    from execution.articles.publishing.site.reads import site_reads
 
     settings = publish_settings(config)
     reads = site_reads(partial(_site_secrets, config)) if settings.sites else ()
@@ -139,7 +139,7 @@ def _load_publishing(config: Config) -> CatalogEntry:
 
 
 def _load_withdrawal(config: Config) -> CatalogEntry:
-    from execution.sagas.withdrawal.saga import withdrawal_intent
+    from execution.articles.withdrawal.saga import withdrawal_intent
 
     return replace(withdrawal_intent(publish_settings(config)), added_steps=_load_article_steps)
 
@@ -157,13 +157,13 @@ def _describe_step_runs(config: Config) -> DeferredIntent:
 
 
 def _load_step_runs(config: Config) -> CatalogEntry:
-    from execution.sagas.publishing._steps.step_run import step_run_intent
+    from execution.articles.publishing.steps.step_run import step_run_intent
 
     return replace(step_run_intent(publish_settings(config)), added_steps=_load_article_steps)
 
 
 def _load_provisioning(config: Config) -> CatalogEntry:
-    from execution.sagas.provisioning.saga import provisioning_intent
+    from execution.bundled.provisioning.saga import provisioning_intent
 
     return provisioning_intent(provision_settings(config))
 
@@ -174,7 +174,7 @@ def load_wrapped_server(config: Config, name: str) -> ToolServer | None:
     from server.intents.places import places_of
 
     if connector := load_connector(config, name):
-        from server.intents._connectors import compile_connector
+        from server.intents.connectors import compile_connector
 
         return compile_connector(config, name, connector)
     if (server := load_server(config, name)) is None:
@@ -190,8 +190,8 @@ def load_wrapped_server(config: Config, name: str) -> ToolServer | None:
 
 
 def _has_unedited_shipped_file(config: Config, name: str) -> bool:
-    from server.intents._shipped.setups import is_edited
     from server.intents.loading import server_text
+    from server.intents.shipped.setups import is_edited
 
     text = server_text(config, name, config.path(config.settings.intent[name].file or ""))
     return text is not None and not is_edited(text)
@@ -209,8 +209,8 @@ def check_tool_names(config: Config, server: ToolServer, others: Iterable[ToolSe
 
 def load_custom_intent(config: Config, name: str) -> CatalogEntry:
     """Load, configure and compile the intent of `[intent.NAME]`. Raises ConfigError."""
-    from execution.api._undo.compiler import with_undo
-    from execution.api.compiler import compile_intent
+    from execution.intents.compiler import compile_intent
+    from execution.intents.undo.compiler import with_undo
     from server.intents.loading import load_intent
     from server.intents.places import places_of
 
@@ -264,7 +264,7 @@ def publish_settings(config: Config) -> PublishSettings:
 
 def provision_settings(config: Config) -> ProvisionSettings:
     """Return the settings that the provisioning saga needs."""
-    from execution.sagas.provisioning.plan import ProvisionSettings, ServiceRules
+    from execution.bundled.provisioning.plan import ProvisionSettings, ServiceRules
 
     settings, publishing = config.settings, publish_settings(config)
     rules = {

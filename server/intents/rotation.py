@@ -18,10 +18,10 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final, Generic, TypeVar, cast
 
-from execution.api.clients import SecretPending
-from execution.api.model import Unavailable
+from execution.intents.clients import SecretPending
+from execution.intents.model import Unavailable
 from server.configuration.loader import ConfigError, ConfigSecret, SecretScriptError
-from server.intents._scripted_secrets import as_unavailable
+from server.intents.scripted_secrets import as_unavailable
 from server.observability.logs import hide_in_logs
 
 A = TypeVar("A")

@@ -15,8 +15,8 @@ from typing import Final
 
 from capabilities.errors import KeyFileError
 from capabilities.keyfile import read_private_file
-from execution.store._fleet import intent_files
-from execution.store._fleet.intent_files import IntentFile
+from execution.store.fleet import intent_files
+from execution.store.fleet.intent_files import IntentFile
 from execution.store.writer import Store
 from server.configuration.loader import Config
 from server.intents.declared import history

@@ -11,17 +11,17 @@ from typing import Final
 
 from execution.audit import AuditFinding, Auditor, AuditReport, AuditScope, ReviewOpener
 from execution.core.events import canonical
-from execution.engine.throttle import Throttle
+from execution.engine.scheduling.throttle import Throttle
 from execution.ports import Ports
 from execution.ports.alerts import Alert, Notifier
-from execution.store._commands.registry import PageCursor
-from execution.store._fleet import periodic_jobs
+from execution.store.commands.registry import PageCursor
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
-from server._children.sandbox_process import is_listening
+from execution.store.fleet import periodic_jobs
 from server.configuration.loader import Config, ConfigError
-from server.installation import Installation
 from server.jobs import schedule
+from server.runtime.children.sandbox_process import is_listening
+from server.runtime.installation import Installation
 
 ACTOR: Final = "audit"
 TOLD: Final = "audit_told"

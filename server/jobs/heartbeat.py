@@ -14,8 +14,8 @@ from typing import Final
 from execution.ports import Clock
 from execution.store.errors import StoreError
 from execution.store.incarnation import record_tick
-from server.installation import Installation
-from server.jobs._idle import until_next_beat_s
+from server.jobs.idle import until_next_beat_s
+from server.runtime.installation import Installation
 
 TICK_S: Final = 10.0
 STEP_MS: Final = 2_000

@@ -9,8 +9,8 @@ from typing import Any, Final, TypeVar
 
 from execution.store.connection import Connection
 from execution.store.errors import StoreError, StoreUnavailable
-from server.installation import Installation
 from server.jobs import schedule
+from server.runtime.installation import Installation
 
 T = TypeVar("T")
 LEASE_MS: Final = 30_000

@@ -14,21 +14,21 @@ from dataclasses import asdict, dataclass, field
 from functools import partial
 from typing import Final
 
-from adapters.page_status import PageStatusChecker
+from adapters.web.page_status import PageStatusChecker
 from execution.admission.history import load_object_history, load_object_state
+from execution.articles.publishing.steps.monitoring import article_check_key
+from execution.articles.purge_urls import live_url
 from execution.catalog import PreviousVersion
 from execution.core.identity import ARTICLE, workflow_id
 from execution.ports import Ports
 from execution.ports.alerts import Alert, Notifier
 from execution.ports.monitoring import PageReport, ReceivesReports
-from execution.sagas._purge_urls import live_url
-from execution.sagas.publishing._steps.monitoring import article_check_key
-from execution.store._objects import objects
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
-from server.installation import Installation
+from execution.store.objects import objects
 from server.intents.ports import build_page_checker
 from server.jobs import schedule
+from server.runtime.installation import Installation
 
 JOB: Final = "page_checks"
 STATE: Final = "page_checks_state"

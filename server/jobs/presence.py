@@ -14,13 +14,13 @@ from typing import Any, Final
 
 from capabilities.errors import KeyFileError
 from capabilities.jwks import load_key_set
-from execution.store._fleet import workers
 from execution.store.errors import StoreError
+from execution.store.fleet import workers
 from execution.worker import Worker
 from server.configuration.loader import ConfigError, load_config
-from server.installation import Installation
 from server.intents import sharing
-from server.jobs._idle import until_next_beat_s
+from server.jobs.idle import until_next_beat_s
+from server.runtime.installation import Installation
 
 HEARTBEAT_S: Final = 2.0
 HEARTBEAT_SQLITE_S: Final = 10.0

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from execution.core.events import canonical
-from execution.store._fleet import periodic_jobs
 from execution.store.connection import Connection
+from execution.store.fleet import periodic_jobs
 
 APART_MS: Final = 10_000
 """The tolerated clock skew between workers."""

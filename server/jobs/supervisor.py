@@ -7,7 +7,7 @@ import logging
 from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeAlias
 
-from execution.store._batches.outage_log import OutageLog
+from execution.store.batches.outage_log import OutageLog
 from execution.store.errors import StoreUnavailable
 
 AGAIN_S: Final = 60.0

@@ -22,7 +22,7 @@ from capabilities.credential import redact
 from execution.text.invisible_chars import escape_invisible
 
 if TYPE_CHECKING:
-    from adapters.transport.network import NetworkSettings
+    from adapters.http.network import NetworkSettings
     from server.configuration.loader import ConfigSecret
     from server.configuration.settings import LogLevel
 
@@ -90,7 +90,7 @@ class JsonFormatter(logging.Formatter):
         quotes_document = _MEMBER.search(text, 0, MESSAGE_CHARS_MAX) is not None
         if secrets or quotes_document:
             # Many commands have no secret, and do not load these modules otherwise.
-            from execution.api.redaction import mask_secrets, with_secret_patterns
+            from execution.intents.redaction import mask_secrets, with_secret_patterns
 
             text = mask_secrets(text, with_secret_patterns(secrets) if quotes_document else secrets)
         return text[:MESSAGE_CHARS_MAX]
@@ -144,9 +144,9 @@ def tracing(endpoint: str | None, *, network: NetworkSettings | None = None) -> 
         from opentelemetry.sdk.trace import TracerProvider
         from opentelemetry.sdk.trace.export import BatchSpanProcessor
 
-        from adapters.transport.network import DIRECT
-        from server.observability._trace_routes import CollectorSession, NamedSystemsPropagator
+        from adapters.http.network import DIRECT
         from server.observability.spans import RedactingExporter
+        from server.observability.trace_routes import CollectorSession, NamedSystemsPropagator
     except ImportError:
         from server.configuration.loader import ConfigError
 

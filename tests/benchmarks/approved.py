@@ -36,9 +36,9 @@ from unittest.mock import patch
 import httpx2
 
 from capabilities.keys import load_operator_key
-from server._approvals import approvals
 from server.app import open_installation
 from server.configuration.loader import load_config
+from server.operations.approvals import approvals
 from tests.benchmarks import governed
 from tests.benchmarks.baselines import SCRIPTS, Unavailable, peers_python, print_ratio
 from tests.benchmarks.daily import cpu_s

@@ -17,8 +17,8 @@ from queue import Empty, SimpleQueue
 from typing import Any, Final
 
 from execution.core.events import GENESIS
-from execution.store._sql.rows import COMMAND, EVENT_COLUMNS
 from execution.store.opening import open_store
+from execution.store.sql.rows import COMMAND, EVENT_COLUMNS
 from tests.benchmarks import noop
 from tests.benchmarks.measure import STEPS, WRITER_THREAD, Measured, measure
 

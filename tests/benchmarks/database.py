@@ -11,11 +11,11 @@ import time
 from collections import defaultdict
 
 from capabilities.keys import load_operator_key
-from execution.store._reads.rechecks import find_recheck
-from server._approvals import approvals
+from execution.store.reads.rechecks import find_recheck
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
+from server.operations.approvals import approvals
 from tests.adapters.database.laptop import Laptop, call, reach
 from tests.benchmarks.baselines import Unavailable, output_of, peers_folder, print_ratio
 from tests.server.console.visitor import Visitor

@@ -18,9 +18,9 @@ from pathlib import Path
 import psycopg
 
 from capabilities.keys import load_operator_key
-from server._approvals import approvals
 from server.app import open_installation
 from server.configuration.loader import load_config
+from server.operations.approvals import approvals
 from tests.adapters.database.batches.application import writing_beside
 from tests.adapters.database.laptop import Laptop, call, reach
 from tests.benchmarks.baselines import Unavailable, print_ratio

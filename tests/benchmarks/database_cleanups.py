@@ -17,9 +17,9 @@ from contextlib import contextmanager
 from functools import partial
 
 from capabilities.keys import load_operator_key
-from server._approvals import approvals
 from server.app import open_installation
 from server.configuration.loader import load_config
+from server.operations.approvals import approvals
 from tests.adapters.database.beds import MysqlBed, SqliteBed
 from tests.adapters.database.laptop import Laptop, call, reach
 from tests.adapters.database.writing import numbers

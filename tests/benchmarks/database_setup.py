@@ -10,12 +10,12 @@ import uuid
 from collections import defaultdict
 from types import SimpleNamespace
 
-from adapters._database.connection.client import Database
-from adapters._database.reads.schema import SchemaQuery, read_schema
-from adapters._database.setup import preparation
-from adapters._database.setup.doctor import check
-from adapters._database.setup.plan import Request
-from adapters._database.setup.url import parse_target
+from adapters.database.connection.client import Database
+from adapters.database.reads.schema import SchemaQuery, read_schema
+from adapters.database.setup import preparation
+from adapters.database.setup.doctor import check
+from adapters.database.setup.plan import Request
+from adapters.database.setup.url import parse_target
 from server.machine import new_secret
 from tests.benchmarks.baselines import Unavailable, print_ratio
 from tests.testbeds.postgres_cluster import private_postgres, program

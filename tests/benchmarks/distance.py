@@ -20,9 +20,9 @@ import psycopg
 import yaml
 
 from capabilities.keys import load_operator_key
-from server._approvals import approvals
 from server.app import open_installation
 from server.configuration.loader import load_config
+from server.operations.approvals import approvals
 from tests.adapters.database.laptop import Laptop, call, reach
 from tests.adapters.kubernetes.kubeconfigs import save_kubeconfig
 from tests.adapters.kubernetes.shop import Shop, chart, config_map

@@ -21,11 +21,11 @@ from execution.core.definition import Action, SagaDefinition, StepDefinition
 from execution.core.outcomes import Landed, Receipt, WriteOutcome
 from execution.core.quiescence import Bounds
 from execution.core.states import EffectClass, ResendPolicy, State
-from execution.engine.throttle import Throttle, ThrottleRules
+from execution.engine.scheduling.throttle import Throttle, ThrottleRules
 from execution.ports import Ports
 from execution.proposal import Proposal, Proposer
 from execution.settings import EngineSettings
-from execution.store._commands import registry
+from execution.store.commands import registry
 from execution.store.opening import open_store
 from execution.store.writer import Store
 from execution.worker import Worker

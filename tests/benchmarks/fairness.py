@@ -17,13 +17,13 @@ import httpx
 
 from capabilities.keys import load_operator_key
 from execution.core.states import State
-from execution.store._commands import registry
-from server._approvals import approvals
+from execution.store.commands import registry
 from server.app import open_installation
 from server.configuration.loader import load_config
+from server.operations.approvals import approvals
 from tests.benchmarks.baselines import Unavailable, print_ratio
-from tests.pipelines.shop import new_shop
-from tests.pipelines.ticket_job import signed_in
+from tests.system.pipelines.shop import new_shop
+from tests.system.pipelines.ticket_job import signed_in
 from tests.testbeds.child import Child
 from tests.testbeds.shared_server import is_listening
 

@@ -1,7 +1,7 @@
 """Times everyday operations on two journals, one of which has a hundred times the history of the other.
 
 The history has both kinds: other commands, and repeats or versions of the object in question. It consists of copies of
-real commands. `tests/integration/test_history_cost.py` counts the database's work for the same operations.
+real commands. `tests/system/integration/test_history_cost.py` counts the database's work for the same operations.
 
 A second part compares searches without matches and a worker's start after 2,000 and 20,000 database changes.
 
@@ -19,24 +19,24 @@ from unittest.mock import patch
 
 import sqlalchemy as sa
 
-from adapters.sandbox.running import Sandbox
-from execution.api._undo.guard import _was_replaced
-from execution.core._plans.undo_projection import UndoProjection
+from execution.articles.publishing.site.take_over import check_take_over
 from execution.core.identity import generation_suffix
-from execution.sagas.publishing._site.take_over import check_take_over
+from execution.core.plans.undo_projection import UndoProjection
+from execution.intents.undo.guard import _was_replaced
 from execution.store import schema
-from execution.store._approvals import rule_totals
-from execution.store._commands import registry
-from execution.store._maintenance.diagnostics import used_bytes
-from execution.store._objects import name_index
-from server._history.names import resolve_id
-from server._rules.rules import list_rules
-from server.agent_api._queries.earlier_edits import earlier_edits
-from server.agent_api._queries.site_queries import _own_draft_id, _owning_article
-from server.agent_api.tools import IncomingToolCall
+from execution.store.approvals import rule_totals
+from execution.store.commands import registry
+from execution.store.maintenance.diagnostics import used_bytes
+from execution.store.objects import name_index
 from server.console.app import console_app
-from server.jobs._name_index import index_next_batch
-from server.transport.metrics import Metrics
+from server.endpoints.monitoring.metrics import Metrics
+from server.gateway.queries.earlier_edits import earlier_edits
+from server.gateway.queries.site_queries import _own_draft_id, _owning_article
+from server.gateway.tools import IncomingToolCall
+from server.jobs.journal.name_index import index_next_batch
+from server.operations.history.names import resolve_id
+from server.operations.rules.rules import list_rules
+from server.simulation.sandbox.running import Sandbox
 from tests.benchmarks.baselines import Unavailable
 from tests.repo.tree import ROOT
 from tests.server.console.visitor import Visitor

@@ -12,17 +12,17 @@ from functools import partial
 from pathlib import Path
 
 from capabilities.keys import load_operator_key
-from server._setup.init_home import create_home
 from server.app import SystemClock, UlidGenerator, open_installation
 from server.configuration.loader import load_config
 from server.configuration.settings import DatabaseSection
 from server.console.app import console_app
+from server.setup.installing.init_home import create_home
 from tests.benchmarks.baselines import Unavailable
 from tests.benchmarks.publication import article
-from tests.e2e.world import REMIT, Home, agent
 from tests.server.console.visitor import Visitor
 from tests.stage.history import copy_saga
 from tests.support.desk import Desk
+from tests.system.e2e.world import REMIT, Home, agent
 from tests.testbeds.child import Child
 from tests.testbeds.postgres_cluster import private_postgres, program
 

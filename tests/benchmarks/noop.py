@@ -14,7 +14,7 @@ from execution.core.events import FactType
 from execution.core.states import AttemptCause, AttemptSettlement, CommandKind, EffectClass, Phase, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import CommitUnit, Fence, UnitOfWork
-from execution.store._access.authority import Grant
+from execution.store.access.authority import Grant
 from tests.benchmarks.measure import STEPS
 
 NOW_MS: Final = 1_796_045_854_000

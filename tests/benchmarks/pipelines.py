@@ -8,13 +8,13 @@ from contextlib import ExitStack
 import httpx
 
 from capabilities.keys import load_operator_key
-from server._approvals import approvals
 from server.app import open_installation
 from server.configuration.loader import load_config
+from server.operations.approvals import approvals
 from tests.benchmarks.baselines import print_ratio
-from tests.pipelines.shop import new_shop
-from tests.pipelines.ticket_job import proposal, signed_in
 from tests.server.console.visitor import Visitor
+from tests.system.pipelines.shop import new_shop
+from tests.system.pipelines.ticket_job import proposal, signed_in
 
 FEW = 100
 MANY = 1_000

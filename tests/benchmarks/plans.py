@@ -10,9 +10,9 @@ import time
 from contextlib import ExitStack
 
 from capabilities.keys import load_operator_key
-from server._approvals import approvals
 from server.app import open_installation
 from server.configuration.loader import load_config
+from server.operations.approvals import approvals
 from tests.benchmarks.baselines import print_ratio
 from tests.benchmarks.governed import CALLS, Home, is_listening, notes_api, write
 from tests.testbeds.child import Child

@@ -10,8 +10,8 @@ import sys
 from pathlib import Path
 
 from tests.benchmarks.baselines import SCRIPTS, Unavailable, print_ratio
-from tests.e2e.world import ROUNDS_MAX, Home, environment, served
 from tests.repo.tree import ROOT
+from tests.system.e2e.world import ROUNDS_MAX, Home, environment, served
 
 ARTICLE_BYTES = 7_000
 WARM_UP = 3

@@ -8,8 +8,8 @@ import tracemalloc
 from functools import partial
 from unittest.mock import patch
 
-from execution.sagas.publishing._content.content import render
-from execution.text._articles.comparison import compare_rendering
+from execution.articles.publishing.content.content import render
+from execution.articles.text.comparison import compare_rendering
 from tests.support.articles import EVERYTHING
 
 SIZES = (25_000, 250_000)
@@ -23,7 +23,7 @@ SHAPES = {
 }
 
 
-@patch("execution.text._articles.document_cache.CHARS_MAX", 0)  # every round has the same input
+@patch("execution.articles.text.document_cache.CHARS_MAX", 0)  # every round has the same input
 def report():
     """Print CPU time and peak memory at both sizes, with their ratios."""
     print("rendering, 25 KB -> 250 KB")

@@ -6,12 +6,12 @@ import sys
 from pathlib import Path
 
 from capabilities.keys import load_operator_key
-from server._approvals import approvals
 from server.app import open_installation
 from server.configuration.loader import load_config
+from server.operations.approvals import approvals
 from tests.benchmarks.baselines import Unavailable
-from tests.cluster.deployment import deployment
-from tests.cluster.workload import PENDING, effects, propose
+from tests.system.cluster.deployment import deployment
+from tests.system.cluster.workload import PENDING, effects, propose
 from tests.testbeds.postgres_cluster import private_postgres, program
 
 AT_ONCE = 10

@@ -13,14 +13,14 @@ from unittest.mock import patch
 
 from capabilities.details import GrantAction
 from execution.core.states import State
-from execution.store._commands import registry
-from execution.store._fleet import workers
-from server._connections.bus import open_bus
-from server._setup.init_home import create_home
+from execution.store.commands import registry
+from execution.store.fleet import workers
 from server.app import SystemClock, UlidGenerator, open_installation
 from server.cli.main import main
 from server.configuration.loader import load_config
 from server.configuration.settings import DatabaseSection
+from server.runtime.connections.bus import open_bus
+from server.setup.installing.init_home import create_home
 from tests.benchmarks import engine
 from tests.benchmarks.baselines import Unavailable
 from tests.testbeds import nats_server

@@ -14,9 +14,9 @@ from execution.admission.intake import Intake
 from execution.settings import EngineSettings
 from execution.views.status import StatusReader
 from tests.benchmarks import engine
-from tests.e2e.world import Home, served
-from tests.security.forge import NOW_S, token, verifier
-from tests.security.hostile_tokens import corpus
+from tests.system.e2e.world import Home, served
+from tests.system.security.forge import NOW_S, token, verifier
+from tests.system.security.hostile_tokens import corpus
 
 ACCEPTANCES: Final = 200
 STARTS: Final = 3

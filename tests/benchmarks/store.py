@@ -8,8 +8,8 @@ from sqlalchemy import Connection
 
 from execution.core.command import SagaState
 from execution.core.unit_of_work import UnitOfWork
-from execution.store._access import authority
-from execution.store._commands.units import apply_unit
+from execution.store.access import authority
+from execution.store.commands.units import apply_unit
 from execution.store.opening import open_store
 from execution.store.writer import Store
 from tests.benchmarks import noop

@@ -17,8 +17,8 @@ from tests.benchmarks.baselines import (
     peers_python,
     print_ratio,
 )
-from tests.e2e.world import environment
 from tests.repo.tree import ROOT
+from tests.system.e2e.world import environment
 from tests.testbeds.postgres_cluster import private_postgres, program
 
 CONCURRENCY = 32

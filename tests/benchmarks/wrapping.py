@@ -8,9 +8,9 @@ import statistics
 import time
 
 from server.cli.options import with_installation
-from server.transport.mcp_server import listed_tool
+from server.endpoints.mcp_server import listed_tool
 from tests.benchmarks.baselines import print_ratio
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.testbeds.tools_mcp import Upstream, tool
 
 ROUNDS = 3

@@ -5,7 +5,7 @@ import pytest
 from capabilities.assertion import ASSERTION_S_MAX, ID_CHARS_MAX, AssertionVerifier
 from capabilities.errors import CredentialCode, CredentialError
 from capabilities.token import SKEW_S
-from tests.security.forge import ABSENT, EC_KEY, ISSUER, KEY, NOW_S, STRANGER, token
+from tests.system.security.forge import ABSENT, EC_KEY, ISSUER, KEY, NOW_S, STRANGER, token
 
 VERIFIER = AssertionVerifier(clients={"bot": KEY.verification_key()}, issuer=ISSUER)
 CLAIMS = {"iss": "bot", "sub": "bot", "aud": ISSUER, "iat": NOW_S, "exp": NOW_S + 60, "jti": "first"}

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from capabilities.credential import REDACTED, find_credentials, redact
-from tests.security.forge import JTI, NOW_S, STRANGER, b64, header, token, verifier
+from tests.system.security.forge import JTI, NOW_S, STRANGER, b64, header, token, verifier
 
 TOKEN = token()
 NESTED = b64((b'{"a":' * 74 + b'"at+jwt"}')[:384]) + "."

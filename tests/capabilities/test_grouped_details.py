@@ -10,8 +10,8 @@ from capabilities.details import grant_action_named, parse_details
 from capabilities.errors import CredentialError, IssueError
 from capabilities.issuer import Permission
 from server.cli.errors import as_failure
-from tests.security.forge import AUDIENCE, NOW_S, verifier
 from tests.support.access.decisions import BLOG, decision, issue, request
+from tests.system.security.forge import AUDIENCE, NOW_S, verifier
 
 NAMES = [f"create_thing_{number}" for number in range(300)]
 

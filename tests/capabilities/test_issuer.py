@@ -17,8 +17,8 @@ from capabilities.issuer import (
     TokenRequest,
 )
 from capabilities.resources import QueryScope
-from tests.security.forge import AGENT, DEC, EC_KEY, EC_KID, JTI, KID, NOW_S, verifier
 from tests.support.access.decisions import ARTICLE, decision, issue, issuer, request
+from tests.system.security.forge import AGENT, DEC, EC_KEY, EC_KID, JTI, KID, NOW_S, verifier
 
 
 def refusal(of: DecisionRecord, what: TokenRequest) -> IssueCode:

@@ -29,7 +29,7 @@ from capabilities.keys import (
     sign_approval,
 )
 from execution.policy.approvers import Approver
-from tests.security.forge import EC_KEY, KEY, KEYS, KID, b64
+from tests.system.security.forge import EC_KEY, KEY, KEYS, KID, b64
 
 P = 2**255 - 19
 SMALL_ORDER_POINTS = [

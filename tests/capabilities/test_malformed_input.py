@@ -9,20 +9,31 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from capabilities import jws, strict_json
-from capabilities._grouped_details import GROUP_TYPE, expand_detail
-from capabilities._passkeys import BATCH_MAX, SIGNATURE_CHARS_MAX
-from capabilities._place_lists import LISTS_TYPE, expand_place_lists
-from capabilities._reads import READ_TYPE
 from capabilities.details import RESOURCES_MAX, SCHEDULE_S_MAX, TABLE_CHARS_MAX, TABLES_MAX, parse_details
 from capabilities.errors import CredentialCode, CredentialError, NoteCode, NoteError
+from capabilities.grouped_details import GROUP_TYPE, expand_detail
 from capabilities.keys import Algorithm
 from capabilities.note import NOTE_BYTES_MAX, decode_note_key, generate_note_key, is_note_name, open_note, sign_note
+from capabilities.passkeys import BATCH_MAX, SIGNATURE_CHARS_MAX
+from capabilities.place_lists import LISTS_TYPE, expand_place_lists
+from capabilities.reads import READ_TYPE
 from capabilities.resources import covers, is_resource, matches
 from capabilities.scope import WITHDRAW_ACTION, still_permits
 from capabilities.token import check_times
-from tests.security.forge import AUDIENCE, EC_KEY, KEYS, NOW_S, RESOURCE, claims, detail, token, verifier, with_details
 from tests.server.console.passkeys import Device
 from tests.support.console.signing import passkey_of
+from tests.system.security.forge import (
+    AUDIENCE,
+    EC_KEY,
+    KEYS,
+    NOW_S,
+    RESOURCE,
+    claims,
+    detail,
+    token,
+    verifier,
+    with_details,
+)
 
 READ = {"type": READ_TYPE, "locations": [AUDIENCE], "resources": ["publish/blog/posts"]}
 

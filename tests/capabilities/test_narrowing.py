@@ -2,13 +2,13 @@
 
 import pytest
 
-from capabilities._access_limits import AccessLimits
+from capabilities.access_limits import AccessLimits
 from capabilities.details import GrantAction, parse_details
 from capabilities.errors import IssueCode, IssueError
 from capabilities.issuer import Permission
 from capabilities.narrowing import narrow_request
-from tests.security.forge import AUDIENCE, NOW_S, RESOURCE, detail, verifier
 from tests.support.access.decisions import ARTICLE, decision, issue, request
+from tests.system.security.forge import AUDIENCE, NOW_S, RESOURCE, detail, verifier
 
 ORDER = {"type": GrantAction.ORDER.urn, "actions": [GrantAction.ORDER.action]}
 WIDEST = request(

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from capabilities._place_lists import LISTS_TYPE, expand_place_lists, with_place_lists
 from capabilities.errors import CredentialError
+from capabilities.place_lists import LISTS_TYPE, expand_place_lists, with_place_lists
 
 RESOURCES = [f"{kind}/{place}{rest}" for kind in "xy" for place in "abcd" for rest in ("", "/*", "/tea")]
 

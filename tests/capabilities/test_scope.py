@@ -33,7 +33,7 @@ from capabilities.revocation import (
 )
 from capabilities.scope import may_query, permits, query_scopes, still_permits
 from capabilities.token import Capability
-from tests.security.forge import AGENT, AUDIENCE, DEC, ISSUER, JTI, KID, NOW_S, RESOURCE, TENANT, token, verifier
+from tests.system.security.forge import AGENT, AUDIENCE, DEC, ISSUER, JTI, KID, NOW_S, RESOURCE, TENANT, token, verifier
 
 SEGMENTS = st.sampled_from(["a", "b", "a-1"])  # few and short, so that patterns often meet
 RESOURCES = st.lists(SEGMENTS, min_size=1, max_size=3).map("/".join)

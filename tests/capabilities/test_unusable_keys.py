@@ -14,12 +14,12 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from capabilities import keyfile
-from capabilities._client_keys import parse_client_key
+from capabilities.client_keys import parse_client_key
 from capabilities.errors import CredentialError, KeyFileCode, KeyFileError
 from capabilities.jwks import KeySet, load_key_set, parse_key_set
 from capabilities.keys import decode_operator_key, generate_signing_key, is_strong_ed25519, load_client_key
-from tests.security.forge import EC_KEY, b64, unb64
 from tests.support.operators import key_of
+from tests.system.security.forge import EC_KEY, b64, unb64
 
 P384 = ec.derive_private_key(7, ec.SECP384R1())
 NOT_TEXT = b"\x80\x00\xff"

@@ -1,5 +1,5 @@
 """Tests of the engine with its store run in a whole installation."""
 
-from tests.integration.conftest import world
+from tests.system.integration.conftest import world
 
 __all__ = ["world"]

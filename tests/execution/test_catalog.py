@@ -4,12 +4,12 @@ from dataclasses import dataclass, replace
 
 import pytest
 
+from execution.articles.publishing.params import PublishParams
+from execution.articles.publishing.saga import SEO_ARTICLE_PUBLISH_V5, publish_intent
 from execution.catalog import Catalog
 from execution.core.definition import UnsafeDefinition
-from execution.sagas.publishing.params import PublishParams
-from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V5, publish_intent
-from execution.simulation.next_release import next_definition, next_release
-from tests.execution.sagas.world import SETTINGS, planned
+from server.simulation.engine.next_release import next_definition, next_release
+from tests.execution.articles.world import SETTINGS, planned
 
 NAME = SEO_ARTICLE_PUBLISH_V5.name
 

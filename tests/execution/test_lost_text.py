@@ -6,12 +6,12 @@ import pytest
 from pydantic import BaseModel
 
 import remit
-from execution.api._previews.change_results import show_changes
-from execution.core._calls.check_fields import DIFF_FIELD, LOST_TEXT_FIELD
-from execution.core._calls.signed_changes import signed_changes
-from execution.core._plans.same_finding import is_same_result
-from execution.text._line_diff import cut_diff
-from execution.text._lost_text import describe_large_loss
+from execution.core.calls.check_fields import DIFF_FIELD, LOST_TEXT_FIELD
+from execution.core.calls.signed_changes import signed_changes
+from execution.core.plans.same_finding import is_same_result
+from execution.intents.previews.change_results import show_changes
+from execution.text.diffs.line_diff import cut_diff
+from execution.text.diffs.lost_text import describe_large_loss
 from tests.support.lossy_reads import fixed, prose
 
 LONG = prose(21_951)

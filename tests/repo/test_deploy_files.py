@@ -10,10 +10,10 @@ import yaml
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-from server.cli._run.shared_server.messages import _proxy_configurations
-from server.configuration._team import TeamSection
-from server.transport._slow_reads import PROXY_TIMEOUT_S, READ_S_MAX
-from server.transport.http_guard import REQUEST_S_MAX
+from server.cli.run.shared_server.messages import _proxy_configurations
+from server.configuration.team import TeamSection
+from server.endpoints.http_guard import REQUEST_S_MAX
+from server.endpoints.slow_reads import PROXY_TIMEOUT_S, READ_S_MAX
 from tests.repo.tree import ROOT, text
 from tests.support.availability import require_service
 from tests.testbeds.kubernetes import PROGRAMS

@@ -1,4 +1,4 @@
-"""The manual agrees with the product. `tests/e2e/test_readme.py` also runs its `console` blocks."""
+"""The manual agrees with the product. `tests/system/e2e/test_readme.py` also runs its `console` blocks."""
 
 import ast
 import re
@@ -13,11 +13,11 @@ import tomlkit
 import typer.main
 
 from execution.core.transitions import state_diagram
-from execution.simulation.monitors.witness import Invariant
 from server.cli.help_text import CommandGroup
 from server.cli.index import current_name
 from server.cli.main import app
 from server.configuration.loader import parse_settings
+from server.simulation.engine.monitors.witness import Invariant
 from tests.repo.tree import ROOT, anchors, documents, parsed, text
 
 BASE_CONFIGURATION = """
@@ -137,7 +137,7 @@ def test_no_list_marker_is_joined_to_the_previous_line(document):
 
 
 def test_every_invariant_has_a_docstring():
-    module = parsed("execution/simulation/monitors/witness.py")
+    module = parsed("server/simulation/engine/monitors/witness.py")
     (definition,) = [node for node in module.body if isinstance(node, ast.ClassDef) and node.name == "Invariant"]
     documented = set()
     for member, following in pairwise(definition.body):

@@ -4,6 +4,7 @@ Tests share code through fixtures and `tests/support`.
 """
 
 import ast
+import re
 from collections import Counter
 from pathlib import PurePosixPath
 
@@ -32,14 +33,14 @@ def test_every_package_says_what_it_is_for():
     assert [folder for folder in packages() if not ast.get_docstring(parsed(f"{folder}/__init__.py"))] == []
 
 
-def test_files_in_private_packages_have_plain_names():
-    private = [PurePosixPath(path) for path in modules(*PRODUCT) if "/_" in f"/{folder_of(path)}"]
-    assert private
-    assert [str(path) for path in private if path.name.startswith("_") and not path.name.startswith("__")] == []
+def test_no_module_or_package_starts_with_an_underscore():
+    """`_remit` and the modules of `remit` have one, because users import from the same places."""
+    paths = [path for path in modules(*PRODUCT) if not path.startswith("remit/")]
+    assert [path for path in paths if re.search("/_(?!_)", path)] == []
 
 
 def test_folders_of_package_tests_are_named_after_a_package():
-    expected = {f"tests/{folder}".replace("/_", "/") for folder in packages()}
+    expected = {f"tests/{folder}" for folder in packages()}
     mirrored = {folder_of(path) for path in modules("tests") if path.split("/")[1] in PRODUCT}
     assert mirrored
     assert sorted(mirrored - expected) == []
@@ -54,7 +55,12 @@ def imports_a_test_file(node):
 
 
 @pytest.mark.parametrize(
-    "source", ["import tests.e2e.test_a", "from tests.e2e import world, test_a as a", "from tests.e2e.test_a import b"]
+    "source",
+    [
+        "import tests.system.e2e.test_a",
+        "from tests.system.e2e import world, test_a as a",
+        "from tests.system.e2e.test_a import b",
+    ],
 )
 def test_every_form_of_importing_a_test_file_is_detected(source):
     assert imports_a_test_file(ast.parse(source).body[0])

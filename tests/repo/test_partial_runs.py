@@ -49,7 +49,7 @@ FILES = {
     "tests/test_b.py": "@pytest.mark.services",
     "tests/test_c.py": "",
     "tests/test_changed.py": "",
-    "tests/security/test_always.py": "",
+    "tests/system/security/test_always.py": "",
 }
 
 

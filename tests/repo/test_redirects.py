@@ -7,9 +7,9 @@ import tomllib
 
 import pytest
 
-from tests.compat.conftest import RELEASES
 from tests.repo.tree import PRODUCT, ROOT, anchors, text
 from tests.support.availability import unavailable
+from tests.upgrades.conftest import RELEASES
 
 DOCS = ROOT / "docs"
 REDIRECTS = tomllib.loads(text("docs/redirects.toml"))

@@ -15,15 +15,15 @@ NAMES_THAT_SAY_NOTHING: Final = frozenset({"utils", "util", "helpers", "helper",
 BROAD: Final = frozenset({"Exception", "BaseException"})
 # The only places that may catch everything, one handler each.
 BROAD_HANDLERS: Final = {
-    "execution/api/user_code.py": "an intent's own code can raise anything, also in a thread",
+    "execution/intents/user_code.py": "an intent's own code can raise anything, also in a thread",
     "execution/bus/network.py": "no error of a bus client may stop the process, which polls the journal instead",
     "execution/engine/performer.py": "an attempt turns into an event: whatever it raised, its outcome is unknown",
-    "execution/store/_drivers/reachability.py": "a thread hands whatever it raised to the task that waits for it",
+    "execution/store/drivers/reachability.py": "a thread hands whatever it raised to the task that waits for it",
     "server/intents/loading.py": "importing an intent runs its code; a failure becomes a configuration error",
-    "adapters/_database/connection/rounds.py": "like `await`, it hands whatever is thrown at it to its coroutine",
+    "adapters/database/connection/rounds.py": "like `await`, it hands whatever is thrown at it to its coroutine",
     "adapters/upstream/mcp_client.py": "the MCP SDK passes on whatever its transports raise",
-    "server/transport/mcp_server.py": "a call turns into an answer: clients must not see internal errors",
-    "server/console/_failures.py": "a request turns into an error page with a reference to the log",
+    "server/endpoints/mcp_server.py": "a call turns into an answer: clients must not see internal errors",
+    "server/console/failures.py": "a request turns into an error page with a reference to the log",
 }
 # Clock, randomness and ids enter here and are handed on.
 AMBIENT: Final = re.compile(
@@ -36,16 +36,16 @@ AMBIENT_ALLOWED: Final = {
     "_remit/platform.py": "selects the clock that counts sleep",
     "adapters/wordpress/rest.py": "a cache-busting parameter; nothing depends on its value",
     "adapters/upstream/sign_ins.py": "when a token expires, which processes share through a file",
-    "adapters/_kubernetes/connection/client_credentials.py": "whether the token of a credential plugin has expired",
-    "adapters/_database/rows/timestamps.py": "whether an application's timestamp is in the future, like a deadline",
-    "adapters/_database/connection/client.py": "how long after its last write it looks for abandoned transactions",
-    "adapters/_database/postgresql/control.py": "a transaction's label, which no other process may choose too",
-    "adapters/public_pages.py": "a parameter that leads past a cache; nothing depends on its value",
+    "adapters/kubernetes/connection/client_credentials.py": "whether the token of a credential plugin has expired",
+    "adapters/database/rows/timestamps.py": "whether an application's timestamp is in the future, like a deadline",
+    "adapters/database/connection/client.py": "how long after its last write it looks for abandoned transactions",
+    "adapters/database/postgresql/control.py": "a transaction's label, which no other process may choose too",
+    "adapters/web/public_pages.py": "a parameter that leads past a cache; nothing depends on its value",
     "adapters/wordpress/public_site.py": "a cache-busting parameter; nothing depends on its value",
-    "execution/store/_drivers/pool.py": "how long a connection has been idle or awaited; no result depends on it",
-    "server/configuration/_secret_scripts.py": "the time limit of a real process, in a thread without a clock",
-    "execution/simulation/": "a composition root of its own: chance is seeded, time is virtual",
-    "adapters/sandbox/": "the sandbox stands for the world outside, which has clocks of its own",
+    "execution/store/drivers/pool.py": "how long a connection has been idle or awaited; no result depends on it",
+    "server/configuration/secret_scripts.py": "the time limit of a real process, in a thread without a clock",
+    "server/simulation/engine/": "a composition root of its own: chance is seeded, time is virtual",
+    "server/simulation/sandbox/": "the sandbox stands for the world outside, which has clocks of its own",
 }
 SUPPRESSION: Final = re.compile(r"#\s*(noqa|type:\s*ignore|pragma:\s*no cover|nosec|mypy:)")
 REASONED: Final = re.compile(

@@ -13,7 +13,7 @@ from tests.support.availability import require_service
 from tests.support.case_sample import CYCLE_TURNS, current_turn, git, kept_cases, omitted_tests, turn_of_date
 
 TURNS = range(2_000, 2_000 + CYCLE_TURNS)
-UNLISTED = "tests/e2e/test_unlisted.py"
+UNLISTED = "tests/system/e2e/test_unlisted.py"
 
 
 def exists(entry):
@@ -44,7 +44,7 @@ def test_a_case_without_a_name_takes_its_turn():
     assert sorted(list(omitted_tests(tests, turn)) for turn in TURNS[:2]) == [[test] for test in tests]
 
 
-@pytest.mark.parametrize("pattern", ["tests/compat/test_released_*.py", "tests/**/test_kill*.py"])
+@pytest.mark.parametrize("pattern", ["tests/upgrades/test_released_*.py", "tests/**/test_kill*.py"])
 def test_released_homes_and_kills_run_in_every_turn(pattern):
     tests = [f"{file.relative_to(ROOT)}::test_it[{number}]" for file in ROOT.glob(pattern) for number in range(8)]
     assert tests
@@ -54,8 +54,8 @@ def test_released_homes_and_kills_run_in_every_turn(pattern):
 @pytest.mark.parametrize(
     "file",
     [
-        "tests/server/approvals/test_risks.py",
-        "tests/editorial/test_draft_states.py",
+        "tests/server/operations/approvals/test_risks.py",
+        "tests/system/editorial/test_draft_states.py",
         "tests/simulation/sagas/test_sagas.py",
     ],
 )
@@ -93,10 +93,10 @@ def test_only_require_services_skips_a_test_for_a_service():
 def test_the_sample_runs_each_case_on_mysql_or_mariadb():
     others = {"pg-a", "lite-a", "mysql-alone", "mysql://db", "mariadb://db"}
     cases = {"mysql-a", "mysql-b", "mariadb-a", "mariadb-b", *others}
-    kept = kept_cases("tests/compat/test_unlisted.py::test_it", cases, TURNS[0])
+    kept = kept_cases("tests/upgrades/test_unlisted.py::test_it", cases, TURNS[0])
     assert others <= kept
     assert sorted(case[-1] for case in kept - others) == ["a", "b"]
-    assert kept_cases("tests/security/test_unlisted.py::test_it", cases, TURNS[0]) == cases
+    assert kept_cases("tests/system/security/test_unlisted.py::test_it", cases, TURNS[0]) == cases
 
 
 def commit(repository, *paths):
@@ -116,7 +116,7 @@ def test_only_a_commit_of_code_or_tests_is_a_new_turn(tmp_path):
         ["server/app.py"],
         ["docs/index.md", "README.md", "CHANGELOG.md", "tests/README.md"],
         ["tests/test_app.py", "docs/index.md"],
-        ["server/demo/article.md"],
+        ["server/simulation/demo/article.md"],
     ):
         commit(tmp_path, *paths)
         turns.append(current_turn(tmp_path))

@@ -8,16 +8,16 @@ from typing import cast
 import pytest
 from starlette.types import ASGIApp
 
-from server._setup.init_home import create_home
 from server.app import SystemClock, UlidGenerator, open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
-from tests.integration.world import INSTALLATION, World, world_at
+from server.setup.installing.init_home import create_home
 from tests.server.console.visitor import Visitor
 from tests.support.availability import require_services
 from tests.support.browser import browser, missing_browser
 from tests.support.console.browsing import Threaded
 from tests.support.desk import OPERATOR, Desk, furnish
+from tests.system.integration.world import INSTALLATION, World, world_at
 
 
 @pytest.fixture

@@ -2,9 +2,9 @@
 
 import pytest
 
-from execution.api._titles import tool_title
+from execution.intents.titles import tool_title
 from execution.views.titles import shorten_title
-from server.intents._wrapped.undeclared import split_undeclared
+from server.intents.wrapped.undeclared import split_undeclared
 
 EDIT = {"type": "object", "properties": {"old": {}, "new": {}}}
 SCHEMA = {

@@ -11,7 +11,7 @@ import pytest
 from _remit.timeouts import Interruptible, timeout
 from execution.core.outcomes import CannotTell
 from execution.engine.performer import Performer
-from server._children import subprocesses
+from server.runtime.children import subprocesses
 
 IGNORES_SIGTERM = (
     "import signal, sys; signal.signal(signal.SIGTERM, signal.SIG_IGN); print(flush=True); sys.stdin.read()"

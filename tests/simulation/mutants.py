@@ -9,18 +9,17 @@ from typing import Any, Final
 
 import pytest
 
-from adapters._database import markers
-from adapters._database.batches.job import Job
-from adapters._database.write import repeats
+from adapters.database import markers
+from adapters.database.batches.job import Job
+from adapters.database.write import repeats
 from execution import worker
-from execution._plans import restored_state
 from execution.admin import operations
-from execution.admission import _insertion, _requests, intake
-from execution.api._connectors.calls import ConnectorBinding
+from execution.admission import insertion, intake, requests
+from execution.articles.publishing import saga as publish_article
 from execution.core import command, quiescence
 from execution.core import unit_of_work as drafts
-from execution.core._decisions import apply as core_apply
-from execution.core._decisions import compensation, decide, progress, recheck
+from execution.core.decisions import apply as core_apply
+from execution.core.decisions import compensation, decide, progress, recheck
 from execution.core.definition import StepDefinition
 from execution.core.events import GENESIS, next_chained_event
 from execution.core.identity import BusinessKey
@@ -41,38 +40,32 @@ from execution.core.request import Prepared
 from execution.core.states import AttemptSettlement, CommandKind, Phase, ResendPolicy, State, Verdict
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine import (
-    after_restore,
-    gates,
-    orchestrator,
-    quiescence_timer,
-    reauthorization,
-    reconciliation,
-    rulings,
-)
+from execution.engine import after_restore, gates, orchestrator, quiescence_timer, reconciliation, rulings
 from execution.engine import attempts as attempting
 from execution.engine import late_results as evidence
 from execution.engine import leased_saga as drive
+from execution.engine.approval import reauthorization
 from execution.engine.performer import Performer
+from execution.intents.connectors.calls import ConnectorBinding
+from execution.plans import restored_state
 from execution.policy import approvers
 from execution.policy import fence as engine_authority
 from execution.policy.fence import command_scopes, fence_for
-from execution.sagas.publishing import saga as publish_article
-from execution.simulation import actors, environment
-from execution.simulation.bench import SimulationDatabase
-from execution.simulation.intents._files import FileWorld
-from execution.simulation.monitors.witness import Invariant
-from execution.simulation.report import AnyWorld, run_schedule
-from execution.simulation.scenario import WorldKind as World
-from execution.store._access import authority
-from execution.store._commands import units
-from execution.store._commands.registry import load_saga, locks_of, newest_generation
+from execution.store.access import authority
+from execution.store.commands import units
+from execution.store.commands.registry import load_saga, locks_of, newest_generation
 from execution.store.errors import LocksHeld
 from execution.views.status import build_status
-from server._simulation.databases.batches import BatchWorld
-from server._simulation.databases.requests import RequestWorld
-from server._simulation.databases.schedule import RestoreWorld, RetryWorld
-from server._simulation.handover import HandoverWorld
+from server.simulation.engine import actors, environment
+from server.simulation.engine.bench import SimulationDatabase
+from server.simulation.engine.intents.files import FileWorld
+from server.simulation.engine.monitors.witness import Invariant
+from server.simulation.engine.report import AnyWorld, run_schedule
+from server.simulation.engine.scenario import WorldKind as World
+from server.simulation.worlds.databases.batches import BatchWorld
+from server.simulation.worlds.databases.requests import RequestWorld
+from server.simulation.worlds.databases.schedule import RestoreWorld, RetryWorld
+from server.simulation.worlds.handover import HandoverWorld
 
 Patch = pytest.MonkeyPatch
 SEEDS_MAX: Final = 2_000
@@ -84,7 +77,7 @@ class Mutant:
     """`breaks` patches the engine, and one of `laws` must then be violated in `world`.
 
     `first` is a seed known to show the violation. If an engine change shifts the schedules, the search continues from
-    there. `python -m tests.soak mutants` prints how many schedules it took, so that `first` can be moved up.
+    there. `python -m tests.faults.soak mutants` prints how many schedules it took, so that `first` can be moved up.
     """
 
     breaks: Callable[[Patch], None]
@@ -405,7 +398,7 @@ def supersedes_nothing(patch: Patch) -> None:
     shows; without both, expected versions keep anything from being written over, and the sagas are in each other's
     way."""
     patch.setattr(UnitOfWork, "take_locks", lambda self, resources: None)
-    patch.setattr(_insertion, "_supersede", lambda conn, pending, incoming, now: None)
+    patch.setattr(insertion, "_supersede", lambda conn, pending, incoming, now: None)
 
 
 def believes_every_receipt(patch: Patch) -> None:
@@ -707,12 +700,12 @@ def leaves_the_marker_of_an_undone_write(patch: Patch) -> None:
 
 def takes_a_reworded_retry_for_a_correction(patch: Patch) -> None:
     """A request gets a second command, although its first has had an effect."""
-    patch.setattr(_requests, "may_have_effect", lambda conn, root: False)
+    patch.setattr(requests, "may_have_effect", lambda conn, root: False)
 
 
 def merges_requests_with_the_same_values(patch: Patch) -> None:
     """The request ID is no part of the key."""
-    patch.setattr(_requests, "is_keyed_by_values", lambda catalog, proposal: False)
+    patch.setattr(requests, "is_keyed_by_values", lambda catalog, proposal: False)
 
 
 def repeats_an_update_on_other_rows(patch: Patch) -> None:

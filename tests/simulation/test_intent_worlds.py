@@ -2,17 +2,17 @@
 
 import pytest
 
-from execution.simulation.bench import SimulationDatabase
-from execution.simulation.intents._added_steps import AddedStepWorld
-from execution.simulation.intents._files import FileWorld
-from execution.simulation.intents._plans import PlanSchedule
-from execution.simulation.intents.orders import OrderWorld
-from execution.simulation.intents.schedule import IntentSchedule
-from execution.simulation.monitors.witness import Invariant
-from execution.simulation.report import run_all_schedules, run_seeds
-from server._simulation.databases.batches import BatchWorld
-from server._simulation.databases.schedule import RestoreWorld, RetryWorld
-from server._simulation.worlds import WORLDS
+from server.simulation.engine.bench import SimulationDatabase
+from server.simulation.engine.intents.added_steps import AddedStepWorld
+from server.simulation.engine.intents.files import FileWorld
+from server.simulation.engine.intents.orders import OrderWorld
+from server.simulation.engine.intents.plans import PlanSchedule
+from server.simulation.engine.intents.schedule import IntentSchedule
+from server.simulation.engine.monitors.witness import Invariant
+from server.simulation.engine.report import run_all_schedules, run_seeds
+from server.simulation.worlds.databases.batches import BatchWorld
+from server.simulation.worlds.databases.schedule import RestoreWorld, RetryWorld
+from server.simulation.worlds.worlds import WORLDS
 from tests.simulation.mutants import runs_a_rolled_back_plan_again
 from tests.support.engine.mutants import (
     INTENT_MUTANTS,

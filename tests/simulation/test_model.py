@@ -2,9 +2,9 @@
 
 import pytest
 
-from execution.simulation.descriptions import RULES, VIOLATIONS
-from execution.simulation.model_cases import LAWFUL, PATIENT, TIGHT, check_without_law
-from execution.simulation.protocol_model import ModelBounds, ModelInvariant, OptionalLaw, check_model
+from server.simulation.engine.descriptions import RULES, VIOLATIONS
+from server.simulation.engine.model_cases import LAWFUL, PATIENT, TIGHT, check_without_law
+from server.simulation.engine.protocol_model import ModelBounds, ModelInvariant, OptionalLaw, check_model
 
 SLOW = frozenset({OptionalLaw.ALL_ATTEMPTS})
 """Shown by `remit prove`; here it would cost a quarter of a minute."""

@@ -11,13 +11,13 @@ import pytest
 
 from execution.core.states import State
 from execution.engine import orchestrator
-from execution.engine.throttle import ThrottleRules
-from execution.simulation.actors import SimulatedActors
-from execution.simulation.fault_profiles import scenario_with_outage
-from execution.simulation.loop import current_process
-from execution.simulation.network import OUTAGE_ERRORS, Outage, SimulatedNetwork
-from execution.simulation.run import Schedule, SimulationDatabase
-from execution.simulation.scenario import ApprovalBehaviour
+from execution.engine.scheduling.throttle import ThrottleRules
+from server.simulation.engine.actors import SimulatedActors
+from server.simulation.engine.fault_profiles import scenario_with_outage
+from server.simulation.engine.loop import current_process
+from server.simulation.engine.network import OUTAGE_ERRORS, Outage, SimulatedNetwork
+from server.simulation.engine.run import Schedule, SimulationDatabase
+from server.simulation.engine.scenario import ApprovalBehaviour
 from tests.support.sampling import sampled
 
 HOUR_S = 3_600.0

@@ -7,10 +7,10 @@ from dataclasses import replace
 
 import pytest
 
-from execution.simulation.fault_profiles import scenario_for_seed
-from execution.simulation.journal_io import CommitSide
-from execution.simulation.monitors.witness import Invariant
-from execution.simulation.report import (
+from server.simulation.engine.fault_profiles import scenario_for_seed
+from server.simulation.engine.journal_io import CommitSide
+from server.simulation.engine.monitors.witness import Invariant
+from server.simulation.engine.report import (
     ALL,
     report_lines,
     run_all_schedules,
@@ -18,9 +18,9 @@ from execution.simulation.report import (
     schedules_per_world,
     shrink_failure,
 )
-from execution.simulation.run import ScheduleResult, SimulationDatabase, run_scenario
-from execution.simulation.scenario import CrashPoint, WorldKind, fault_free_scenario
-from execution.simulation.shrinker import describe_remaining_faults
+from server.simulation.engine.run import ScheduleResult, SimulationDatabase, run_scenario
+from server.simulation.engine.scenario import CrashPoint, WorldKind, fault_free_scenario
+from server.simulation.engine.shrinker import describe_remaining_faults
 from tests.simulation.mutants import MUTANTS
 from tests.support.engine.mutants import INTENT_MUTANTS
 from tests.support.sampling import sampled
@@ -71,10 +71,10 @@ QUICK = (
     "dismissive",
     "miscounting",
 )
-"""The mutants that are noticed at once; `python -m tests.soak mutants` hunts all of them."""
+"""The mutants that are noticed at once; `python -m tests.faults.soak mutants` hunts all of them."""
 TRACES = (
-    "from execution.simulation.run import SimulationDatabase, run_scenario\n"
-    "from execution.simulation.fault_profiles import scenario_for_seed\n"
+    "from server.simulation.engine.run import SimulationDatabase, run_scenario\n"
+    "from server.simulation.engine.fault_profiles import scenario_for_seed\n"
     "bench = SimulationDatabase()\n"
     "print([run_scenario(scenario_for_seed(seed), bench).trace for seed in range(40, 44)])\n"
 )

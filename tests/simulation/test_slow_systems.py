@@ -10,11 +10,11 @@ import pytest
 import remit
 from _remit.progress import filtering_notes, tracking
 from execution.core.outcomes import CannotTell
-from execution.engine._slow_systems import LookupTimes
 from execution.engine.performer import Performer
+from execution.engine.scheduling.slow_systems import LookupTimes
 from execution.settings import EngineSettings
-from execution.simulation.fault_profiles import scenario_with_outage
-from execution.simulation.run import Schedule, SimulationDatabase
+from server.simulation.engine.fault_profiles import scenario_with_outage
+from server.simulation.engine.run import Schedule, SimulationDatabase
 
 DEFAULTS = EngineSettings()
 

@@ -15,7 +15,7 @@ from sqlalchemy import Engine, event
 
 from execution.store import schema
 from server.doctor import packages
-from server.intents._wrapped import file as wrapped_file
+from server.intents.wrapped import file as wrapped_file
 
 STATEMENTS_MAX = 5_000
 FILES_MAX = 8

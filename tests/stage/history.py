@@ -3,7 +3,7 @@
 import sqlalchemy as sa
 
 from execution.store import schema
-from execution.store._drivers.engine import database_url, writer_engine
+from execution.store.drivers.engine import database_url, writer_engine
 
 TABLES = (schema.COMMANDS, schema.APPROVALS, schema.GRANTS, schema.LOCKS)
 BATCH = 5_000

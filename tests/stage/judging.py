@@ -14,7 +14,7 @@ import pytest
 from execution.core.command import SagaState
 from execution.core.states import AttemptSettlement, CommandKind, CompensationState, ReviewKind, State
 from execution.proposal import CommandView
-from execution.store._commands import registry
+from execution.store.commands import registry
 from tests.stage.sandbox import Outside
 from tests.stage.scene import SLUG, Scene
 from tests.support.pictures import png

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from adapters.sandbox.__main__ import serve
+from server.simulation.sandbox.__main__ import serve
 from tests.stage.processes import Forked, wait_until
 
 INCOMPLETE_S: Final = float(os.environ.get("REMIT_STAGE_PATIENCE_S", "1.5"))
@@ -151,7 +151,7 @@ class SandboxProcess:
         self._process = self._started()
 
     def arm(self, match: str, kind: str, **more: Any) -> None:
-        """Arm a fault (`adapters.sandbox.faults`)."""
+        """Arm a fault (`server.simulation.sandbox.faults`)."""
         self._ask("PUT", "/__faults", {"match": match, "kind": kind, **more})
 
     def clear(self) -> None:

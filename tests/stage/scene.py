@@ -13,7 +13,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from adapters.sandbox.healthchecks import API_KEY
 from capabilities.keyfile import create_private_file
 from capabilities.keys import load_operator_key
 from execution.admission.intake import Intake
@@ -24,17 +23,18 @@ from execution.engine.performer import Performer
 from execution.ports import Ports
 from execution.proposal import CommandView, Proposal, Proposer
 from execution.settings import EngineSettings
-from execution.store._commands import artifacts, journal
-from execution.text._images import IMAGE_BYTES_MAX
+from execution.store.commands import artifacts, journal
+from execution.text.images import IMAGE_BYTES_MAX
 from execution.views.status import build_status
 from execution.worker import Worker
-from server._approvals import approvals
-from server._permissions.operators import approvers_of, known_operators
-from server._setup.init_home import create_home
 from server.app import Installation, SystemClock, UlidGenerator, open_installation
 from server.configuration.loader import CONFIG_NAME, Config, load_config
 from server.intents.ports import worker_systems
 from server.intents.registry import build_catalog
+from server.operations.approvals import approvals
+from server.permissions.operators import approvers_of, known_operators
+from server.setup.installing.init_home import create_home
+from server.simulation.sandbox.healthchecks import API_KEY
 from tests.stage.processes import TooSlow
 from tests.stage.sandbox import INCOMPLETE_S, MAX_RUN_S, Outside, SandboxProcess
 from tests.support.operators import ruled

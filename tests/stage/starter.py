@@ -210,7 +210,7 @@ def preload(source, *modules):
 
 def _compile_released_sql():
     """Each command of an earlier release would spend a quarter of its time on this. The first four cannot share it."""
-    for name in ("execution.store.statements", "execution.store._sql.statements"):
+    for name in ("execution.store.statements", "execution.store._sql.statements", "execution.store.sql.statements"):
         if compile_for_sqlite := getattr(sys.modules.get(name), "compile_for_sqlite", None):
             compile_for_sqlite()
 
@@ -220,8 +220,8 @@ def _fill_caches():
     from sqlalchemy import create_engine
 
     from execution.store import opening
-    from execution.store._drivers.engine import database_url, writer_engine
-    from execution.store._sql import statements
+    from execution.store.drivers.engine import database_url, writer_engine
+    from execution.store.sql import statements
     from server.cli import main
     from server.intents.declared.schema import DeclarationTable
     from tests.stage import caches

@@ -5,5 +5,5 @@ from importlib import import_module
 
 from tests.stage import starter
 
-starter.preload(str(starter.ROOT), "tests.crash.child", "tests.stage.sandbox", "tests.stage.scene")
+starter.preload(str(starter.ROOT), "tests.faults.crash.child", "tests.stage.sandbox", "tests.stage.scene")
 gc.set_threshold(*import_module("server.cli.main").GC_THRESHOLDS)  # as in a process that `remit` starts

@@ -6,16 +6,16 @@ import re
 import shutil
 import time
 
-from adapters.sandbox.running import Sandbox
-from tests.reads.conftest import newsroom
+from server.simulation.sandbox.running import Sandbox
 from tests.repo.tree import ROOT
 from tests.support.pictures import png
 from tests.support.wordpress.editing import Site
+from tests.system.reads.conftest import newsroom
 from tests.testbeds.vendors import indexnow
 from tests.testbeds.vendors.base import Vendor
 
 GUIDE = (ROOT / "docs/guides/added-steps.md").read_text()
-SHIPPED = ROOT / "server/intents/_shipped/systems"
+SHIPPED = ROOT / "server/intents/shipped/systems"
 TOKEN = "110201543:test-token-5Fq0sWm2"
 COPY = """
 name = "NAME"

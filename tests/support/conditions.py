@@ -2,9 +2,9 @@
 
 import asyncio
 
-from server.jobs.digest import claim_due_alerts
+from server.jobs.alerts.digest import claim_due_alerts
 from tests.server.console.visitor import text
-from tests.server.wrapping.console import operating
+from tests.server.setup.wrapping.console import operating
 
 WAIT_MAX_S = 90
 POLL_S = 0.25

@@ -5,9 +5,9 @@ import json
 
 import tomlkit
 
-from tests.integration.plans.conftest import Planner, call
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.desk import furnish
+from tests.system.integration.plans.conftest import Planner, call
 
 __all__ = ["ConnectorAgent", "call", "connected", "connector_home", "message"]
 

@@ -17,7 +17,7 @@ from typing import Any
 from capabilities.jwks import KeySet, write_key_set
 from capabilities.keys import generate_signing_key, save_private_key
 from execution.store import opening
-from execution.store._drivers.engine import writer_engine
+from execution.store.drivers.engine import writer_engine
 from server.cli.main import run
 from tests.support.operators import key_of
 

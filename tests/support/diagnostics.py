@@ -8,7 +8,7 @@ import threading
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.e2e.world import Home
+from tests.system.e2e.world import Home
 
 
 def measuring(home: Home) -> str:

@@ -5,9 +5,9 @@ import json
 import signal
 import time
 
-from tests.e2e.world import REMIT, Home, agent, answer, environment
 from tests.repo.tree import ROOT
 from tests.support.desk import furnish
+from tests.system.e2e.world import REMIT, Home, agent, answer, environment
 from tests.testbeds.fault_proxy import Armed, Fault, FaultProxy
 from tests.testbeds.third_party import servers
 

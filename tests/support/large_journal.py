@@ -16,24 +16,25 @@ from unittest.mock import patch
 import sqlalchemy as sa
 
 from execution.bus.memory import MemoryBus
-from execution.core._calls.attachments import sealed_digest
+from execution.core.calls.attachments import sealed_digest
 from execution.core.events import canonical
 from execution.store import schema
-from execution.store._commands import registry
-from execution.store._commands.search_query import storable
-from execution.store._objects.search import text_of_command
+from execution.store.commands import registry
+from execution.store.commands.search_query import storable
+from execution.store.objects.search import text_of_command
 from execution.worker import Worker
-from server._history.names import resolve_id
-from server._processes import processes
-from server.agent_api.callers import TokenFile
-from server.agent_api.tools import IncomingToolCall
 from server.app import open_installation
-from server.jobs import _name_index, schedule
-from server.jobs._search_blocks import build_search_blocks
-from server.jobs.checkpoints import CheckpointExporter
+from server.gateway.callers import TokenFile
+from server.gateway.tools import IncomingToolCall
+from server.hosting.processes import processes
+from server.jobs import schedule
+from server.jobs.journal import name_index
+from server.jobs.journal.checkpoints import CheckpointExporter
+from server.jobs.journal.search_blocks import build_search_blocks
 from server.observability.logs import JsonFormatter
-from tests.server.wrapping.conftest import WrapDesk
-from tests.server.wrapping.console import operating
+from server.operations.history.names import resolve_id
+from tests.server.setup.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.console import operating
 from tests.support.connectors import connected
 
 CUSTOMERS = """
@@ -191,7 +192,7 @@ class LargeJournal:
         # The copies are left out of the index of changed objects, which would take minutes to build.
         now_ms = self.at.clock.now_ms()
         indexed = {"created_at_ms": now_ms, "command_id": "", "unfinished": {}}
-        job = f"{_name_index.JOB} {self.at.tenant}"
+        job = f"{name_index.JOB} {self.at.tenant}"
         await store.transact(partial(schedule.save_state, name=job, state=indexed, now_ms=now_ms))
 
     async def agent_search(self, text, **more):

@@ -6,7 +6,7 @@ import re
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
-from tests.server.wrapping.console import operating
+from tests.server.setup.wrapping.console import operating
 from tests.support.connectors import call
 
 SECRET = "s3cret-0f-the-system"

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from aiosmtpd.controller import Controller
 from aiosmtpd.smtp import AuthResult
 
-from adapters.mail import SmtpMail, SmtpSecurity
+from adapters.notify.mail import SmtpMail, SmtpSecurity
 from tests.support.intents.built_in import SENDER
 from tests.support.services import free_port
 

@@ -13,7 +13,7 @@ from execution.core.events import canonical
 from execution.core.states import Verdict
 from execution.policy import signed_acts
 from execution.policy.approvers import Approver, approval_statement
-from execution.store._commands.acts import OperatorAct
+from execution.store.commands.acts import OperatorAct
 from server.configuration.roles import OperatorVerb
 
 NAMES = ("olivia", "pat")

@@ -6,9 +6,9 @@ import contextlib
 import pytest
 
 from execution.ports import WebhookEvent
-from execution.store._commands import outcome_queue
-from server.jobs._outcomes import send_outcomes
-from tests.integration.world import eventually
+from execution.store.commands import outcome_queue
+from server.jobs.outcomes import send_outcomes
+from tests.system.integration.world import eventually
 from tests.testbeds.outcome_receiver import outcome_receiver
 
 OLIVIA = ("--operator", "olivia")

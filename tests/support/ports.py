@@ -38,7 +38,7 @@ def _can_bind(port):
 
 def use_for_new_homes():
     """Give the homes that this process and its forks create their ports from the counter."""
-    from server._setup import init_home
+    from server.setup.installing import init_home
 
     names = tuple(init_home._free_ports("names"))
     init_home._free_ports = lambda installation_id: {name: free_port() for name in names}

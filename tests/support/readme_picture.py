@@ -13,9 +13,7 @@ import time
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from adapters.sandbox.running import Sandbox
-from tests.integration.plans.screens import Phone
-from tests.reads.conftest import newsroom
+from server.simulation.sandbox.running import Sandbox
 from tests.repo.tree import ROOT
 from tests.support.access.laptops import Laptop, finishes, succeeds
 from tests.support.browser import browser
@@ -23,6 +21,8 @@ from tests.support.console.browsing import Threaded, browsing
 from tests.support.desk import Desk
 from tests.support.pictures import data_url, png_of_rows
 from tests.support.wordpress.correcting import report_worker
+from tests.system.integration.plans.screens import Phone
+from tests.system.reads.conftest import newsroom
 from tests.testbeds.postgres_cluster import private_postgres
 from tests.testbeds.shared_server import shared_server
 

@@ -13,8 +13,8 @@ from pathlib import Path
 from rich.console import Console
 from rich.text import Text
 
-from tests.e2e.terminal import Terminal
 from tests.repo.tree import ROOT
+from tests.system.e2e.terminal import Terminal
 
 COMMAND = "remit demo database"
 COLUMNS, ROWS = 108, 18

@@ -10,13 +10,13 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.compat.conftest import printed_json, run_with
-from tests.e2e.world import COMMAND_MAX_S, REMIT, Home, answer, environment
 from tests.repo.tree import ROOT
 from tests.server.console.passkeys import Device
 from tests.server.console.visitor import Visitor
 from tests.support.desk import Finished
 from tests.support.services import wait_until
+from tests.system.e2e.world import COMMAND_MAX_S, REMIT, Home, answer, environment
+from tests.upgrades.conftest import printed_json, run_with
 
 RELEASED = (sys.executable, "-P", "-m", "server")
 STATUS_POLLS_MAX = 120

@@ -5,8 +5,8 @@ import functools
 from jsonschema import Draft202012Validator
 from mcp.client.client import Client
 
-from server.agent_api.offers import PROPOSE, QUERY
-from server.agent_api.tools import GatewayTools
+from server.gateway.offers import PROPOSE, QUERY
+from server.gateway.tools import GatewayTools
 
 
 def check_result(tool, result, texts=(PROPOSE, QUERY)):

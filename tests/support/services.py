@@ -31,7 +31,7 @@ from typing import Any, Final
 from aiosmtpd.controller import Controller
 from aiosmtpd.smtp import SMTP, Envelope, Session
 
-from adapters.wordpress_plugin import PLUGIN
+from adapters.wordpress.plugin import PLUGIN
 from tests.support.ports import free_port
 from tests.support.scratch import scratch_parent
 

@@ -3,7 +3,7 @@
 import re
 import shlex
 
-from server._setup.upgrade_notes.announcement import LOG_NAME
+from server.setup.installing.upgrade_notes.announcement import LOG_NAME
 
 
 def announced_releases(home, printed):

@@ -6,10 +6,10 @@ import io
 import pytest
 from PIL import Image
 
-from tests.e2e.real import fresh_name
 from tests.support.added_steps import chain_at, guide_block
 from tests.support.pictures import png
 from tests.support.wechat_articles import Article, picture
+from tests.system.e2e.real import fresh_name
 from tests.testbeds.vendors import wechat
 
 ILLUSTRATED = Article("绿茶", "温杯。\n\nPICTURE\n\n注水。\n\nPICTURE", (png(2), png(3)))

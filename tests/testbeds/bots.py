@@ -5,9 +5,9 @@ import uuid
 
 import httpx
 
-from capabilities._client_keys import parse_client_key, sign_assertion
-from server.transport.http_guard import RequestGuard, allowed_hosts_and_origins
-from server.transport.token_endpoint import issuer_app
+from capabilities.client_keys import parse_client_key, sign_assertion
+from server.endpoints.http_guard import RequestGuard, allowed_hosts_and_origins
+from server.endpoints.token_endpoint import issuer_app
 
 GRANT = {"grant_type": "client_credentials"}
 

@@ -19,8 +19,8 @@ from pathlib import Path
 
 import httpx
 
-from adapters._kubernetes.settings import Settings
-from execution.api.model import Secret
+from adapters.kubernetes.settings import Settings
+from execution.intents.model import Secret
 from tests.support.ports import free_port
 from tests.support.services import wait_until
 from tests.testbeds.child import Child

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 
-from tests.integration.world import eventually
+from tests.system.integration.world import eventually
 
 
 class Handler(BaseHTTPRequestHandler):

@@ -2,7 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from server._setup import init_home
+from server.setup.installing import init_home
 from tests.support import ports
 
 

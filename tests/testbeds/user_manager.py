@@ -2,8 +2,8 @@
 
 import subprocess
 
-from server._setup import user_service
-from tests.e2e.world import environment
+from server.setup.installing import user_service
+from tests.system.e2e.world import environment
 
 
 class UserManager:

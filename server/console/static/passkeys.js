@@ -84,7 +84,7 @@ async function continueWhenConfirmed(invitation, path) {
   else setTimeout(continueWhenConfirmed, CONFIRMATION_POLL_MS, invitation, path);
 }
 
-// See server/_people/invitations.py.
+// See server/operations/people/invitations.py.
 async function openInvitation(form) {
   const secret = utf8(location.hash.slice(1));
   if (!secret.length) return showCode(form, history.state?.code);

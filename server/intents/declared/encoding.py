@@ -8,7 +8,6 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 from urllib.parse import quote, unquote, urlencode
 
-from server.intents.declared._requests.bodies import encode_body, encode_json, json_body
 from server.intents.declared.expressions import (
     BadValue,
     Expression,
@@ -20,6 +19,7 @@ from server.intents.declared.expressions import (
     split_template,
     template_references,
 )
+from server.intents.declared.requests.bodies import encode_body, encode_json, json_body
 from server.intents.declared.runtime import DeclaredRequest
 from server.intents.declared.schema import ArgumentTable, CallTable, SystemTable
 

@@ -20,8 +20,8 @@ from jmespath.parser import ParsedResult
 
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
-from server.intents.declared._functions.state import StateFunctions
-from server.intents.declared._functions.undo import UndoFunctions
+from server.intents.declared.functions.state import StateFunctions
+from server.intents.declared.functions.undo import UndoFunctions
 
 Scope = Mapping[str, Any]
 Reference = tuple[str, ...]
@@ -117,13 +117,13 @@ class _ExpressionFunctions(StateFunctions, UndoFunctions):
 
     @signature({"types": ["string"]}, {"types": ["string"]})
     def _func_escape_url(self, url: str, kept: str) -> str:
-        from server.intents.declared._functions.urls import escape_url  # only some files use it
+        from server.intents.declared.functions.urls import escape_url  # only some files use it
 
         return escape_url(url, kept)
 
     @signature({"types": ["array-string"]}, {"types": ["string"]})
     def _func_urls_outside(self, urls: list[str], site: str) -> list[str]:
-        from server.intents.declared._functions.urls import is_on_site  # only some files use it
+        from server.intents.declared.functions.urls import is_on_site  # only some files use it
 
         return [url for url in urls if not is_on_site(url, site)]
 

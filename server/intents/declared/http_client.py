@@ -9,18 +9,18 @@ from typing import Final
 from urllib.parse import parse_qsl
 
 from _remit.error_codes import ErrorCode
-from adapters.oauth import AccessTokens
-from adapters.transport.network import NetworkSettings
-from adapters.transport.responses import Reply
+from adapters.http.network import NetworkSettings
+from adapters.http.oauth import AccessTokens
+from adapters.http.responses import Reply
 from adapters.upstream.sign_ins import StoredSignIn
-from execution.api.redaction import register_secret
 from execution.core.outcomes import FailureClass, Unprepared, Unsent
-from server.intents.declared._tokens import DeclaredTokens
+from execution.intents.redaction import register_secret
 from server.intents.declared.encoding import render_headers, render_url
 from server.intents.declared.expressions import Scope, render_text, root_names
 from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.declared.outcomes import CallResponse, reports_expired_token
 from server.intents.declared.schema import SystemTable
+from server.intents.declared.tokens import DeclaredTokens
 
 _URL_SECRET_CHARS_MIN: Final = 16
 """A shorter value in the query of a secret URL is an option, such as a version, that occurs in ordinary text."""

@@ -19,25 +19,25 @@ from typing import TYPE_CHECKING, Any, Final
 from pydantic import BaseModel, ValidationError
 
 from _remit import files
-from execution.api._watch import WatchedIntent
-from execution.api.model import Check, Compensation, DefinitionError, Effect, Intent, Loop, Step, secret_fields
+from execution.intents.model import Check, Compensation, DefinitionError, Effect, Intent, Loop, Step, secret_fields
+from execution.intents.watch import WatchedIntent
 from server.configuration.loader import ConfigError
 from server.intents.declared import history, schema
-from server.intents.declared._inverse import DeclaredInverse
-from server.intents.declared._objects.watch import DeclaredWatch
-from server.intents.declared._previews.call_warnings import undo_warning_checks
-from server.intents.declared._previews.current import current_check
 from server.intents.declared.expressions import BadValue, condition_holds, render_text
+from server.intents.declared.inverse import DeclaredInverse
 from server.intents.declared.messages import MESSAGES
 from server.intents.declared.models import arguments_model, arguments_scope, field_name, settings_model, settings_scope
+from server.intents.declared.objects.watch import DeclaredWatch
 from server.intents.declared.operations import DeclaredContext, DeclaredOperation, check_tools_unchanged, run_check
+from server.intents.declared.previews.call_warnings import undo_warning_checks
+from server.intents.declared.previews.current import current_check
 from server.intents.declared.runtime import IntentRuntime
 from server.intents.declared.schema import Declaration, InvalidDeclaration
 from server.intents.declared.systems import SCHEMA_CHANGED, SystemConnections
 from server.intents.declared.validation import validate_declaration
 
 if TYPE_CHECKING:
-    from execution.api._media import MediaArguments
+    from execution.intents.media import MediaArguments
 
 HISTORY_FOLDER: Final = "intent-versions"
 FILE_BYTES_MAX: Final = 256 * 1024
@@ -183,9 +183,9 @@ def _media_arguments(declaration: Declaration, *, is_wrapped: bool) -> MediaArgu
     html = declaration.arguments_of_type("html")
     if not (pictures or html or declaration.limits or declaration.picture_hosts):
         return None
-    from execution.api._media import MediaArguments  # only such intents load this
-    from server.intents.declared._limits import argument_limits
-    from server.intents.declared._requests.media import upload_names
+    from execution.intents.media import MediaArguments  # only such intents load this
+    from server.intents.declared.limits import argument_limits
+    from server.intents.declared.requests.media import upload_names
 
     return MediaArguments(
         pictures=pictures,
@@ -254,7 +254,7 @@ def _join_in_loop(steps: Sequence[Step]) -> Loop:
 
 def _steps_for_pictures(table: schema.StepTable, step: Step) -> Iterator[Step]:
     """A saga's steps are fixed, so it has one for each possible picture, and a command plans those that it needs."""
-    from server.intents.declared._requests.media import inline_uploads, upload_names  # only such intents load this
+    from server.intents.declared.requests.media import inline_uploads, upload_names  # only such intents load this
 
     @lru_cache(maxsize=1)
     def uploads_in(html: str) -> dict[str, str]:
@@ -299,7 +299,7 @@ def _late_condition(declaration: Declaration, step: schema.StepTable) -> partial
 
 
 def _step_runs(declaration: Declaration, step: schema.StepTable, ctx: DeclaredContext) -> object:
-    from server.intents.declared._flow import step_runs  # only such steps load this
+    from server.intents.declared.flow import step_runs  # only such steps load this
 
     return step_runs(declaration, step, ctx)
 

@@ -22,10 +22,8 @@ from pydantic import (
     model_validator,
 )
 
-from adapters.transport.network import LOOPBACK
-from execution.api.model import RESERVED_ARGUMENTS, Secret
-from server.intents.declared._requests.bodies import check_body
-from server.intents.declared._schemas.json_schema import JsonSchema
+from adapters.http.network import LOOPBACK
+from execution.intents.model import RESERVED_ARGUMENTS, Secret
 from server.intents.declared.encoding import (
     check_nothing_vanishes,
     check_url_length,
@@ -44,6 +42,7 @@ from server.intents.declared.expressions import (
     split_template,
     to_json_number,
 )
+from server.intents.declared.requests.bodies import check_body
 from server.intents.declared.schema import (
     Arguments,
     ArgumentTable,
@@ -55,6 +54,7 @@ from server.intents.declared.schema import (
     require,
     suggest_spelling,
 )
+from server.intents.declared.schemas.json_schema import JsonSchema
 
 DIGITS_MAX: Final = 15
 _CONFIG: Final = ConfigDict(extra="forbid", allow_inf_nan=False, protected_namespaces=(), regex_engine="python-re")
@@ -273,7 +273,7 @@ def settings_model(
         try:
             _check_urls(declaration, settings_scope(declaration, settings))
             for limited in (each for each in (declaration, *tools) if each.limits):
-                from server.intents.declared._limits import argument_limits  # only such intents load this
+                from server.intents.declared.limits import argument_limits  # only such intents load this
 
                 argument_limits(limited, settings_scope(limited, settings))
         except InvalidDeclaration as error:

@@ -11,11 +11,7 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from adapters.upstream.excerpts import explanation_in
-from execution.api._watch import UndoContext
-from execution.api.calls import LAG_S, WrappedRequest
-from execution.api.model import KEY_LIFETIME_S, Context, Result
-from execution.api.redaction import secrets_of
-from execution.core._calls.read_back import ACCEPTED_FIELD
+from execution.core.calls.read_back import ACCEPTED_FIELD
 from execution.core.outcomes import (
     Absent,
     CannotTell,
@@ -29,8 +25,10 @@ from execution.core.outcomes import (
 from execution.core.quiescence import SEND_BUDGET_S, Bounds
 from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
-from server.intents.declared._requests.bodies import ASCII_JSON
-from server.intents.declared._responses.jobs import JobProgress, JobRules, starts_job
+from execution.intents.calls import LAG_S, WrappedRequest
+from execution.intents.model import KEY_LIFETIME_S, Context, Result
+from execution.intents.redaction import secrets_of
+from execution.intents.watch import UndoContext
 from server.intents.declared.expressions import (
     UNORDERED,
     BadValue,
@@ -47,6 +45,8 @@ from server.intents.declared.field_names import check_field_names
 from server.intents.declared.models import arguments_scope, settings_scope
 from server.intents.declared.outcomes import UnusableLookup, classify_write_response, is_found, result_of
 from server.intents.declared.paging import candidate_scopes
+from server.intents.declared.requests.bodies import ASCII_JSON
+from server.intents.declared.responses.jobs import JobProgress, JobRules, starts_job
 from server.intents.declared.schema import CheckTable, Declaration, LookupTable, StepTable, WriteTable
 from server.intents.declared.systems import SystemConnections
 
@@ -73,7 +73,7 @@ def _results_scope(declaration: Declaration, ctx: DeclaredContext) -> Scope:
     results = {name: dict(result.data) for name, result in ctx.results.items()}
     if not any(step.for_each for step in declaration.steps):
         return {"results": results}
-    from server.intents.declared._flow import loop_scope  # only intents with a loop load this
+    from server.intents.declared.flow import loop_scope  # only intents with a loop load this
 
     return loop_scope(declaration, ctx, results)
 
@@ -105,11 +105,11 @@ class DeclaredOperation:
     async def prepare(self, ctx: DeclaredContext) -> Prepared:
         write, scope = self.write, self._template_variables(ctx)
         if self.declaration.arguments_of_type("picture"):
-            from server.intents.declared._requests.media import with_files  # only such intents load this
+            from server.intents.declared.requests.media import with_files  # only such intents load this
 
             scope = await with_files(self.declaration, write, ctx, scope)
         if any(step.each_picture for step in self.declaration.steps):
-            from server.intents.declared._requests.media import with_inline_pictures
+            from server.intents.declared.requests.media import with_inline_pictures
 
             scope = await with_inline_pictures(self.declaration, self.step, ctx, scope)
         connection = ctx.client[self.declaration.system_of(write, self.step)]
@@ -118,7 +118,7 @@ class DeclaredOperation:
             headers[write.idempotency_header] = "${key}"
         if write.expected_version and "expected_version" not in root_names(write.templates()):
             headers["If-Match"] = "${expected_version}"
-        from server.intents.declared._requests.undo_nulls import with_earlier_nulls  # only workers get here
+        from server.intents.declared.requests.undo_nulls import with_earlier_nulls  # only workers get here
 
         call = with_earlier_nulls(write, self.step, scope).model_copy(update={"headers": headers})
         classify = partial(
@@ -147,7 +147,7 @@ class DeclaredOperation:
         return request
 
     async def probe(self, ctx: DeclaredContext) -> bool:
-        from server.intents.declared._probes import is_up  # only workers get here
+        from server.intents.declared.probes import is_up  # only workers get here
 
         return await is_up(
             ctx.client[self.declaration.system_of(self.write, self.step)], self.write, self._template_variables(ctx)
@@ -294,7 +294,7 @@ async def run_check(declaration: Declaration, check: CheckTable, ctx: DeclaredCo
     result = result_of(check.result, scope, check.name, secrets_of(ctx.settings))
     if check.html is None:
         return result
-    from server.intents.declared._requests.media import stored_article  # only such intents load this
+    from server.intents.declared.requests.media import stored_article  # only such intents load this
 
     return replace(result, data={**result.data, **await stored_article(check, ctx, scope)})
 

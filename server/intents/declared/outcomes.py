@@ -13,14 +13,12 @@ from adapters.upstream.error_shapes import looks_like_error
 from adapters.upstream.responses import RETRY_CODES
 from adapters.upstream.responses import CallResponse as CallResponse
 from adapters.upstream.responses import parse_json as parse_json
-from execution.api.model import Result
-from execution.api.redaction import contains_secret, safe_fields
-from execution.core._calls.media import ToolOutput
-from execution.core._calls.read_back import ACCEPTED_FIELD, REMARK
-from execution.core._calls.tools import ELICITATION, REFUSED_REQUESTS, TOOL_ERROR
+from execution.core.calls.media import ToolOutput
+from execution.core.calls.read_back import ACCEPTED_FIELD, REMARK
+from execution.core.calls.tools import ELICITATION, REFUSED_REQUESTS, TOOL_ERROR
 from execution.core.outcomes import IN_PROGRESS, FailureClass, Landed, Lost, Refused, Unprepared, WriteOutcome
-from server.intents.declared._responses import jobs
-from server.intents.declared._responses.stored_values import dropped_by_response
+from execution.intents.model import Result
+from execution.intents.redaction import contains_secret, safe_fields
 from server.intents.declared.expressions import (
     BadValue,
     Scope,
@@ -30,6 +28,8 @@ from server.intents.declared.expressions import (
     reads_any_name,
     render_templates,
 )
+from server.intents.declared.responses import jobs
+from server.intents.declared.responses.stored_values import dropped_by_response
 from server.intents.declared.schema import OUTCOMES, ReadTable, Rule, StepTable, SystemTable, ToolStepTable, WriteTable
 
 _DEFAULTS: Final[Mapping[int | None, str]] = {

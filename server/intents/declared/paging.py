@@ -7,9 +7,9 @@ from collections.abc import AsyncIterator, Iterator
 from typing import Any, Final
 
 from execution.core.outcomes import FailureClass, Unprepared
-from server.intents.declared._responses.envelopes import PagingEnvelope
 from server.intents.declared.expressions import Expression, Scope, condition_holds, evaluate, reads_any_name, root_names
 from server.intents.declared.outcomes import UnusableLookup, is_found
+from server.intents.declared.responses.envelopes import PagingEnvelope
 from server.intents.declared.schema import LookupTable
 from server.intents.declared.systems import SystemConnection
 

@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from adapters.transport.network import NetworkSettings
+from adapters.http.network import NetworkSettings
 from adapters.upstream.calls import DeclaredRequest as DeclaredRequest
 from adapters.upstream.calls import RequestSender as RequestSender
 
 if TYPE_CHECKING:
-    from server.intents.declared._schemas.tool_updates import ReviewedTools
     from server.intents.declared.schema import Declaration
+    from server.intents.declared.schemas.tool_updates import ReviewedTools
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -17,7 +17,7 @@ from pydantic import (
     model_validator,
 )
 
-from execution.core._calls.readings import CURRENT, Readings
+from execution.core.calls.readings import CURRENT, Readings
 from server.intents.declared.expressions import Scope, condition_holds, reads_any_name, root_names, template_references
 
 FILE_KEYS: Final = frozenset({"filename", "text", "base64", "content_type"})

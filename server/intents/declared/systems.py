@@ -18,16 +18,14 @@ from urllib.parse import urljoin, urlsplit
 from pydantic import BaseModel
 
 from _remit import hide_home
-from adapters.transport.addresses import path_and_query
+from adapters.http.addresses import path_and_query
 from adapters.upstream.calls import SCHEMA_CHANGED as SCHEMA_CHANGED
 from adapters.upstream.calls import DeclaredRequest, RequestSender, ToolMismatch, ToolRequest, Upstream, with_query
-from execution.api.model import Secret
 from execution.core.outcomes import FailureClass, WriteOutcome
 from execution.core.request import Prepared
+from execution.intents.model import Secret
 from server.configuration.loader import ConfigSecret
 from server.intents.declared import history
-from server.intents.declared._schemas.changes import fits_both_schemas
-from server.intents.declared._schemas.tool_updates import CallUpdates
 from server.intents.declared.encoding import build_request, render_headers, render_url
 from server.intents.declared.expressions import BadValue, Scope, render_templates, render_text, template_references
 from server.intents.declared.messages import SIGN_IN_NEEDED
@@ -35,6 +33,8 @@ from server.intents.declared.models import check_url, settings_scope
 from server.intents.declared.outcomes import CallResponse, UnusableLookup
 from server.intents.declared.runtime import IntentRuntime
 from server.intents.declared.schema import CallTable, Declaration, InvalidDeclaration, SystemTable, ToolStepTable
+from server.intents.declared.schemas.changes import fits_both_schemas
+from server.intents.declared.schemas.tool_updates import CallUpdates
 
 if TYPE_CHECKING:
     from mcp_types import Tool
@@ -175,14 +175,14 @@ class SystemConnection:
         return self._mcp
 
     def _record_restart(self) -> None:
-        from server.intents.declared._restarts import record_restart  # most workers never need it
+        from server.intents.declared.restarts import record_restart  # most workers never need it
 
         if self._runtime.history is not None:
             record_restart(self._runtime.history, self._intent)
 
     def _search_path(self) -> list[str]:
         """An isolated service must not run programs from folders that the person can change."""
-        from server.configuration._isolation import isolated_home
+        from server.configuration.isolation import isolated_home
 
         folders = self.system.search_path
         return [] if folders and self._runtime.home and isolated_home(self._runtime.home) else folders

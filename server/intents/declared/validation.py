@@ -6,9 +6,8 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from execution.api._secrets.names import is_credential_header
+from execution.secrets.names import is_credential_header
 from server.intents.declared import schema
-from server.intents.declared._objects.filesystem import PROBES
 from server.intents.declared.expressions import (
     Expression,
     Reference,
@@ -18,6 +17,7 @@ from server.intents.declared.expressions import (
     split_template,
     template_references,
 )
+from server.intents.declared.objects.filesystem import PROBES
 from server.intents.declared.schema import OUTCOMES, InvalidDeclaration, require, suggest_spelling
 
 Names = Mapping[str, Any]

@@ -16,21 +16,21 @@ import psycopg
 import pymysql
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from adapters._database.connection.client import Database
-from adapters._database.mysql import marker_table
-from adapters._database.mysql.address import parse_address
-from adapters._database.mysql.setup.connection import SESSION_STATEMENTS, connected
-from adapters._database.mysql.setup.logins import Login, object_grants, table_grants
-from adapters._database.mysql.setup.scripts import procedure_statements
-from adapters._database.mysql.setup.survey import survey
-from adapters._database.postgresql.setup import scripts
-from adapters._database.postgresql.setup.dependencies import DEPENDENCIES, Dependencies
-from adapters._database.postgresql.setup.needs import Needs
-from adapters._database.postgresql.setup.survey import postgresql_relations
-from adapters._database.settings import Settings
-from adapters._database.setup.logins import own_logins
-from adapters._database.sqlite.setup.preparation import MARKER_STATEMENTS
-from execution.api.model import Secret
+from adapters.database.connection.client import Database
+from adapters.database.mysql import marker_table
+from adapters.database.mysql.address import parse_address
+from adapters.database.mysql.setup.connection import SESSION_STATEMENTS, connected
+from adapters.database.mysql.setup.logins import Login, object_grants, table_grants
+from adapters.database.mysql.setup.scripts import procedure_statements
+from adapters.database.mysql.setup.survey import survey
+from adapters.database.postgresql.setup import scripts
+from adapters.database.postgresql.setup.dependencies import DEPENDENCIES, Dependencies
+from adapters.database.postgresql.setup.needs import Needs
+from adapters.database.postgresql.setup.survey import postgresql_relations
+from adapters.database.settings import Settings
+from adapters.database.setup.logins import own_logins
+from adapters.database.sqlite.setup.preparation import MARKER_STATEMENTS
+from execution.intents.model import Secret
 from tests.adapters.database.portable import for_mysql
 from tests.testbeds import pgbouncer
 from tests.testbeds.mysql_server import HOST, run_script

@@ -11,9 +11,9 @@ from contextlib import ExitStack
 
 import pytest
 
-from adapters._database.connection.session import with_parameters
-from adapters._database.postgresql.pipeline import Pipeline
-from adapters._database.preview import time_limit
+from adapters.database.connection.session import with_parameters
+from adapters.database.postgresql.pipeline import Pipeline
+from adapters.database.preview import time_limit
 from tests.adapters.database import zones
 from tests.adapters.database.beds import MysqlBed, PostgresqlBed, SqliteBed
 from tests.adapters.database.distance import at_distance

@@ -9,10 +9,10 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from adapters._database.connection.client import Database
-from adapters._database.settings import Settings
-from adapters._database.write.tool import SQL_WRITE
-from execution.api.model import Secret
+from adapters.database.connection.client import Database
+from adapters.database.settings import Settings
+from adapters.database.write.tool import SQL_WRITE
+from execution.intents.model import Secret
 from tests.adapters.database.killing import AFTER_COMMIT, BEFORE_COMMIT, fault_at
 from tests.repo.tree import ROOT
 

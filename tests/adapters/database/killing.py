@@ -9,10 +9,10 @@ import sys
 from contextlib import contextmanager
 from unittest.mock import patch
 
-from adapters._database.connection.session import Session
-from adapters._database.markers import Marker
-from adapters._database.mysql.session import MysqlSession
-from adapters._database.postgresql.session import PostgresqlSession
+from adapters.database.connection.session import Session
+from adapters.database.markers import Marker
+from adapters.database.mysql.session import MysqlSession
+from adapters.database.postgresql.session import PostgresqlSession
 from server.cli.main import run
 
 BEFORE_COMMIT = "before"

@@ -2,9 +2,9 @@
 
 from contextlib import asynccontextmanager
 
-from execution.store._access import changes
-from execution.store._fleet import conditions
-from server.jobs._schema_watch import SchemaWatch
+from execution.store.access import changes
+from execution.store.fleet import conditions
+from server.jobs.schema_watch import SchemaWatch
 from tests.adapters.database.wrapping import change
 from tests.support.connectors import ConnectorAgent
 

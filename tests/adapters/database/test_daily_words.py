@@ -8,13 +8,13 @@ from unittest.mock import Mock, patch
 
 import pytest
 
-from adapters._database.preview.forecast import forecast
-from server.agent_api.errors import standard_refusal
+from adapters.database.preview.forecast import forecast
+from server.gateway.errors import standard_refusal
 from tests.adapters.database.wrapping import change, wrapped
 from tests.adapters.database.writing import SHOP, dump, numbers
 from tests.server.console.visitor import text
-from tests.server.wrapping.conftest import WrapDesk
-from tests.server.wrapping.console import operating
+from tests.server.setup.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.console import operating
 from tests.support.connectors import call, connected
 
 NOTE = change("UPDATE customer SET note = 'new' WHERE id = 1")
@@ -32,7 +32,7 @@ async def shop(lite, tmp_path):
 async def running(desk):
     """Like `connected`, whose worker sends no heartbeats, but with that worker listed."""
     async with connected(desk) as agent:
-        with patch("execution.store._fleet.workers.live_workers", return_value=[Mock(started_at_ms=0)]):
+        with patch("execution.store.fleet.workers.live_workers", return_value=[Mock(started_at_ms=0)]):
             yield agent
 
 
@@ -202,7 +202,7 @@ async def test_a_long_preview_reads_as_one_and_a_plain_retry_needs_no_correction
         await released.wait()
         return await forecast(*arguments, **options)
 
-    monkeypatch.setattr("adapters._database.write.tool.forecast", slow_forecast)
+    monkeypatch.setattr("adapters.database.write.tool.forecast", slow_forecast)
     once = change("UPDATE customer SET note = 'new' WHERE id = 1 AND note IS NULL")
     async with running(shop) as agent:
         accepted = await agent.send("propose_shop_sql", {"arguments": once, "wait_seconds": 0})

@@ -5,15 +5,15 @@ import re
 import pytest
 from sqlalchemy import func, select
 
-from execution.api._reads.runner import ReadRunner
 from execution.bus.memory import MemoryBus
+from execution.intents.reads.runner import ReadRunner
 from execution.store import schema
 from server.intents.ports import worker_systems
-from server.jobs import _name_index
+from server.jobs.journal import name_index
 from tests.adapters.database.writing import SHOP, numbers
 from tests.server.console.visitor import text
-from tests.server.wrapping.conftest import WrapDesk
-from tests.server.wrapping.console import operating
+from tests.server.setup.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.console import operating
 from tests.support.connectors import call, connected
 
 HOUR_MS, DAY_MS = 3_600_000, 86_400_000
@@ -75,8 +75,8 @@ async def test_a_row_leads_to_its_changes_until_they_are_erased(shop, monkeypatc
             "message 1": [deletion["command_id"]],
         }
         by_fences = await index_entries(operator.at)
-        for settled_ms in (_name_index.SETTLED_MS, 0):
-            monkeypatch.setattr(_name_index, "SETTLED_MS", settled_ms)
+        for settled_ms in (name_index.SETTLED_MS, 0):
+            monkeypatch.setattr(name_index, "SETTLED_MS", settled_ms)
             assert {name: [each["command_id"] for each in await history(shop, name)] for name in expected} == expected
             assert (await index_entries(operator.at) > by_fences) == (settled_ms == 0)
 
@@ -92,7 +92,7 @@ async def test_a_row_leads_to_its_changes_until_they_are_erased(shop, monkeypatc
         assert re.search("agent writer .* approved by .* see the undo", text(page))
         assert "555-0199" not in (await operator.get("/history?q=customer+1&agent=other")).text
         assert "does not search" in text(await operator.get("/history?q=customer+2"))
-        monkeypatch.setattr("server.console._history.CHANGES_MAX", 1)
+        monkeypatch.setattr("server.console.history.CHANGES_MAX", 1)
         older = re.search(r"before=([\w.]+)", (await operator.get("/history?q=customer")).text)[1]
         page = await operator.get(f"/history?q=customer&before={older}")
         assert ("see the undo" in page.text, "undoes" in page.text, "before=" in page.text) == (True, False, False)
@@ -110,8 +110,8 @@ async def test_a_row_leads_to_its_changes_until_they_are_erased(shop, monkeypatc
 
 
 async def test_a_waiting_command_is_indexed_once_it_has_run_and_unlisted_rows_are_admitted(shop, monkeypatch):
-    monkeypatch.setattr(_name_index, "SETTLED_MS", 0)
-    monkeypatch.setattr("execution.core._calls.all_changes.PACKED_BYTES_MAX", 0)
+    monkeypatch.setattr(name_index, "SETTLED_MS", 0)
+    monkeypatch.setattr("execution.core.calls.all_changes.PACKED_BYTES_MAX", 0)
     async with connected(shop) as agent:
         waiting = await agent.propose("shop_sql", change("UPDATE product SET cents = 110", 300))
         assert await history(shop, "product") == []

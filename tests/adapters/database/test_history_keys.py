@@ -2,13 +2,13 @@
 
 import hashlib
 
-from server._history.change_search import search_changes
 from server.app import open_installation
 from server.configuration.loader import load_config
-from server.jobs import _name_index
+from server.jobs.journal import name_index
+from server.operations.history.change_search import search_changes
 from tests.adapters.database.wrapping import wrapped
 from tests.adapters.database.writing import arguments
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import connected
 
 UUID = "0a1b2c3d-1111-4222-8333-abcdefabcdef"
@@ -73,7 +73,7 @@ async def test_history_finds_assigned_composite_uuid_binary_and_long_keys(any_db
     for spelling in (UUID, digits.upper(), f"0x{digits}", f"\\x{digits}", f"x'{digits}'", DIGEST):
         expected[f"part {spelling}"] = [deletion, inserts]
 
-    monkeypatch.setattr(_name_index, "SETTLED_MS", 0)
+    monkeypatch.setattr(name_index, "SETTLED_MS", 0)
     async with open_installation(load_config(desk.home)) as at:
         for name, commands in expected.items():
             found = await search_changes(at, name, limit=10)

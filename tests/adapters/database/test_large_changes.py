@@ -9,9 +9,9 @@ from types import SimpleNamespace
 import pytest
 
 from _remit.progress import tracking
-from adapters._database.connection.pool import PREVIEWS_MAX
-from adapters._database.preview import time_limit
-from execution.api.model import Rejected
+from adapters.database.connection.pool import PREVIEWS_MAX
+from adapters.database.preview import time_limit
+from execution.intents.model import Rejected
 from tests.adapters.database.conftest import on_servers
 from tests.adapters.database.writing import SHOP, Writer, numbers
 

@@ -2,13 +2,13 @@
 
 import pytest
 
-from adapters._database.preview.key_ranges import KeyRange, range_of
-from adapters._database.preview.pinning import Pinning
-from adapters._database.statement.text import tokenize
-from adapters._database.write import tool
+from adapters.database.preview.key_ranges import KeyRange, range_of
+from adapters.database.preview.pinning import Pinning
+from adapters.database.statement.text import tokenize
+from adapters.database.write import tool
 from tests.adapters.database.wrapping import change, wrapped
 from tests.adapters.database.writing import numbers
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import call, connected
 from tests.support.database.writes import PAUSES
 
@@ -22,7 +22,7 @@ MAY_ASK = "another approval"
 
 @pytest.fixture(autouse=True)
 def ten_listed_rows(monkeypatch):
-    monkeypatch.setattr("adapters._database.rows.changes.Budget.__init__.__defaults__", (10, 10**6))
+    monkeypatch.setattr("adapters.database.rows.changes.Budget.__init__.__defaults__", (10, 10**6))
 
 
 def sql(text, rows=20):

@@ -4,7 +4,7 @@ import pytest
 
 from tests.adapters.database.wrapping import change, wrapped
 from tests.adapters.database.writing import numbers
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import call, connected
 
 pytestmark = pytest.mark.slow

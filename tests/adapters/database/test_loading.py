@@ -5,9 +5,9 @@ import subprocess
 import sys
 from dataclasses import fields
 
-from adapters._database import connector
-from adapters._database.batches.tool import SQL_TOOL
-from adapters._database.loading import load
+from adapters.database import connector
+from adapters.database.batches.tool import SQL_TOOL
+from adapters.database.loading import load
 from tests.repo.tree import ROOT
 from tests.support.desk import Desk
 
@@ -37,7 +37,7 @@ def test_ls_imports_no_sql_parser(tmp_path):
     command = [sys.executable, "-c", LIST_MODULES, "ls", "--home", desk.home]
     modules = subprocess.check_output(command, cwd=ROOT, text=True).split()
     assert "sqlglot" not in modules
-    assert 0 < sum(name.startswith("adapters._database") for name in modules) <= CONNECTOR_MODULES_MAX
+    assert 0 < sum(name.startswith("adapters.database") for name in modules) <= CONNECTOR_MODULES_MAX
 
 
 def test_the_declared_write_has_every_option_of_its_implementation():

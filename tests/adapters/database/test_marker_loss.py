@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from adapters._database.markers import Marker
+from adapters.database.markers import Marker
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.migrating import audit, running
 from tests.adapters.database.wrapping import change, section, wrapped

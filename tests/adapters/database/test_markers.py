@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from execution.api.model import Conflict
+from execution.intents.model import Conflict
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.writing import SHOP, Writer, arguments
 from tests.support.connectors import connected

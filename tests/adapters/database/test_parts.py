@@ -4,20 +4,20 @@ from importlib import import_module
 
 import pytest
 
-from adapters._database.connection.control import Control
-from adapters._database.parts import KINDS, Part
-from adapters._database.setup.replica import ReplicaSetup
+from adapters.database.connection.control import Control
+from adapters.database.parts import KINDS, Part
+from adapters.database.setup.replica import ReplicaSetup
 
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_every_part_is_implemented_in_the_folder_of_the_database(kind):
-    import_module("adapters._database.implementation")
-    import_module(f"adapters._database.{kind}.parts")
+    import_module("adapters.database.implementation")
+    import_module(f"adapters.database.{kind}.parts")
     parts = [part for part in Part.__subclasses__() if kind != "sqlite" or part not in (Control, ReplicaSetup)]
     assert len(parts) > 20
     for part in parts:
         assert issubclass(part.of(kind), part)
-        assert part.of(kind).__module__.startswith(f"adapters._database.{kind}.")
+        assert part.of(kind).__module__.startswith(f"adapters.database.{kind}.")
 
 
 def test_a_missing_implementation_names_the_file_to_change():

@@ -4,7 +4,7 @@ import pytest
 
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.wrapping import change, wrapped
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import call, connected
 from tests.support.database.writes import PAUSES
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.writing import arguments, numbers
-from tests.server.wrapping.profiled import until
+from tests.server.setup.wrapping.profiled import until
 from tests.support.connectors import connected
 from tests.support.database.writes import TOOL, home_for
 from tests.support.wrapping.restores import (

@@ -5,9 +5,9 @@ import os
 
 import pytest
 
-from server.configuration import _secret_scripts
+from server.configuration import secret_scripts
 from tests.adapters.database.wrapping import change, section, wrap, wrapped
-from tests.server.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.conftest import desk as desk
 from tests.support.backups import write_script
 from tests.support.conditions import status_saying
 from tests.support.connectors import connected
@@ -63,7 +63,7 @@ async def test_a_password_changes_without_a_restart_or_a_failed_call(desk, pg, v
 
 
 async def test_a_script_that_hangs_or_fails_holds_up_only_its_own_system(desk, pg, vault, tmp_path, monkeypatch):
-    monkeypatch.setattr(_secret_scripts, "TIMEOUT_S", 600)
+    monkeypatch.setattr(secret_scripts, "TIMEOUT_S", 600)
     await desk.wrapped("notes", command=Upstream(tmp_path / "server", tool("save")).command)
     (vault / "reader").rename(vault / "saved")
     os.mkfifo(vault / "reader")
@@ -88,7 +88,7 @@ async def test_the_first_read_waits_for_the_script_and_hides_its_value(desk, pg,
     pg.sql(f"CREATE TABLE note (body text); INSERT INTO note VALUES ('{password}')")
     await wrapped(desk, pg)
     write_script(desk.home / "secrets/shop.reader_password", f"sleep 1; cat {vault}/reader")
-    _secret_scripts._scripts.clear()  # as in a new process
+    secret_scripts._scripts.clear()  # as in a new process
     async with connected(desk) as agent:
         read = await agent.read("shop_sql", sql="SELECT body FROM note")
     assert "untrusted" in read, read
@@ -101,6 +101,6 @@ async def test_wrapping_again_keeps_the_scripts_and_stops_if_one_fails(desk, pg,
     assert section(desk) == before
     assert (desk.home / before["reader_password_file"]).read_text().startswith("#!")
     write_script(desk.home / before["reader_password_file"], "exit 1")
-    _secret_scripts._scripts.clear()
+    secret_scripts._scripts.clear()
     assert (await wrap(desk, pg)).error == "secret_unreadable"
     assert section(desk) == before

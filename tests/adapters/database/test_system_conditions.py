@@ -5,13 +5,13 @@ from contextlib import aclosing, closing
 
 import pytest
 
-from adapters._database.connection.client import Database
-from execution.api._connectors import login_backoff
+from adapters.database.connection.client import Database
+from execution.intents.connectors import login_backoff
 from remit import Secret, Unavailable
 from tests.adapters.database.conftest import on_servers
 from tests.adapters.database.distance import relayed
 from tests.adapters.database.wrapping import change, section, wrapped
-from tests.server.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.conftest import desk as desk
 from tests.support.conditions import shown_to_people, status_saying
 from tests.support.connectors import call, connected
 from tests.support.ports import free_port

@@ -2,12 +2,12 @@
 
 import pytest
 
-from adapters._database.mysql.session import PINNED
+from adapters.database.mysql.session import PINNED
 from tests.adapters.database.own_client import tried
 from tests.adapters.database.wrapping import wrapped
 from tests.adapters.database.writing import Writer, arguments
 from tests.adapters.database.zones import HOUR, in_utc, on_all_zones, on_mysql_zones
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import connected
 from tests.support.database.reads import query
 from tests.support.database.schemas import ROWS, filled, instants

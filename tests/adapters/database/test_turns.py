@@ -10,11 +10,11 @@ import pytest
 from capabilities.keys import load_operator_key
 from execution.engine import orchestrator
 from execution.engine.attempts import execute
-from execution.store._approvals import attention
-from server._approvals import approvals
-from server._approvals.selection import Selection
+from execution.store.approvals import attention
 from server.app import open_installation
 from server.configuration.loader import load_config
+from server.operations.approvals import approvals
+from server.operations.approvals.selection import Selection
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.writing import arguments
 from tests.support.connectors import call, connected

@@ -6,14 +6,14 @@ import zlib
 
 import pytest
 
-from adapters._database.preview.forecast import forecast
-from adapters._database.preview.prediction import SetDigest, signature
-from adapters._database.review.entry import Entries
-from adapters._database.rows.changes import Overlay
-from adapters._database.rows.masking import all_without_secrets, without_secrets
-from adapters._database.tools import SqlStatement
-from execution.api.redaction import MASK, mask_secrets
-from execution.core._calls.all_changes import pack
+from adapters.database.preview.forecast import forecast
+from adapters.database.preview.prediction import SetDigest, signature
+from adapters.database.review.entry import Entries
+from adapters.database.rows.changes import Overlay
+from adapters.database.rows.masking import all_without_secrets, without_secrets
+from adapters.database.tools import SqlStatement
+from execution.core.calls.all_changes import pack
+from execution.intents.redaction import MASK, mask_secrets
 from remit import CREDENTIAL_MASK, Change, ChangeAction
 from tests.adapters.database.writing import Writer, hiding, numbers
 

@@ -6,8 +6,8 @@ from urllib.parse import quote
 import psycopg
 import pymysql
 
-from adapters._database.postgresql.setup.url import connection_parameters
-from adapters._database.setup.url import parse_target
+from adapters.database.postgresql.setup.url import connection_parameters
+from adapters.database.setup.url import parse_target
 from tests.adapters.database.beds import OWNER_PASSWORD
 from tests.testbeds.mysql_server import run_script
 

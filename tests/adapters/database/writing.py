@@ -5,10 +5,10 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from adapters._database.settings import quoted
-from adapters._database.write.tool import SQL_WRITE, SqlWrite
-from execution.api._connectors.definition import Call, Done, Preview
-from execution.api.model import Rejected
+from adapters.database.settings import quoted
+from adapters.database.write.tool import SQL_WRITE, SqlWrite
+from execution.intents.connectors.definition import Call, Done, Preview
+from execution.intents.model import Rejected
 
 SHOP = """
 CREATE TABLE customer (id integer PRIMARY KEY, name text NOT NULL, email text UNIQUE, note text, password_hash text);

@@ -9,7 +9,7 @@ from adapters.github import ArchiveSettings, GitHubRepository
 from execution.core.quiescence import Bounds
 from execution.ports import Severity
 from tests.adapters.raw_server import reply, serving
-from tests.conformance.beds import carry_out
+from tests.system.conformance.beds import carry_out
 
 TOKEN = "canary-token"
 READABLE = {

@@ -23,7 +23,7 @@ from pathlib import Path
 
 import yaml
 
-from execution.api.model import Rejected
+from execution.intents.model import Rejected
 from tests.adapters.kubernetes.shop import direct
 from tests.testbeds.kubernetes import PROGRAMS, Cluster
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from execution.api.model import Secret
+from execution.intents.model import Secret
 from tests.adapters.kubernetes.kubeconfigs import Plugin
 from tests.adapters.kubernetes.shop import Shop, direct, manifest
 from tests.support.availability import require_service

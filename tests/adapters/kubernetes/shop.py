@@ -6,8 +6,8 @@ import time
 import uuid
 from dataclasses import replace
 
-from adapters._kubernetes import connector
-from execution.api._connectors.definition import Call, Done
+from adapters.kubernetes import connector
+from execution.intents.connectors.definition import Call, Done
 from tests.support.connectors import connector_home
 from tests.support.services import wait_until
 

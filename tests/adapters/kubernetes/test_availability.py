@@ -4,12 +4,12 @@ import asyncio
 
 import pytest
 
-from adapters._kubernetes.drafting.proposals import draft_delete
-from adapters._kubernetes.preview.budgets import within_budgets
-from execution.core._plans.readiness import ReadinessState
-from server.jobs.digest import claim_due_alerts
+from adapters.kubernetes.drafting.proposals import draft_delete
+from adapters.kubernetes.preview.budgets import within_budgets
+from execution.core.plans.readiness import ReadinessState
+from server.jobs.alerts.digest import claim_due_alerts
 from tests.adapters.kubernetes.shop import TOOLS, config_map, manifest, notes, scale
-from tests.server.wrapping.conftest import _SERVING
+from tests.server.setup.wrapping.conftest import _SERVING
 from tests.support.connectors import call, connected, message
 from tests.support.kubernetes.calls import allow_only, refusal
 from tests.support.kubernetes.rollouts import desk as desk

@@ -7,9 +7,9 @@ from contextlib import aclosing, closing, suppress
 
 import pytest
 
-from adapters._kubernetes.connection.client import OutcomeUnknown, connect
-from adapters._kubernetes.settings import Settings
-from execution.api.model import Rejected, Secret, Unavailable
+from adapters.kubernetes.connection.client import OutcomeUnknown, connect
+from adapters.kubernetes.settings import Settings
+from execution.intents.model import Rejected, Secret, Unavailable
 from tests.adapters.kubernetes.kubeconfigs import V1, Plugin
 from tests.adapters.raw_server import answering, reply, reset, serving
 from tests.support.ports import free_port

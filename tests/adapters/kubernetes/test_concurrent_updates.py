@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import pytest
 
-from execution.api.model import Unavailable
+from execution.intents.model import Unavailable
 from tests.adapters.kubernetes.shop import config_map, deployment, notes
 from tests.adapters.kubernetes.webhooks import denial, webhook
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from execution.api.model import Conflict, Rejected
+from execution.intents.model import Conflict, Rejected
 from tests.adapters.kubernetes.shop import TOOLS, config_map, deployment, manifest, scale
 from tests.support.kubernetes.calls import before_first_write
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from execution.api.model import Rejected
+from execution.intents.model import Rejected
 from tests.adapters.kubernetes.shop import TOOLS, config_map, containers, deployment, scale
 from tests.support.kubernetes.calls import assert_changed_since
 

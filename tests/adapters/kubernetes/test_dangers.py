@@ -2,7 +2,7 @@
 
 import pytest
 
-from adapters._kubernetes.objects.list_items import ItemDiff
+from adapters.kubernetes.objects.list_items import ItemDiff
 from tests.adapters.kubernetes.custom_kinds import create_custom
 from tests.adapters.kubernetes.shop import containers, deployment, fields, job, manifest, notes, scale, service
 from tests.support.connectors import call, connected

@@ -8,10 +8,10 @@ from pathlib import Path
 from mcp import Client, StdioServerParameters
 
 from tests.adapters.kubernetes.kubeconfigs import Plugin, save_kubeconfig, switch_context
-from tests.e2e.world import REMIT, environment
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import ConnectorAgent
 from tests.support.services import wait_until
+from tests.system.e2e.world import REMIT, environment
 from tests.testbeds.third_party.servers import running
 
 START_S = 120

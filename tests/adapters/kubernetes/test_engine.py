@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from tests.adapters.kubernetes.shop import Shop, config_map, deployment, manifest, scale
-from tests.server.wrapping.profiled import until
+from tests.server.setup.wrapping.profiled import until
 from tests.support.connectors import call, connected, message
 from tests.support.wrapping.restores import back_up, found_not_run, operator, reaches, restored, rule
 from tests.testbeds.kubernetes import WIDGETS

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from adapters._kubernetes.connection.client import OutcomeUnknown, Response
-from execution.api.model import Unavailable
+from adapters.kubernetes.connection.client import OutcomeUnknown, Response
+from execution.intents.model import Unavailable
 from tests.adapters.kubernetes.custom_kinds import create_custom, custom
 from tests.adapters.kubernetes.shop import TOOLS, config_map, containers, deployment, fields, job, manifest, notes
 from tests.adapters.kubernetes.webhooks import denial, mutation, webhook

@@ -5,7 +5,7 @@ from contextlib import aclosing
 
 import pytest
 
-from adapters._kubernetes.connection.client import KubeClient
+from adapters.kubernetes.connection.client import KubeClient
 from remit import LoginBackoff, Secret, Unavailable
 from tests.adapters.kubernetes.kubeconfigs import Plugin
 from tests.adapters.kubernetes.shop import config_map
@@ -36,7 +36,7 @@ async def test_the_plugin_runs_rarely_until_the_login_works(
 
 
 async def test_an_approved_write_waits_for_the_sign_in_and_then_continues(shop, limited_token, tmp_path, monkeypatch):
-    monkeypatch.setattr("execution.api._connectors.login_backoff.PAUSES_S", (0.5,))
+    monkeypatch.setattr("execution.intents.connectors.login_backoff.PAUSES_S", (0.5,))
     plugin = Plugin(tmp_path)
     plugin.issues(token=limited_token, expirationTimestamp="2020-01-01T00:00:00Z")
     desk = shop.home(tmp_path / "home", json.dumps(plugin.user()))

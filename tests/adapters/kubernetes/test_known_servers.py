@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from server.wrapping._known_servers import recognize
+from server.setup.wrapping.known_servers import recognize
 from tests.adapters.kubernetes.kubeconfigs import own_kubeconfig
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import connected
 from tests.testbeds import kubernetes_mcp
 from tests.testbeds.kubernetes import kubeconfig

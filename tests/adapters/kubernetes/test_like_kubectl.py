@@ -5,8 +5,8 @@ from copy import deepcopy
 
 import pytest
 
-from adapters._kubernetes.objects.content import LAST_APPLIED
-from execution.api.model import Rejected
+from adapters.kubernetes.objects.content import LAST_APPLIED
+from execution.intents.model import Rejected
 from tests.adapters.kubernetes.deployers import Kubectl
 from tests.adapters.kubernetes.shop import Shop, config_map, deployment, fields, manifest, notes, scale, service
 

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from adapters._kubernetes.drafting.arguments import ApplyArguments, split_manifest
-from execution.api.model import Rejected
+from adapters.kubernetes.drafting.arguments import ApplyArguments, split_manifest
+from execution.intents.model import Rejected
 
 HEAD = "apiVersion: example.com/v1\nkind: Widget\nmetadata: {name: one}\n"
 WORDS = """y Y yes No oN OFF n true ~ null Null 0644 0o17 08 0x1F 0b11 1_000 +12 -0 1.0 1.50 1e3 .5 1. 12:30 1.2.3 _1

@@ -2,8 +2,8 @@
 
 import pytest
 
-from adapters._kubernetes.objects.masked_lines import with_stored_secrets
-from adapters._kubernetes.objects.passwords import mask_text
+from adapters.kubernetes.objects.masked_lines import with_stored_secrets
+from adapters.kubernetes.objects.passwords import mask_text
 from remit import CREDENTIAL_MASK as MASK
 from remit import Rejected
 

@@ -3,7 +3,7 @@
 import pytest
 from pydantic import ValidationError
 
-from server.intents._connectors.arguments import dump_arguments
+from server.intents.connectors.arguments import dump_arguments
 from tests.adapters.kubernetes.shop import (
     TOOLS,
     config_map,
@@ -187,7 +187,7 @@ async def test_a_log_is_searched_beyond_its_end(tools):
 
 @pytest.mark.parametrize("kind", ["events", "events.events.k8s.io"])
 async def test_the_newest_events_come_first(tools, shop, monkeypatch, kind):
-    monkeypatch.setattr("adapters._kubernetes.reads.events.PAGE_SIZE", 2)
+    monkeypatch.setattr("adapters.kubernetes.reads.events.PAGE_SIZE", 2)
     about = {"kind": "Pod", "name": "web", "namespace": shop.namespace}
     for name, minute in zip("abcde", (2, 5, 1, 4, 3), strict=True):
         shop.create(manifest("Event", name, involvedObject=about, lastTimestamp=f"2025-01-01T00:0{minute}:00Z"))

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from adapters._kubernetes.objects.fields import ALLOCATED
+from adapters.kubernetes.objects.fields import ALLOCATED
 from tests.adapters.kubernetes.shop import (
     TOOLS,
     config_map,

@@ -4,12 +4,12 @@ import json
 
 import pytest
 
-from adapters._kubernetes.workloads.pod_obstacles import pod_obstacles
+from adapters.kubernetes.workloads.pod_obstacles import pod_obstacles
 from server.console.app import console_app
-from server.jobs.digest import claim_due_alerts
+from server.jobs.alerts.digest import claim_due_alerts
 from tests.adapters.kubernetes.shop import manifest, notes, scale
 from tests.server.console.visitor import Visitor, text
-from tests.server.wrapping.conftest import _SERVING
+from tests.server.setup.wrapping.conftest import _SERVING
 from tests.support.kubernetes.rollouts import desk as desk
 from tests.support.kubernetes.rollouts import (
     followed,
@@ -112,8 +112,8 @@ async def test_a_job_that_removes_itself_reports_how_it_ended(tools, shop, kubel
 
 
 async def test_a_crash_loop_that_runs_between_its_waits_raises_one_alert(desk, shop, kubelet, monkeypatch):
-    monkeypatch.setattr("adapters._kubernetes.write.readiness.STUCK_S", 0)
-    monkeypatch.setattr("server.jobs.digest.WRITTEN_WITHIN_MS", 0)
+    monkeypatch.setattr("adapters.kubernetes.write.readiness.STUCK_S", 0)
+    monkeypatch.setattr("server.jobs.alerts.digest.WRITTEN_WITHIN_MS", 0)
     async with followed(desk) as agent:
         at = _SERVING[desk.home][0]
         failed = await agent.run("prod_apply", {"manifest": workload(image="web:crash")})
@@ -127,8 +127,8 @@ async def test_a_crash_loop_that_runs_between_its_waits_raises_one_alert(desk, s
 
 
 async def test_a_second_stuck_rollout_is_not_held_back_like_a_proposal(desk, shop, kubelet, monkeypatch):
-    monkeypatch.setattr("adapters._kubernetes.write.readiness.STUCK_S", 0)
-    monkeypatch.setattr("server.jobs.digest.WRITTEN_WITHIN_MS", 0)
+    monkeypatch.setattr("adapters.kubernetes.write.readiness.STUCK_S", 0)
+    monkeypatch.setattr("server.jobs.alerts.digest.WRITTEN_WITHIN_MS", 0)
     async with followed(desk) as agent:
         at = _SERVING[desk.home][0]
         for name, later_ms in (("web", 0), ("api", 30_000)):

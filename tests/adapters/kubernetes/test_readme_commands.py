@@ -1,7 +1,7 @@
 """Runs the README's commands as printed, on a terminal and in one home. It is here because it needs the cluster.
 
 The home also wraps each other kind of system. Only the examples' hosts are replaced, and `npx`. The demos and the
-publishing commands are run in tests/e2e, and an agent's undo in tests/integration/agent_undo.
+publishing commands are run in tests/system/e2e, and an agent's undo in tests/system/integration/agent_undo.
 """
 
 import contextlib
@@ -13,13 +13,13 @@ from typing import get_args, get_type_hints
 
 import pytest
 
-from server.cli._setup.demo import demo
+from server.cli.setup.demo import demo
 from tests.adapters.database.beds import OWNER_PASSWORD, MysqlBed, PostgresqlBed
 from tests.adapters.database.conftest import mysql_servers
 from tests.adapters.kubernetes.kubeconfigs import save_kubeconfig
-from tests.e2e.terminal import Terminal
 from tests.repo.tree import text
 from tests.support.manual import LOGIN_LINK, blocks, installed_client, printed
+from tests.system.e2e.terminal import Terminal
 from tests.testbeds.third_party.servers import installed
 
 __all__ = ["mysql_servers"]

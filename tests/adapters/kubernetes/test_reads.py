@@ -2,8 +2,8 @@
 
 import pytest
 
-from adapters._kubernetes.connection.client import Response
-from execution.api.model import Rejected
+from adapters.kubernetes.connection.client import Response
+from execution.intents.model import Rejected
 from tests.adapters.kubernetes.shop import config_map, deployment, direct, manifest
 from tests.support.connectors import connected
 from tests.support.lossy_reads import System, check_long_text, check_secret
@@ -39,7 +39,7 @@ async def test_a_cut_object_says_so_and_cannot_be_written_back(tools, shop):
 
 
 async def test_nothing_that_a_read_left_out_is_lost_unannounced(shop, tmp_path, limited_token):
-    """This row of the table in `tests/integration/test_lossy_reads.py` is here because it needs the cluster."""
+    """This row of the table in `tests/system/integration/test_lossy_reads.py` is here because it needs the cluster."""
 
     async def read():
         return (await agent.read("prod_get", kind="cm", name="settings"))["untrusted"]["object"]["data"]["app.conf"]

@@ -4,8 +4,8 @@ import pytest
 
 from tests.adapters.kubernetes.kubeconfigs import save_kubeconfig
 from tests.adapters.kubernetes.shop import config_map, deployment, scale
-from tests.compat.conftest import release as release
-from tests.compat.connector_history import undo_all, upgraded, wrapped_home
+from tests.upgrades.conftest import release as release
+from tests.upgrades.connector_history import undo_all, upgraded, wrapped_home
 
 EXISTING = ("applied", "deleted", "undone", "patched", "reapplied", "removed")
 

@@ -9,7 +9,7 @@ import pytest
 from server.console.app import console_app
 from tests.adapters.kubernetes.shop import config_map, containers, manifest, scale, service
 from tests.server.console.visitor import Visitor, text
-from tests.server.wrapping.conftest import _SERVING
+from tests.server.setup.wrapping.conftest import _SERVING
 from tests.support.connectors import call, connected, message
 from tests.support.kubernetes.faults import Worker, gateway
 from tests.support.kubernetes.rollouts import (

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from execution.api.model import Rejected
+from execution.intents.model import Rejected
 from tests.adapters.kubernetes.shop import TOOLS, fields, manifest
 
 VALUE = "hunter2-stored"

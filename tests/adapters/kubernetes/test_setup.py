@@ -10,11 +10,11 @@ import tomllib
 
 import pytest
 
-from server._isolated.checks import obstacles
 from server.configuration.loader import load_config
+from server.hosting.isolated.checks import obstacles
 from tests.adapters.kubernetes.kubeconfigs import V1, Plugin, own_kubeconfig, save_kubeconfig, switch_context
-from tests.server.wrapping.conftest import WrapDesk
-from tests.server.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import desk as desk
 from tests.support.connectors import connected
 from tests.support.ports import free_port
 

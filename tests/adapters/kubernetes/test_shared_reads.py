@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from adapters._kubernetes.connection.client import KubeClient, Response
+from adapters.kubernetes.connection.client import KubeClient, Response
 from remit import HttpSystem, Rejected, Unavailable
 from tests.adapters.kubernetes.shop import TOOLS, Shop, config_map, direct, manifest
 from tests.support.connectors import call, connected, message

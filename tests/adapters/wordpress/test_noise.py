@@ -2,7 +2,7 @@
 
 import pytest
 
-from adapters.transport.responses import Reply
+from adapters.http.responses import Reply
 from adapters.wordpress.noise import strip_php_output
 
 BOM = b"\xef\xbb\xbf"

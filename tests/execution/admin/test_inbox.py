@@ -5,13 +5,13 @@ from typing import Any
 
 import pytest
 
-from adapters.sandbox.faults import FaultKind
 from execution.admin.inbox import InboundReport, Inbox, InboxRefused, ReceivedReport
-from execution.core._reviews.inbound import ReportedOutcome
+from execution.core.reviews.inbound import ReportedOutcome
 from execution.core.states import Verdict
-from execution.store._approvals import inbox as stored
-from execution.store._commands import journal
-from tests.integration.world import CountedIds, World, proposal
+from execution.store.approvals import inbox as stored
+from execution.store.commands import journal
+from server.simulation.sandbox.faults import FaultKind
+from tests.system.integration.world import CountedIds, World, proposal
 
 
 def inbox(world: World) -> Inbox:

@@ -12,12 +12,12 @@ from typing import Any
 
 import pytest
 
-from adapters.sandbox.faults import FaultKind
 from execution.admin.operations import OperationRefused
 from execution.proposal import AcceptedProposal, IntakeRefused, Proposal
-from execution.store._commands import artifacts
-from tests.integration.passage import PUBLISH
-from tests.integration.world import PROPOSER, World, proposal, world_at
+from execution.store.commands import artifacts
+from server.simulation.sandbox.faults import FaultKind
+from tests.system.integration.passage import PUBLISH
+from tests.system.integration.world import PROPOSER, World, proposal, world_at
 
 FOUND_OUT = ("OUTCOME_LOST", "PROBING", "FOUND_PRESENT")
 OTHER = replace(PROPOSER, principal="agent:editor", client_id="mcp-host:other", token_id="tok_2")

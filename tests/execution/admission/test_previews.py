@@ -9,12 +9,12 @@ import pytest
 
 from execution.admission.new_saga import PlannedProposal
 from execution.admission.repeat import build_repeat_proposal, operator_proposer
+from execution.articles.withdrawal.saga import withdrawal_proposal
 from execution.proposal import IntakeRefused, Proposal, Proposer
-from execution.sagas.withdrawal.saga import withdrawal_proposal
-from server.agent_api.preview import plan_of_command, plan_of_proposal, preview_of
-from server.agent_api.results import Preview
-from tests.integration.world import PROPOSER, World, decided, proposal
+from server.gateway.preview import plan_of_command, plan_of_proposal, preview_of
+from server.gateway.results import Preview
 from tests.support.engine.tampering import written
+from tests.system.integration.world import PROPOSER, World, decided, proposal
 
 
 def html(**arguments: Any) -> Proposal:

@@ -6,9 +6,9 @@ import pytest
 
 from execution.proposal import IntakeRefused, Proposal, Proposer
 from execution.settings import TenantQuotas
-from execution.store._access.usage import DAY_MS
-from tests.integration.world import PROPOSER, Process, World, proposal
+from execution.store.access.usage import DAY_MS
 from tests.support.engine.tampering import written
+from tests.system.integration.world import PROPOSER, Process, World, proposal
 
 PLENTY = TenantQuotas(open_commands=100, proposals_per_day=100, content_bytes_per_day=10_000_000)
 

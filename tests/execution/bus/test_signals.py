@@ -2,7 +2,7 @@
 
 import asyncio
 
-from execution.bus._signals import Signals
+from execution.bus.signals import Signals
 
 
 async def test_a_signal_between_the_mark_and_the_wait_counts_once():

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from execution.core._decisions.decide import (
+from execution.core.decisions.decide import (
     StepState,
     after_lookup,
     after_pre_send_lookup,

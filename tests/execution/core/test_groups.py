@@ -2,8 +2,8 @@
 
 from itertools import product
 
-from execution.core._plans.groups import AdmitCall, AdmitUndo, End, GroupState, Outcome, Pause, Reversibility, next_move
-from execution.core._plans.references import like_sample, value_at, with_value, without_referenced
+from execution.core.plans.groups import AdmitCall, AdmitUndo, End, GroupState, Outcome, Pause, Reversibility, next_move
+from execution.core.plans.references import like_sample, value_at, with_value, without_referenced
 
 ENDINGS = (Outcome.DONE, Outcome.FAILED, Outcome.UNCERTAIN)
 

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from execution.core._reviews.inbound import ReportedOutcome, contradicts, reported_step
 from execution.core.command import SagaState
+from execution.core.reviews.inbound import ReportedOutcome, contradicts, reported_step
 from execution.core.states import CompensationState, EffectClass, State
 from tests.execution.core.rows import row
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from execution.core._calls.change_context import context_json, with_context
-from execution.core._calls.list_summary import Item, odd_choices, summarize_items
+from execution.core.calls.change_context import context_json, with_context
+from execution.core.calls.list_summary import Item, odd_choices, summarize_items
 from remit import Change, ChangeAction, ChangeList, DecimalText
 
 

@@ -3,8 +3,8 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from execution.core._calls import check_fields
-from execution.core._calls.check_fields import PreviewData, WarningKind
+from execution.core.calls import check_fields
+from execution.core.calls.check_fields import PreviewData, WarningKind
 from execution.core.events import canonical
 
 KNOWN = [value for name, value in vars(check_fields).items() if name.endswith("_FIELD")]

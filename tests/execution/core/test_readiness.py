@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from execution.core._calls.changes import Change, ChangeAction, ChangeList
-from execution.core._calls.check_fields import CHANGES_FIELD, STARTUP_FIELD
-from execution.core._plans.readiness import (
+from execution.core.calls.changes import Change, ChangeAction, ChangeList
+from execution.core.calls.check_fields import CHANGES_FIELD, STARTUP_FIELD
+from execution.core.plans.readiness import (
     Observation,
     Readiness,
     ReadinessState,
@@ -14,7 +14,7 @@ from execution.core._plans.readiness import (
     next_observation,
     wait_verdict,
 )
-from execution.core._plans.undo_order import UNDO_FIRST, undo_order, undos_needed_first
+from execution.core.plans.undo_order import UNDO_FIRST, undo_order, undos_needed_first
 
 
 @pytest.mark.parametrize(

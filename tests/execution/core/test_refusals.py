@@ -2,7 +2,7 @@
 
 import pytest
 
-from execution.core._calls.refusals import needs_new_read
+from execution.core.calls.refusals import needs_new_read
 from execution.core.states import State
 from tests.execution.core.rows import row
 

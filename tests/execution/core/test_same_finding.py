@@ -2,8 +2,8 @@ import json
 
 import pytest
 
-from execution.core._plans.same_finding import covers_turn, is_same_result, same_finding
 from execution.core.outcomes import Receipt
+from execution.core.plans.same_finding import covers_turn, is_same_result, same_finding
 
 UNDOABLE = json.dumps({"kind": "undoable", "note": ""})
 

@@ -1,6 +1,6 @@
 """Each check that ties an added step to its article's signatures, without the others that would also stop the step.
 
-`tests/security/test_tampered_approvals.py` tests them together. Here each test changes what one check is given.
+`tests/system/security/test_tampered_approvals.py` tests them together. Here each test changes what one check is given.
 """
 
 from dataclasses import replace
@@ -8,10 +8,10 @@ from functools import partial
 
 import pytest
 
-from execution._added_steps import approval as checks
-from execution._added_steps.outdated import article_state, fence
-from execution.core._plans.added_steps import STEPS, Occasion
-from execution.core._plans.groups import APPROVAL_SUFFIX
+from execution.articles.added_steps import approval as checks
+from execution.articles.added_steps.outdated import article_state, fence
+from execution.core.plans.added_steps import STEPS, Occasion
+from execution.core.plans.groups import APPROVAL_SUFFIX
 from execution.core.states import ApprovalState, EffectClass, Phase, State
 from execution.proposal import IntakeRefused
 from tests.execution.engine import sagas

@@ -1,6 +1,6 @@
 """After startup a large backlog is discovered at once, announced once and processed within rate limits.
 
-`python -m tests.soak recovery` runs the full size and measures time and memory.
+`python -m tests.faults.soak recovery` runs the full size and measures time and memory.
 """
 
 from dataclasses import replace
@@ -13,8 +13,8 @@ from execution.bus.memory import MemoryBus
 from execution.core.command import DueSaga
 from execution.settings import EngineSettings
 from execution.store.writer import Store
-from tests.integration.world import World
 from tests.stage.clones import clone
+from tests.system.integration.world import World
 
 OPEN: Final = 1_000
 

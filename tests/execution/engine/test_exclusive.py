@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 import remit
-from execution.api.planning import definition_version
 from execution.core.unit_of_work import UnitOfWork
-from execution.engine import _turns
+from execution.engine import turns
+from execution.intents.planning import definition_version
 from remit.testing import Harness
 from tests.support.intents.cluster import Cluster, rolling_upgrade, step, upgrade_intent, writes_for
 from tests.support.intents.undoing_harness import UndoingHarness
@@ -196,5 +196,5 @@ async def test_the_fence_takes_the_lock_and_a_mutant_that_does_not_overlaps(monk
 
 async def test_the_fence_notices_a_rival_that_has_come_and_gone_and_a_mutant_does_not(monkeypatch):
     assert await writes_after_a_rival_slips_in(rival_finishes=True) == ["drain a", "upgrade a"]
-    monkeypatch.setattr(_turns.Turn, "is_overtaken", lambda *_: False)
+    monkeypatch.setattr(turns.Turn, "is_overtaken", lambda *_: False)
     assert "drain b" in await writes_after_a_rival_slips_in(rival_finishes=True)

@@ -11,11 +11,11 @@ from execution.admin.operations import Operations
 from execution.catalog import CatalogEntry
 from execution.core.events import FactType
 from execution.core.states import ApprovalState, State
-from execution.engine.throttle import ThrottleRules
+from execution.engine.scheduling.throttle import ThrottleRules
 from tests.execution.store import building
 from tests.execution.store.building import stored
-from tests.integration.stand_ins import System, stage, system
-from tests.integration.world import eventually
+from tests.system.integration.stand_ins import System, stage, system
+from tests.system.integration.world import eventually
 
 SLOTS, MANY = 64, 200
 RULES = ThrottleRules(concurrent=4, waiting=8, silent=1_000)

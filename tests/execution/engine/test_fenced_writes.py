@@ -7,14 +7,14 @@ from collections import Counter
 
 import pytest
 
-from adapters.sandbox.faults import FaultKind
-from adapters.transport._chained_write import ChainedWrite
-from adapters.transport.http import HttpSystem
+from adapters.http.chained_write import ChainedWrite
+from adapters.http.system import HttpSystem
 from execution.core.quiescence import Bounds
 from execution.engine.performer import Performer
-from tests.integration.world import proposal, world_at
+from server.simulation.sandbox.faults import FaultKind
 from tests.support.intents.built_in import applied, opening
 from tests.support.pictures import png
+from tests.system.integration.world import proposal, world_at
 
 pytestmark = pytest.mark.behaviour("incident.64")
 

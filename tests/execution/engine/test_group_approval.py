@@ -1,6 +1,6 @@
 """Each check that ties a call to its plan's signatures, without the others that would also stop the call.
 
-`tests/security/test_tampered_approvals.py` tests them together. Here each test changes what one check is given.
+`tests/system/security/test_tampered_approvals.py` tests them together. Here each test changes what one check is given.
 """
 
 from dataclasses import replace
@@ -10,16 +10,16 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from execution._plans import approval as checks
-from execution._plans.preview import CHANGED
-from execution._plans.sizes import _measure_plan
 from execution.catalog import GroupSupport
-from execution.core._calls.order import CHANGED_BY
-from execution.core._plans.groups import APPROVAL_SUFFIX, RESTORED, Reversibility
+from execution.core.calls.order import CHANGED_BY
 from execution.core.events import canonical
+from execution.core.plans.groups import APPROVAL_SUFFIX, RESTORED, Reversibility
 from execution.core.states import ApprovalState, CommandKind, ReviewKind, State
-from execution.engine._two_approvers import reason_for_two
-from execution.policy._size_limits import SizeLimit
+from execution.engine.approval.two_approvers import reason_for_two
+from execution.plans import approval as checks
+from execution.plans.preview import CHANGED
+from execution.plans.sizes import _measure_plan
+from execution.policy.size_limits import SizeLimit
 from execution.store.errors import FenceRefused
 from tests.execution.core.rows import row
 from tests.execution.engine.sagas import review

@@ -4,7 +4,7 @@ from dataclasses import fields, replace
 
 import pytest
 
-from execution.engine._hooks import NoApprovalSource
+from execution.engine.hooks import NoApprovalSource
 from execution.engine.leased_saga import WorkerContext
 from tests.support.access.waiting_writes import added_step, call_of_a_plan
 from tests.support.access.waiting_writes import stepped_home as stepped_home

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from execution import worker as worker_module
-from execution.engine._scheduling import sweep_range
 from execution.engine.orchestrator import run_saga
-from execution.store._batches.idle_poll import IDLE_MAX_MS, SETTLED_MS, IdlePoll
-from tests.integration.passage import CREATE, PUBLISH
+from execution.engine.scheduling import sweep_range
+from execution.store.batches.idle_poll import IDLE_MAX_MS, SETTLED_MS, IdlePoll
 from tests.support.engine.proposals import at, scheduled
+from tests.system.integration.passage import CREATE, PUBLISH
 
 
 @pytest.fixture

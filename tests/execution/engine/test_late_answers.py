@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from adapters.sandbox.faults import FaultKind
 from execution.core.command import Attempt, StepContext
 from execution.core.definition import Action
 from execution.core.outcomes import Landed, LookupResult, Receipt
@@ -24,10 +23,11 @@ from execution.ports import Ports
 from execution.proposal import CommandView
 from execution.store.errors import StoreUnavailable, UnknownCommit
 from execution.store.writer import Store
-from tests.integration.passage import CREATE, NOTIFY, PUBLISH
-from tests.integration.world import World, proposal, world_at
+from server.simulation.sandbox.faults import FaultKind
 from tests.support.engine.reviews import arrives
 from tests.support.operators import ruled
+from tests.system.integration.passage import CREATE, NOTIFY, PUBLISH
+from tests.system.integration.world import World, proposal, world_at
 
 DRAFT, PIVOT = "CREATE_WORDPRESS_DRAFT", "PUBLISH_WORDPRESS_POST"
 

@@ -6,18 +6,18 @@ from dataclasses import replace
 import pytest
 
 from execution.admin.operations import OperationRefused
-from execution.admission import _schedules
+from execution.admission import schedules
 from execution.audit import ReviewOpener
-from execution.audit._schedules import ScheduleCheck
+from execution.audit.schedules import ScheduleCheck
 from execution.core.states import Verdict
 from execution.engine.observer import Observer
-from execution.policy._schedules import approved_until_ms
+from execution.policy.schedules import approved_until_ms
 from execution.proposal import IntakeRefused
 from execution.text.timestamps import parse_instant
-from tests.integration.passage import PUBLISH
-from tests.integration.world import INSTALLATION, PROPOSER, person, proposal
 from tests.support.engine.proposals import at
 from tests.support.operators import Known
+from tests.system.integration.passage import PUBLISH
+from tests.system.integration.world import INSTALLATION, PROPOSER, person, proposal
 
 DAY_S = 86_400
 SEVEN_WEEKS_S = 49 * DAY_S
@@ -111,7 +111,7 @@ async def test_approved_schedules_have_their_own_quota(world, monkeypatch):
     await scheduled(world)
     await world.propose(proposal(article="b", slug="b"), writer(world, max_open_commands=1))
     assert await refusal(world, proposal(article="c", slug="c"), max_open_commands=1) == "too_many_open_commands"
-    monkeypatch.setattr(_schedules, "SCHEDULES_MAX", 1)
+    monkeypatch.setattr(schedules, "SCHEDULES_MAX", 1)
     assert await refusal(world, proposal(article="c", slug="c", publish_at=at(world, DAY_S))) == "too_many_schedules"
 
 

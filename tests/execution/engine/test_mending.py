@@ -9,11 +9,12 @@ from typing import Any
 
 import pytest
 
-from adapters.sandbox.faults import FaultKind
 from execution.core.quiescence import Bounds
 from execution.core.states import ApprovalState, AttemptSettlement, ReviewKind, State
 from execution.proposal import Proposal
-from tests.integration.passage import (
+from server.simulation.sandbox.faults import FaultKind
+from tests.support.pictures import png
+from tests.system.integration.passage import (
     CANCEL,
     COMPLETE,
     COMPLETE_IMAGE,
@@ -25,8 +26,7 @@ from tests.integration.passage import (
     UPDATE,
     UPLOAD,
 )
-from tests.integration.world import World, proposal, world_at
-from tests.support.pictures import png
+from tests.system.integration.world import World, proposal, world_at
 
 POSTS = "/wp-json/wp/v2/posts"
 TURNS = 20

@@ -6,20 +6,20 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from adapters.sandbox import wire
-from adapters.sandbox.faults import FaultKind
 from execution.core.outcomes import FailureClass, Refused
 from execution.core.states import State, Verdict
 from execution.engine.after_restore import mark_all_outcomes_unknown
 from execution.engine.orchestrator import run_saga
 from execution.engine.performer import Performer
-from execution.engine.throttle import Throttle
+from execution.engine.scheduling.throttle import Throttle
 from execution.settings import EngineSettings
-from server.jobs.outages import outage_alerts
-from tests.integration.passage import CREATE, PUBLISH
-from tests.integration.world import proposal, world_at
+from server.jobs.alerts.outages import outage_alerts
+from server.simulation.sandbox import wire
+from server.simulation.sandbox.faults import FaultKind
 from tests.support.engine.reviews import rulings
 from tests.support.operators import ruled
+from tests.system.integration.passage import CREATE, PUBLISH
+from tests.system.integration.world import proposal, world_at
 
 POSTS = "POST /wp-json/wp/v2/posts"
 DRAFT = "CREATE_WORDPRESS_DRAFT"

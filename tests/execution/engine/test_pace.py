@@ -7,8 +7,6 @@ from typing import cast
 
 import pytest
 
-from adapters.sandbox import github
-from adapters.sandbox.faults import FaultKind
 from execution.core.command import StepContext
 from execution.core.definition import Action
 from execution.core.outcomes import CannotTell, FailureClass, LookupResult, Refused
@@ -16,10 +14,12 @@ from execution.core.quiescence import Bounds
 from execution.core.states import State, Verdict
 from execution.engine.orchestrator import run_saga
 from execution.engine.performer import Performer
-from execution.engine.throttle import Throttle, ThrottleRules
+from execution.engine.scheduling.throttle import Throttle, ThrottleRules
 from execution.ports import Ports
-from tests.integration.world import World, eventually, proposal, world_at
+from server.simulation.sandbox import github
+from server.simulation.sandbox.faults import FaultKind
 from tests.support.operators import ruled
+from tests.system.integration.world import World, eventually, proposal, world_at
 
 BUSY = {"status": 429, "headers": {"Retry-After": "40"}}
 PULLS, LIMITED_AT = 5, 3

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from execution.engine.reauthorization import (
+from execution.engine.approval.reauthorization import (
     SignedAuthorizations,
     authorization_for,
     authorization_texts,

@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from adapters.sandbox.faults import FaultKind
 from capabilities.revocation import RevocationKind, RevocationScope
 from execution.core.states import Verdict
-from execution.store._commands import acts
-from tests.integration.passage import CANCEL, CREATE, NOTIFY, PUBLISH, RECORD, STAGE, TRASH
-from tests.integration.world import PROPOSER, World, proposal
+from execution.store.commands import acts
+from server.simulation.sandbox.faults import FaultKind
 from tests.support.operators import Known, acting
+from tests.system.integration.passage import CANCEL, CREATE, NOTIFY, PUBLISH, RECORD, STAGE, TRASH
+from tests.system.integration.world import PROPOSER, World, proposal
 
 KEY = "revoked:key:acme-2026"
 TOKEN = "revoked:token:https://issuer.example tok_1"

@@ -11,26 +11,26 @@ from typing import Any
 
 import pytest
 
-from adapters.sandbox.faults import FaultKind
 from execution.admission.intake import Intake
+from execution.articles.publishing.gates.gates import APPROVAL
+from execution.articles.publishing.saga import SEO_ARTICLE_PUBLISH_V5
+from execution.articles.publishing.steps.mail import NOTIFY
 from execution.catalog import Catalog
 from execution.core.definition import CheckFinding, CheckGate
 from execution.core.states import CommandKind, State, Verdict
 from execution.engine.after_restore import mark_all_outcomes_unknown
 from execution.engine.orchestrator import run_saga
 from execution.proposal import CommandView
-from execution.sagas.publishing._gates.gates import APPROVAL
-from execution.sagas.publishing._steps.mail import NOTIFY
-from execution.sagas.publishing.saga import SEO_ARTICLE_PUBLISH_V5
-from execution.store._access import authority
+from execution.store.access import authority
 from execution.views.summary import CANCELLED, NOT_RUN
-from server._setup.init_home import create_home
-from server.agent_api.records import StoreRecords
 from server.app import SystemClock, UlidGenerator, open_installation
 from server.configuration.loader import load_config
-from tests.integration.passage import CREATE, PUBLISH, PURGE, RECORD, STAGE
-from tests.integration.world import PROPOSER, Process, World, eventually, person, proposal, world_at
+from server.gateway.records import StoreRecords
+from server.setup.installing.init_home import create_home
+from server.simulation.sandbox.faults import FaultKind
 from tests.support.engine.backups import answer, backed_up, looked
+from tests.system.integration.passage import CREATE, PUBLISH, PURGE, RECORD, STAGE
+from tests.system.integration.world import PROPOSER, Process, World, eventually, person, proposal, world_at
 
 
 @pytest.mark.behaviour("law.late-answer")

@@ -5,13 +5,13 @@ import sqlite3
 
 import pytest
 
-from adapters.sandbox.faults import FaultKind
 from execution.core.states import Verdict
 from execution.proposal import CommandView
-from tests.integration.passage import CREATE, TRASH
-from tests.integration.world import World, person
+from server.simulation.sandbox.faults import FaultKind
 from tests.support.engine.reviews import arrives
 from tests.support.operators import ruled
+from tests.system.integration.passage import CREATE, TRASH
+from tests.system.integration.world import World, person
 
 DRAFTS = "POST /wp-json/wp/v2/posts"
 

@@ -4,17 +4,17 @@ from dataclasses import replace
 
 import pytest
 
-from execution.core._decisions.outage import Pause
+from execution.articles.publishing.steps.mail import NOTIFY
+from execution.articles.publishing.steps.wordpress import PUBLISH
+from execution.core.decisions.outage import Pause
 from execution.core.states import Verdict
 from execution.engine.after_restore import mark_all_outcomes_unknown
 from execution.engine.orchestrator import run_saga
-from execution.sagas.publishing._steps.mail import NOTIFY
-from execution.sagas.publishing._steps.wordpress import PUBLISH
 from remit.testing import Harness
-from tests.integration.world import CountedIds, proposal, world_at
 from tests.support.engine.backups import answer, backed_up, looked
 from tests.support.intents.python import HOLD, PAY, Shop, intent
 from tests.support.operators import Known, signed
+from tests.system.integration.world import CountedIds, proposal, world_at
 
 
 @pytest.mark.parametrize("stage", ["accepted", "waiting", "approved"])

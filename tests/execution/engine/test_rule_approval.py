@@ -8,19 +8,19 @@ from unittest.mock import Mock
 
 import pytest
 
-from execution.core._calls.attachments import SEALED, document_digest
-from execution.core._calls.order import CHANGED_BY, SHIFTED_BY, WriteOrder
-from execution.core._calls.refusals import MASKS
-from execution.core._calls.requests import FOLLOWS
+from execution.core.calls.attachments import SEALED, document_digest
+from execution.core.calls.order import CHANGED_BY, SHIFTED_BY, WriteOrder
+from execution.core.calls.refusals import MASKS
+from execution.core.calls.requests import FOLLOWS
 from execution.core.events import canonical
 from execution.core.states import ApprovalState, State
-from execution.engine import rule_approval as checks
+from execution.engine.approval import rule_approval as checks
 from execution.policy.approval_rules import RULE_AMOUNT, parse_rules
 from execution.store.errors import FenceRefused
 from server.app import open_installation
 from server.configuration.loader import load_config
 from tests.execution.engine.sagas import approval, saga
-from tests.server.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.conftest import desk as desk
 from tests.support.access.waiting_writes import NAME, WaitingWrite, call_under_a_rule
 from tests.support.access.waiting_writes import stepped_home as stepped_home
 from tests.support.connectors import connected

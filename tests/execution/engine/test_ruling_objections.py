@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from execution.core._decisions.duplicates import removal_params
-from execution.core._decisions.restored_steps import STATE_CHANGED
 from execution.core.command import receipt_json
+from execution.core.decisions.duplicates import removal_params
+from execution.core.decisions.restored_steps import STATE_CHANGED
 from execution.core.events import canonical
 from execution.core.outcomes import Absent, CannotTell, Foreign, Pending, Present, Receipt
 from execution.core.states import AttemptSettlement, CompensationState, EffectClass, Phase, ReviewKind, State, Verdict

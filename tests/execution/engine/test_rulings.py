@@ -2,8 +2,8 @@
 
 import pytest
 
-from execution.core._reviews.verdicts import is_untried_compensation
 from execution.core.outcomes import Present, Receipt
+from execution.core.reviews.verdicts import is_untried_compensation
 from execution.core.states import CompensationState, ReviewKind, State, Verdict
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.rulings import ruling_objection

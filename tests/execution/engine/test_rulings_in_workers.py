@@ -9,17 +9,17 @@ from pathlib import Path
 import pytest
 from sqlalchemy import update
 
-from adapters.sandbox.faults import FaultKind
-from execution._outcomes.events import outcome_of
 from execution.admin.operations import OperationRefused
 from execution.core.quiescence import Bounds
 from execution.core.retry import RetryPolicy
 from execution.core.states import Verdict
+from execution.outcome_events.events import outcome_of
 from execution.store import schema
-from tests.integration.passage import CANCEL, CREATE, NOTIFY, STAGE, TRASH
-from tests.integration.world import World, proposal, world_at
+from server.simulation.sandbox.faults import FaultKind
 from tests.support.engine.reviews import rulings
 from tests.support.operators import ruled
+from tests.system.integration.passage import CANCEL, CREATE, NOTIFY, STAGE, TRASH
+from tests.system.integration.world import World, proposal, world_at
 
 NOTIFYING = proposal(notify=["team"])
 

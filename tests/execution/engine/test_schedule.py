@@ -2,8 +2,8 @@
 
 from typing import Any, Final
 
-from execution.core._decisions.progress import advance
 from execution.core.command import StepContext
+from execution.core.decisions.progress import advance
 from execution.core.definition import Action, LookupContract, SagaDefinition, StepDefinition
 from execution.core.next_action import DecisionContext, Execute, Next, Wait
 from execution.core.outcomes import Absent, LookupResult

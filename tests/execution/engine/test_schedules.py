@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
+from execution.articles.publishing.settings import SiteRules
 from execution.core.states import Verdict
 from execution.proposal import IntakeRefused, Proposal
-from execution.sagas._publish_settings import SiteRules
-from tests.integration.passage import PUBLISH
-from tests.integration.world import PROPOSER, SETTINGS, World, proposal, world_at
 from tests.support.engine.proposals import at, scheduled
+from tests.system.integration.passage import PUBLISH
+from tests.system.integration.world import PROPOSER, SETTINGS, World, proposal, world_at
 
 HOUR_S = 3600
 SPACING_S = 300.0

@@ -5,15 +5,15 @@ from dataclasses import replace
 
 import pytest
 
-from execution.core._lanes import Lane, WorkKind, lane_of
 from execution.core.command import SagaState
-from execution.engine._permits import PASSES_MAX
-from execution.engine._scheduling import backlogs as backlogs_module
-from execution.engine._scheduling import sweep_range
-from execution.engine._scheduling.backlogs import GIVE_WAY_S, START_EVERY_S, Backlogs
-from execution.engine._scheduling.spare_time import SAMPLE_S, SMOOTHING_S
-from execution.engine.throttle import Throttle, ThrottleRules
-from execution.store._commands.due_work import DueWork
+from execution.core.lanes import Lane, WorkKind, lane_of
+from execution.engine.scheduling import backlogs as backlogs_module
+from execution.engine.scheduling import sweep_range
+from execution.engine.scheduling.backlogs import GIVE_WAY_S, START_EVERY_S, Backlogs
+from execution.engine.scheduling.permits import PASSES_MAX
+from execution.engine.scheduling.spare_time import SAMPLE_S, SMOOTHING_S
+from execution.engine.scheduling.throttle import Throttle, ThrottleRules
+from execution.store.commands.due_work import DueWork
 from tests.execution.store.building import NOW, opened
 
 RULES = ThrottleRules(concurrent=5, waiting=2)

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from execution.core._decisions.apply import settle_found_attempt
+from execution.core.decisions.apply import settle_found_attempt
 from execution.core.outcomes import Present, Receipt
 from execution.core.states import AttemptSettlement, State
 from execution.core.unit_of_work import UnitOfWork

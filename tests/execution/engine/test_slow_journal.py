@@ -10,8 +10,8 @@ from execution.engine.orchestrator import claim, run_saga
 from execution.engine.performer import Performer
 from execution.settings import EngineSettings
 from execution.store.errors import StoreUnavailable, UnknownCommit
-from server.jobs.outages import outage_alerts
-from tests.integration.world import world_at
+from server.jobs.alerts.outages import outage_alerts
+from tests.system.integration.world import world_at
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from execution.core.outcomes import Absent, CannotTell, FailureClass, Landed, Lost, Receipt, Refused, Unsent
-from execution.engine.throttle import RETRY_AFTER_MAX_S, Pause, Throttle, ThrottleRules
+from execution.engine.scheduling.throttle import RETRY_AFTER_MAX_S, Pause, Throttle, ThrottleRules
 
 LANDED = Landed(receipt=Receipt(resource_id="1"))
 

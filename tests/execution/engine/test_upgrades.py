@@ -5,17 +5,17 @@ from dataclasses import replace
 
 import pytest
 
-from adapters.sandbox.faults import FaultKind
 from execution.admission.intake import Intake
+from execution.articles.publishing import saga as publish_article
 from execution.core.command import SagaState
 from execution.core.states import State, Verdict
 from execution.engine.orchestrator import run_saga
 from execution.proposal import CommandView
-from execution.sagas.publishing import saga as publish_article
-from execution.simulation.next_release import RESERVE, next_release
-from tests.integration.passage import CANCEL, CREATE, PUBLISH, RECORD, STAGE
-from tests.integration.world import PROPOSER, CountedIds, Process, World, proposal
+from server.simulation.engine.next_release import RESERVE, next_release
+from server.simulation.sandbox.faults import FaultKind
 from tests.support.operators import ruled
+from tests.system.integration.passage import CANCEL, CREATE, PUBLISH, RECORD, STAGE
+from tests.system.integration.world import PROPOSER, CountedIds, Process, World, proposal
 
 STOPPED_AT = (CREATE, STAGE, PUBLISH, RECORD)
 

@@ -10,14 +10,14 @@ from typing import Any
 
 import pytest
 
-from execution._outcomes.events import outcome_of
 from execution.admin.operations import OperationRefused
 from execution.core.events import canonical
 from execution.core.states import Verdict
+from execution.outcome_events.events import outcome_of
 from execution.proposal import Proposal
-from tests.integration.passage import CANCEL, CREATE, PUBLISH, RECORD, STAGE, TRASH
-from tests.integration.world import World, proposal
 from tests.support.operators import Known, signed
+from tests.system.integration.passage import CANCEL, CREATE, PUBLISH, RECORD, STAGE, TRASH
+from tests.system.integration.world import World, proposal
 
 OPERATOR = "operator:olivia"
 WHY: dict[str, Any] = {"operator": OPERATOR, "reason": "the lawyer called"}

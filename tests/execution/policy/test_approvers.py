@@ -18,10 +18,10 @@ from execution.engine.gates import approval_subject
 from execution.engine.performer import Performer
 from execution.policy.approvers import Approver, Approvers, approval_statement
 from execution.ports import Ports
-from tests.integration.passage import CREATE, PUBLISH, RECORD, STAGE
-from tests.integration.world import World, proposal
 from tests.support.engine.tampering import OLIVIA, plant, refused, tampered
 from tests.support.operators import Known, key_of, signed
+from tests.system.integration.passage import CREATE, PUBLISH, RECORD, STAGE
+from tests.system.integration.world import World, proposal
 
 Forge = Callable[[Approval], dict[str, Any]]
 

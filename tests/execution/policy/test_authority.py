@@ -8,22 +8,22 @@ from typing import Any
 
 import pytest
 
-from adapters.sandbox.faults import FaultKind
 from capabilities.issuer import RiskClass
 from execution.admin.operations import OperationRefused
+from execution.articles.publishing import saga as publish_article
+from execution.articles.publishing.settings import SiteRules
+from execution.articles.withdrawal import saga as withdraw_article
 from execution.catalog import Catalog
 from execution.core.states import ApprovalState
 from execution.engine.after_restore import mark_all_outcomes_unknown
 from execution.policy.risk import RiskMinimum
 from execution.proposal import IntakeRefused
-from execution.sagas._publish_settings import SiteRules
-from execution.sagas.publishing import saga as publish_article
-from execution.sagas.withdrawal import saga as withdraw_article
 from execution.store import incarnation
-from execution.store._access import authority
-from tests.integration.passage import CANCEL, CREATE, NOTIFY, PUBLISH, RECORD, STAGE, TRASH
-from tests.integration.world import PROPOSER, World, decided, proposal
+from execution.store.access import authority
+from server.simulation.sandbox.faults import FaultKind
 from tests.support.access.tokens import restricting
+from tests.system.integration.passage import CANCEL, CREATE, NOTIFY, PUBLISH, RECORD, STAGE, TRASH
+from tests.system.integration.world import PROPOSER, World, decided, proposal
 
 REVOCATIONS = (
     "revoked:token:https://issuer.example tok_1",

@@ -4,15 +4,15 @@ from dataclasses import replace
 
 import pytest
 
-from capabilities._access_limits import AccessLimits
-from execution.core._calls.changes import ChangeList
+from capabilities.access_limits import AccessLimits
+from execution.core.calls.changes import ChangeList
 from execution.core.command import receipt_from_json
 from execution.core.states import ReviewKind, State, Verdict
-from execution.policy import _permissions as permissions
-from execution.policy._people import Approver, distinct_approvers
-from execution.policy._permissions import CONNECT_OWN_AGENT, Action, Place
-from execution.policy._write_limits import limit_problem
+from execution.policy import permissions
+from execution.policy.people import Approver, distinct_approvers
+from execution.policy.permissions import CONNECT_OWN_AGENT, Action, Place
 from execution.policy.restrictions import ITSELF, acts_in_force, is_automatic_act, restriction_of
+from execution.policy.write_limits import limit_problem
 from tests.execution.core.rows import saga
 from tests.execution.engine.sagas import review
 from tests.support.engine.variants import check_result, with_params

@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from execution.core._calls.footprint import FieldUse, Footprint
+from execution.core.calls.footprint import FieldUse, Footprint
 from execution.core.states import ReviewKind, State
-from execution.policy import _resends
+from execution.policy import resends
 from execution.store.errors import CommandNotFound
 from tests.execution.engine.sagas import attempt, review, saga
 
@@ -43,6 +43,6 @@ def load_saga(conn, root_id):
 )
 def test_what_counts_as_a_resend(monkeypatch, repeat_of, source, is_resend):
     previewed = SimpleNamespace(footprint=Footprint({"customer 1": {"credit": FieldUse("0", "5", source)}}))
-    monkeypatch.setattr(_resends, "previewed_write", lambda command: previewed)
-    monkeypatch.setattr(_resends.registry, "load_saga", load_saga)
-    assert _resends.is_computed_resend(None, saga(repeat_of=repeat_of)) is is_resend
+    monkeypatch.setattr(resends, "previewed_write", lambda command: previewed)
+    monkeypatch.setattr(resends.registry, "load_saga", load_saga)
+    assert resends.is_computed_resend(None, saga(repeat_of=repeat_of)) is is_resend

@@ -7,18 +7,18 @@ import pytest
 
 from execution.policy.fence import hold_scope
 from execution.policy.restrictions import ENDING, ITSELF, PUT_BACK, freeze_everything, restriction_of
-from execution.store._access import authority
-from execution.store._commands import acts
-from tests.integration.passage import CREATE
-from tests.integration.world import World
+from execution.store.access import authority
+from execution.store.commands import acts
 from tests.support.operators import acting
+from tests.system.integration.passage import CREATE
+from tests.system.integration.world import World
 
 FREEZE = "freeze:site:blog"
 
 
 async def said(world: World, verb: str, subject: str, name: str = "olivia") -> None:
-    """An operator signs it, and it is done, as `server._repair.apply_act` does; what Remit does by itself nobody
-    signs."""
+    """An operator signs it, and it is done, as `server.operations.repair.apply_act` does; what Remit does by itself
+    nobody signs."""
     now_ms = world.clock.now_ms()
     if name == ITSELF:
         await world.store.transact(lambda conn: freeze_everything(conn, "act_itself", reason="restored", now_ms=now_ms))

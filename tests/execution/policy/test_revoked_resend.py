@@ -8,8 +8,8 @@ from pydantic import BaseModel
 from execution.core.outcomes import Lost
 from execution.engine import attempts
 from execution.policy.fence import command_scopes
-from execution.store._access import authority
-from execution.store._commands import journal
+from execution.store.access import authority
+from execution.store.commands import journal
 from execution.views.review_case import build_review_case
 from remit import Intent, Step
 from remit.testing import Harness

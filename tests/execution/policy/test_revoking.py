@@ -4,12 +4,12 @@ import asyncio
 
 import pytest
 
-from adapters.sandbox.faults import FaultKind
 from capabilities.revocation import RevocationKind, RevocationScope
 from execution.admin.operations import RevocationResult
-from execution.store._access import authority
-from tests.integration.passage import CANCEL, CREATE, NOTIFY, PUBLISH, RECORD, STAGE, TRASH
-from tests.integration.world import PROPOSER, World, proposal
+from execution.store.access import authority
+from server.simulation.sandbox.faults import FaultKind
+from tests.system.integration.passage import CANCEL, CREATE, NOTIFY, PUBLISH, RECORD, STAGE, TRASH
+from tests.system.integration.world import PROPOSER, World, proposal
 
 VALUES = {
     RevocationKind.TOKEN: f"{PROPOSER.issuer} {PROPOSER.token_id}",

@@ -4,14 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from execution.core._calls.call_risks import why_no_rule_approves
-from execution.core._calls.changes import ChangeList
-from execution.core._calls.requests import SAME_VALUES_AS
+from execution.core.calls.call_risks import why_no_rule_approves
+from execution.core.calls.changes import ChangeList
+from execution.core.calls.requests import SAME_VALUES_AS
 from execution.core.events import canonical
-from execution.policy._draft_rules import draft_mismatch
-from execution.policy._rule_facts import FactLimit, fact_mismatch
-from execution.policy._rule_folders import is_folder, is_under
 from execution.policy.approval_rules import ADD, SHORT_RULE_S, RuleTerms, parse_rules
+from execution.policy.draft_rules import draft_mismatch
+from execution.policy.rule_facts import FactLimit, fact_mismatch
+from execution.policy.rule_folders import is_folder, is_under
 from tests.execution.core.rows import row, saga
 from tests.support.engine.variants import check_result, with_params, with_plan, with_root
 from tests.support.operators import Known, acting

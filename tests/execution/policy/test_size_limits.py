@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from execution.core._calls.changes import Change, ChangeAction, ChangeList
-from execution.core._calls.check_fields import CHANGES_FIELD, FACTS_FIELD, WARNING_FIELD
-from execution.policy._size_limits import SizeLimit, measure_call, why_two_approvers
+from execution.core.calls.changes import Change, ChangeAction, ChangeList
+from execution.core.calls.check_fields import CHANGES_FIELD, FACTS_FIELD, WARNING_FIELD
+from execution.policy.size_limits import SizeLimit, measure_call, why_two_approvers
 
 
 def preview(action, *, is_complete=True, warning=False, **facts):

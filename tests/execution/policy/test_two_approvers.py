@@ -17,10 +17,10 @@ from execution.core.command import Approval
 from execution.core.states import Verdict
 from execution.policy.approvers import Approver, Approvers, approval_statement
 from execution.policy.risk import RiskMinimum
-from tests.integration.passage import CANCEL, CREATE, PUBLISH, RECORD, STAGE, TRASH
-from tests.integration.world import PROPOSER, World, proposal
 from tests.support.engine.tampering import plant, refused, tampered
 from tests.support.operators import Known, key_of, signed
+from tests.system.integration.passage import CANCEL, CREATE, PUBLISH, RECORD, STAGE, TRASH
+from tests.system.integration.world import PROPOSER, World, proposal
 
 OLIVIA, PAT = "operator:olivia", "operator:pat"
 OF_TWO = replace(PROPOSER, approvals_required=2)

@@ -10,11 +10,11 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from adapters.sandbox.faults import FaultKind
 from execution.core.windows import NONE, FreezeWindow, FreezeWindows, OneOffPeriod
 from execution.proposal import IntakeRefused
-from tests.integration.passage import NOTIFY, PUBLISH
-from tests.integration.world import PROPOSER, SETTINGS, World, eventually, proposal, world_at
+from server.simulation.sandbox.faults import FaultKind
+from tests.system.integration.passage import NOTIFY, PUBLISH
+from tests.system.integration.world import PROPOSER, SETTINGS, World, eventually, proposal, world_at
 
 HOUR_S: Final = 3600
 BERLIN: Final = ZoneInfo("Europe/Berlin")

@@ -16,10 +16,10 @@ from execution.core.events import FactType
 from execution.core.states import ApprovalState, AttemptCause, Blocker, CommandKind, EffectClass, Phase, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import CommitUnit, Fence, UnitOfWork
-from execution.store._access import authority
-from execution.store._access.authority import Grant
-from execution.store._commands.registry import load_saga
-from execution.store._commands.units import apply_unit
+from execution.store.access import authority
+from execution.store.access.authority import Grant
+from execution.store.commands.registry import load_saga
+from execution.store.commands.units import apply_unit
 from execution.store.writer import Store
 
 T = TypeVar("T")

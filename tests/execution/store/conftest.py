@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from execution.store._drivers.engine import database_url, writer_engine
+from execution.store.drivers.engine import database_url, writer_engine
 from execution.store.opening import open_store
 from execution.store.writer import Store
 

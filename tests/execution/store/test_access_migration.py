@@ -7,11 +7,11 @@ from sqlalchemy import insert, select, update
 
 from execution.core.events import canonical
 from execution.store import migrate, opening, schema
-from execution.store._access import changes, people
-from execution.store._approvals import loosening_log
-from execution.store._commands import attachments
-from execution.store._fleet import server_checks
-from execution.store._objects import name_index
+from execution.store.access import changes, people
+from execution.store.approvals import loosening_log
+from execution.store.commands import attachments
+from execution.store.fleet import server_checks
+from execution.store.objects import name_index
 from tests.execution.store.building import opened
 from tests.support.engine.rule_totals import RULES, approve
 

@@ -13,14 +13,14 @@ from sqlalchemy import Connection, event
 
 from execution.core.states import CompensationState, Phase, State
 from execution.core.unit_of_work import CommitUnit
-from execution.store._batches import executors
-from execution.store._batches.executors import InlineExecutor, ThreadExecutor
-from execution.store._commands import registry
-from execution.store._commands.units import apply_unit
-from execution.store._sql import statements
-from execution.store._sql.rows import COMMAND
+from execution.store.batches import executors
+from execution.store.batches.executors import InlineExecutor, ThreadExecutor
+from execution.store.commands import registry
+from execution.store.commands.units import apply_unit
 from execution.store.errors import StoreClosed, StoreUnavailable, StoreUnusable, UnknownCommit
 from execution.store.opening import open_store
+from execution.store.sql import statements
+from execution.store.sql.rows import COMMAND
 from execution.store.writer import Store
 from tests.execution.store.building import (
     accept,
@@ -163,7 +163,7 @@ async def test_every_column_that_may_change_is_stored(store: Store, monkeypatch:
 async def test_a_locked_database_is_unavailable_and_nothing_is_written(
     database: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("execution.store._drivers.engine.BUSY_TIMEOUT", "PRAGMA busy_timeout=1")
+    monkeypatch.setattr("execution.store.drivers.engine.BUSY_TIMEOUT", "PRAGMA busy_timeout=1")
     store = open_store(database)
     other = sqlite3.connect(database, isolation_level=None)
     other.execute("BEGIN IMMEDIATE")

@@ -7,8 +7,8 @@ from execution.core.events import FactType
 from execution.core.states import State
 from execution.core.transitions import Trigger
 from execution.store import schema
-from execution.store._access import refusals
-from execution.store._maintenance.counters import (
+from execution.store.access import refusals
+from execution.store.maintenance.counters import (
     CounterPosition,
     EventCounts,
     counts_since,
@@ -77,8 +77,8 @@ async def test_a_refusal_is_counted_by_its_code(store: Store) -> None:
 async def test_events_beyond_the_read_limit_are_counted_on_the_next_read(
     store: Store, monkeypatch: pytest.MonkeyPatch, limit: int
 ) -> None:
-    from execution.store._maintenance import counters as module
-    from execution.store._sql.statements import CompiledQuery
+    from execution.store.maintenance import counters as module
+    from execution.store.sql.statements import CompiledQuery
 
     began = await store.read(current_position)
     await accept(store, "cmd_a")

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from _remit.platform import full_sync
-from execution.store._maintenance.diagnostics import has_wal_reset_bug
+from execution.store.maintenance.diagnostics import has_wal_reset_bug
 
 
 async def test_every_connection_asks_for_a_full_fsync(store):

@@ -9,9 +9,9 @@ from sqlalchemy import func, select
 
 from execution.core.states import State
 from execution.store import incarnation, migrate, opening, schema
-from execution.store._commands import registry
-from execution.store._commands.units import apply_unit
-from execution.store._drivers.engine import database_url, writer_engine
+from execution.store.commands import registry
+from execution.store.commands.units import apply_unit
+from execution.store.drivers.engine import database_url, writer_engine
 from execution.store.opening import open_store
 from tests.execution.store.building import NOW, draft_of
 from tests.support.engine.rule_totals import RULES, approve, change, fill
@@ -77,7 +77,7 @@ def test_overlapping_commits_do_not_wait_for_a_count(postgres_url):
 
 
 async def test_a_move_to_postgresql_keeps_the_counts_and_goes_on_counting(database, postgres_url):
-    from execution.store._maintenance.transfer import open_transfer
+    from execution.store.maintenance.transfer import open_transfer
 
     store = open_store(database)
     await incarnation.establish_identity(store, installation="inst_1", incarnation="inc_1", now_ms=NOW)

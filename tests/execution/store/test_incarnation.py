@@ -14,7 +14,7 @@ from sqlalchemy import Connection
 
 from _remit import platform
 from execution.store import incarnation as meta
-from execution.store._batches.executors import InlineExecutor
+from execution.store.batches.executors import InlineExecutor
 from execution.store.opening import open_store
 from tests.execution.store.building import NOW, accept
 

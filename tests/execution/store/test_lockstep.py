@@ -4,9 +4,9 @@ import pytest
 from sqlalchemy import select
 
 from execution.store import schema
-from execution.store._batches.lockstep import read_each
-from execution.store._commands import artifacts, registry
-from execution.store._commands.registry import C
+from execution.store.batches.lockstep import read_each
+from execution.store.commands import artifacts, registry
+from execution.store.commands.registry import C
 from execution.store.errors import CommandNotFound
 from execution.store.opening import open_store
 from tests.execution.store.building import NOW, opened

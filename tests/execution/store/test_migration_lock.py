@@ -2,11 +2,11 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from execution.store._drivers.engine import database_url, writer_engine
-from execution.store._drivers.postgresql import without_timeouts
-from execution.store._sql.locking import lock_statement
+from execution.store.drivers.engine import database_url, writer_engine
+from execution.store.drivers.postgresql import without_timeouts
 from execution.store.migrate import migrate, upgrade
 from execution.store.opening import HEAD, REVISIONS
+from execution.store.sql.locking import lock_statement
 from tests.support.services import wait_until
 
 WAITING = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"

@@ -15,10 +15,10 @@ from sqlalchemy.dialects import postgresql
 from sqlalchemy.schema import CreateIndex
 
 from execution.store import incarnation, migrate, opening, schema
-from execution.store._drivers.engine import database_url, writer_engine
-from execution.store._sql import statements
+from execution.store.drivers.engine import database_url, writer_engine
 from execution.store.errors import StoreTooNew, StoreTooOld, StoreUnusable
 from execution.store.opening import open_store
+from execution.store.sql import statements
 from tests.execution.store.building import accept, stored
 
 

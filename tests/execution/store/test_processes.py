@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from execution.store._commands import journal, registry
+from execution.store.commands import journal, registry
 from execution.store.opening import open_store
 from tests.execution.store.building import WAIT_S, accept, child, noted, outcomes, stored, together
 from tests.execution.store.racing import COMMITS

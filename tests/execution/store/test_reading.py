@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from execution.store import incarnation
-from execution.store._batches import readers
-from execution.store._sql import statements
+from execution.store.batches import readers
 from execution.store.errors import StoreError, StoreUnavailable
 from execution.store.opening import open_store, read_without_migrating
+from execution.store.sql import statements
 
 TURNS: tuple[int, ...] = tuple(range(0, 60, 3))
 """Turns of the event loop after which nobody waits any longer: before, within and after each statement."""

@@ -10,9 +10,9 @@ from sqlalchemy import func, select
 
 from execution.core.states import State
 from execution.store import migrate, opening, schema
-from execution.store._approvals import rule_totals, rule_usage
-from execution.store._commands.units import apply_unit
-from execution.store._drivers.engine import database_url, writer_engine
+from execution.store.approvals import rule_totals, rule_usage
+from execution.store.commands.units import apply_unit
+from execution.store.drivers.engine import database_url, writer_engine
 from execution.store.opening import open_store
 from tests.execution.store.building import NOW, draft_of
 from tests.support.engine.rule_totals import AMOUNTS, RULES, approve, change, fill
@@ -116,7 +116,7 @@ def test_overlapping_checks_neither_wait_nor_lose_a_change(postgres_url, monkeyp
 
 async def test_a_move_to_postgresql_keeps_what_was_spent(database, postgres_url):
     from execution.store import incarnation
-    from execution.store._maintenance.transfer import open_transfer
+    from execution.store.maintenance.transfer import open_transfer
 
     store, check = open_store(database), partial(assert_exact, rule=RULES[0], since_ms=NOW + 5)
     await incarnation.establish_identity(store, installation="inst_1", incarnation="inc_1", now_ms=NOW)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from execution.sagas.publishing._content.content import parse_content, plain_text, render
+from execution.articles.publishing.content.content import parse_content, plain_text, render
 
 TITLE = "Rye & Käse: What's New"
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from execution.core._calls.changes import Change, ChangeAction
-from execution.views._history.changed_objects import ChangedObject, normalize
+from execution.core.calls.changes import Change, ChangeAction
+from execution.views.history.changed_objects import ChangedObject, normalize
 
 
 @pytest.mark.parametrize(

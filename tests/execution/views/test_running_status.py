@@ -7,10 +7,10 @@ import pytest
 from execution.core.states import AttemptSettlement, Phase, State
 from execution.views.status import build_status
 from tests.execution.engine.sagas import attempt, saga
-from tests.integration.passage import PUBLISH
-from tests.integration.world import proposal, world_at
 from tests.support.access.waiting_writes import call_of_a_plan
 from tests.support.access.waiting_writes import stepped_home as stepped_home
+from tests.system.integration.passage import PUBLISH
+from tests.system.integration.world import proposal, world_at
 
 LEASE_END_MS = 30_000
 SENT = attempt("cmd_3")

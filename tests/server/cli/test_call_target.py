@@ -1,6 +1,6 @@
 """`remit call` finds the token that `remit up` has written."""
 
-from server.cli._run.call_target import choose_target
+from server.cli.run.call_target import choose_target
 
 
 def test_the_default_token_is_the_writers_or_else_that_of_the_agent_of_remit_up(desk):

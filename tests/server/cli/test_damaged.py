@@ -11,8 +11,8 @@ from typing import Final
 import pytest
 
 from server.configuration.loader import load_config
-from tests.integration.world import World, proposal
 from tests.support.desk import Desk, Finished
+from tests.system.integration.world import World, proposal
 
 PAGE: Final = 4_096
 ROUNDS: Final = 2

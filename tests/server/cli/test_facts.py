@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.integration.world import World, proposal
 from tests.support.desk import Desk
+from tests.system.integration.world import World, proposal
 
 
 @pytest.mark.behaviour("inbox.once")

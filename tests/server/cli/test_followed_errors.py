@@ -8,10 +8,10 @@ from contextlib import closing
 import pytest
 
 from tests.adapters.database.wrapping import change
-from tests.e2e.world import Home
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import connected
 from tests.support.releases import running_up
+from tests.system.e2e.world import Home
 
 
 @pytest.fixture

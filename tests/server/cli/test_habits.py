@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from execution.api.planning import object_id
+from execution.intents.planning import object_id
 from server.cli.main import run
 from server.cli.output import Output, text_line
-from tests.integration.world import proposal
+from tests.system.integration.world import proposal
 
 
 @pytest.mark.parametrize("words", [["--help"], ["--version"]])

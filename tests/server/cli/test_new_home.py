@@ -24,7 +24,7 @@ def clone(tmp_path, monkeypatch):
 
 
 def test_a_persons_first_home_goes_to_the_data_folder_and_is_found_from_the_clone(clone, monkeypatch, capsys):
-    monkeypatch.setattr("server.cli._setup.new_home.on_terminal", lambda: True)
+    monkeypatch.setattr("server.cli.setup.new_home.on_terminal", lambda: True)
     assert run(WRAP) == 0
     assert load_config().home == clone.parent / ".local/share/remit/home"
     assert str(load_config().home) in capsys.readouterr().err
@@ -35,7 +35,7 @@ def test_a_persons_first_home_goes_to_the_data_folder_and_is_found_from_the_clon
 def test_a_script_keeps_its_folder_and_is_warned_once(clone, monkeypatch, capsys, words):
     assert run(words) == 0
     assert f"inside the Git checkout {clone}" in capsys.readouterr().err
-    monkeypatch.setattr("server.cli._setup.new_home.on_terminal", lambda: True)
+    monkeypatch.setattr("server.cli.setup.new_home.on_terminal", lambda: True)
     assert run(WRAP) == 0
     assert "Git checkout" not in capsys.readouterr().err
     assert (load_config().home, "shop" in load_config().settings.intent) == (clone / "remit-home", True)
@@ -52,7 +52,7 @@ def test_a_person_is_warned_before_a_system_goes_into_another_folders_sandbox(
     monkeypatch.chdir("../first")
     assert run(first) == 0
     monkeypatch.chdir(f"../{folder}")
-    monkeypatch.setattr("server.cli._setup.new_home.on_terminal", lambda: True)
+    monkeypatch.setattr("server.cli.setup.new_home.on_terminal", lambda: True)
     capsys.readouterr()
     assert run(WRAP) == 0
     assert ("--home remit-home" in capsys.readouterr().err) == is_warned

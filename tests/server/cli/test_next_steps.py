@@ -5,11 +5,11 @@ from contextlib import closing
 
 import pytest
 
-from server._clients.config import McpHost
-from server._clients.installed import record_installation
-from server._clients.profiles import CLIENTS
-from server.cli._next_steps import after_start
+from server.cli.next_steps import after_start
 from server.configuration.loader import load_config
+from server.setup.clients.config import McpHost
+from server.setup.clients.installed import record_installation
+from server.setup.clients.profiles import CLIENTS
 from tests.support.desk import Desk
 
 

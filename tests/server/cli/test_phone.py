@@ -14,25 +14,25 @@ from xml.etree import ElementTree
 import pytest
 import segno
 
-from adapters.desktop import DesktopNotifier
-from execution.store._batches.outage_log import OutageLog
-from execution.store._maintenance import diagnostics
+from adapters.notify.desktop import DesktopNotifier
+from execution.store.batches.outage_log import OutageLog
 from execution.store.errors import StoreUnavailable
+from execution.store.maintenance import diagnostics
 from server.app import open_installation
-from server.cli._people import phone as _phone
-from server.cli._run import up_notices
+from server.cli.people import phone as _phone
+from server.cli.run import up_notices
 from server.configuration.loader import load_config
 from server.console.app import console_app
 from server.intents.ports import build_adapters
-from server.jobs import digest
-from server.jobs.alerts import AlertSender
+from server.jobs.alerts import digest
+from server.jobs.alerts.delivery import AlertSender
 from tests.adapters.raw_server import answering, reply, serving
-from tests.integration.world import proposal
 from tests.server.console import passkeys
 from tests.support.administration import configure
 from tests.support.engine.proposals import flood
 from tests.support.engine.reviews import ASKING, left_draft
 from tests.support.waiting import until
+from tests.system.integration.world import proposal
 
 TITLE = '-x <b>"Jam"</b> & $(tea) \\n'
 

@@ -3,7 +3,7 @@
 import pytest
 
 from server.cli.main import run
-from tests.integration.world import proposal
+from tests.system.integration.world import proposal
 
 
 async def test_the_released_spellings_give_the_same_output(world, office):

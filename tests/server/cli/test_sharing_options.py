@@ -7,12 +7,12 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from server._setup.init_home import login_name
 from server.configuration.loader import load_config
-from tests.cluster.deployment import configure
-from tests.e2e.terminal import Terminal
+from server.setup.installing.init_home import login_name
 from tests.support.desk import Desk
 from tests.support.ports import free_port
+from tests.system.cluster.deployment import configure
+from tests.system.e2e.terminal import Terminal
 
 URL = "https://remit.example.org"
 WEBHOOK = "https://hooks.example.org/services/T0/B0/s3cret"
@@ -21,7 +21,7 @@ WEBHOOK = "https://hooks.example.org/services/T0/B0/s3cret"
 @pytest.fixture
 def admin(tmp_path, monkeypatch):
     """A home on which `remit up` saves its options and then ends."""
-    monkeypatch.setattr("server.cli._run.up._wait_for_journal", lambda home: False)
+    monkeypatch.setattr("server.cli.run.up._wait_for_journal", lambda home: False)
     desk = Desk(tmp_path / "home")
     assert desk.remit("init", "--operator", "olivia").code == 0
     configure(desk.home, team={"port": free_port()})

@@ -3,7 +3,7 @@
 import pytest
 
 from server import app
-from tests.integration.world import proposal
+from tests.system.integration.world import proposal
 
 WITH_A_COMMAND = [
     ["status"],

@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from adapters.transport.network import DIRECT
+from adapters.http.network import DIRECT
 from adapters.wordpress.detection import SiteNotFound
 from adapters.wordpress.diagnostics import symptoms_for_codes
-from server.cli._setup import wordpress_setup
+from server.cli.setup import wordpress_setup
 from server.exits import CommandFailed
 
 URL = "https://blog.example.org"

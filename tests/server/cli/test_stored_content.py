@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.world import World, proposal
 from tests.support.desk import Desk
 from tests.support.pictures import png
+from tests.system.integration.world import World, proposal
 
 CANARY = "canary-content-1c9e-that-somebody-wants-forgotten"
 

@@ -1,9 +1,9 @@
 """`remit up` tells its operator where to approve and review."""
 
 from server.app import open_installation
-from server.cli._run.up_notices import WaitingNotices
+from server.cli.run.up_notices import WaitingNotices
 from server.configuration.loader import load_config
-from tests.integration.world import proposal
+from tests.system.integration.world import proposal
 
 
 async def test_each_approval_and_review_gets_a_console_link(world, office, caplog):

@@ -14,13 +14,13 @@ from typing import Any
 
 import pytest
 
-from execution.store._commands.journal import last_position
+from execution.store.commands.journal import last_position
 from execution.views.event_tail import JournalFollower
-from server.cli._history.watch import EVENTS_SHOWN
+from server.cli.history.watch import EVENTS_SHOWN
 from server.machine import SystemClock
-from tests.e2e.world import environment
-from tests.integration.world import World, eventually, proposal
 from tests.support.desk import Desk, Finished
+from tests.system.e2e.world import environment
+from tests.system.integration.world import World, eventually, proposal
 
 
 def documents(done: Finished) -> list[dict[str, Any]]:

@@ -4,7 +4,7 @@ import pytest
 from starlette.requests import Request
 
 from server.configuration.listeners import HttpSection, TokenEndpointSection
-from server.transport.http_guard import HttpRefused, RequestGuard, allowed_hosts_and_origins
+from server.endpoints.http_guard import HttpRefused, RequestGuard, allowed_hosts_and_origins
 
 
 @pytest.mark.parametrize("listener", [HttpSection, TokenEndpointSection])

@@ -7,8 +7,8 @@ import os
 import pytest
 
 from _remit.files import FileTooLarge, read_stream
-from server.agent_api.callers import read_token
 from server.configuration.loader import ConfigError, load_config
+from server.gateway.callers import read_token
 
 ARGUMENTS = {"article_id": "a-1", "version": 1, "site": "blog", "title": "Café"}
 FORMS = {

@@ -11,9 +11,9 @@ import pytest
 from capabilities.errors import CredentialError, KeyFileError
 from capabilities.keyfile import is_mounted_secret, read_token_file
 from capabilities.keys import load_operator_key
-from server.configuration import _secret_scripts
-from server.configuration._secret_files import delete_unused_secret, save_secret
+from server.configuration import secret_scripts
 from server.configuration.loader import ConfigError, ConfigSecret, load_config
+from server.configuration.secret_files import delete_unused_secret, save_secret
 from server.observability.logs import SCRIPT_VALUES_MAX, JsonFormatter
 from tests.support.backups import write_script
 from tests.support.desk import Desk
@@ -62,7 +62,7 @@ def test_a_file_needs_both_marks_to_be_a_script(desk, text, mode):
 )
 def test_a_failure_names_its_cause_and_never_the_output(desk, monkeypatch, capfd, body, cause):
     if "sleep" in body:
-        monkeypatch.setattr(_secret_scripts, "TIMEOUT_S", 0.5)
+        monkeypatch.setattr(secret_scripts, "TIMEOUT_S", 0.5)
     write_script(desk.home / NAME, body)
     with pytest.raises(ConfigError, match=cause) as raised:
         password(desk)
@@ -101,8 +101,8 @@ def test_keys_and_an_agents_token_are_never_run(tmp_path):
 
 
 async def test_the_value_is_renewed_and_kept_while_renewal_fails(desk, monkeypatch, caplog):
-    monkeypatch.setattr(_secret_scripts, "RENEW_EVERY_S", 0.02)
-    monkeypatch.setattr(_secret_scripts, "PAUSES_S", (0.02,))
+    monkeypatch.setattr(secret_scripts, "RENEW_EVERY_S", 0.02)
+    monkeypatch.setattr(secret_scripts, "PAUSES_S", (0.02,))
     (vault := desk.home / "vault").write_text("first")
     write_script(desk.home / NAME, "cat vault")
     assert password(desk) == "first"
@@ -116,7 +116,7 @@ async def test_the_value_is_renewed_and_kept_while_renewal_fails(desk, monkeypat
 async def test_a_serving_loop_never_waits_for_a_script(desk):
     os.mkfifo(vault := desk.home / "vault")
     write_script(desk.home / NAME, "cat vault")
-    _secret_scripts.never_block_this_loop()
+    secret_scripts.never_block_this_loop()
     with pytest.raises(ConfigError, match="not printed its value yet") as raised:
         password(desk)
     await asyncio.to_thread(vault.write_text, "value")

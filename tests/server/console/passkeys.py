@@ -13,8 +13,8 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
 from webauthn.helpers import encode_cbor
 
 from capabilities.base64url import decode, encode
-from server._permissions.operators import ConfiguredOperators, approvers_of
 from server.configuration.loader import load_config
+from server.permissions.operators import ConfiguredOperators, approvers_of
 from tests.server.console.visitor import ADDRESS, Visitor
 
 PRESENT, VERIFIED, ATTESTED = 0x01, 0x04, 0x40
@@ -81,6 +81,6 @@ class Device(Visitor):
 async def configured_worker(world, office):
     """Start a worker that reads its approvers from remit.toml, as a real one does."""
     approvers = ConfiguredOperators(load_config(office.home), approvers_of)
-    with mock.patch("tests.integration.world.Known", return_value=approvers):
+    with mock.patch("tests.system.integration.world.Known", return_value=approvers):
         async with world.another() as process:
             yield process

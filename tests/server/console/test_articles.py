@@ -1,9 +1,9 @@
 """The console's pages about an article: its fields at approval, a broken public page, and its withdrawal."""
 
 from adapters.wordpress import WordPressSite
-from execution.ports.wordpress import PublicPage
-from tests.integration.world import proposal
+from execution.articles.ports.wordpress import PublicPage
 from tests.server.console.visitor import text
+from tests.system.integration.world import proposal
 
 
 async def test_an_article_is_withdrawn_without_a_terminal(world, office, olivia):

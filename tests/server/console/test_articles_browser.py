@@ -2,14 +2,14 @@
 
 import re
 
-from tests.e2e.real import fresh_name
-from tests.reads.conftest import real_room as real_room
-from tests.reads.conftest import room as room
 from tests.support.console.browsing import BROWSER_MARKS, browsing, check_page
 from tests.support.pictures import data_url, png
 from tests.support.sampling import sampled
 from tests.support.wordpress.editing import Site
 from tests.support.wordpress.structured_data import RATED, faq
+from tests.system.e2e.real import fresh_name
+from tests.system.reads.conftest import real_room as real_room
+from tests.system.reads.conftest import room as room
 
 pytestmark = BROWSER_MARKS
 ARTICLES = sampled(3, full=20)

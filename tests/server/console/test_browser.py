@@ -5,12 +5,12 @@ import contextlib
 import pytest
 
 from server.console.sessions import IDLE_S
-from server.transport.http_server import bind
-from tests.integration.world import proposal
+from server.endpoints.http_server import bind
 from tests.support.console.browsing import BROWSER_MARKS, running_console
 from tests.support.console.browsing import world as world
 from tests.support.engine.reviews import lost_mail
 from tests.support.transport.reverse_proxies import documented_proxy
+from tests.system.integration.world import proposal
 
 pytestmark = BROWSER_MARKS
 SLUG = "how-to-brew-coffee"

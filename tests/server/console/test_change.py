@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from execution.text._line_diff import unified_diff
-from server._approvals.lookalikes import lookalike_letters
-from server.console._layout.change import change_of, diff_lines
+from execution.text.diffs.line_diff import unified_diff
+from server.console.layout.change import change_of, diff_lines
+from server.operations.approvals.lookalikes import lookalike_letters
 
 LINES = st.lists(st.text("ab -+@.", max_size=6), min_size=1, max_size=6)
 

@@ -7,15 +7,15 @@ from dataclasses import replace
 import pytest
 from starlette.types import ASGIApp
 
-from adapters.sandbox.faults import FaultKind
 from execution.core.states import Verdict
-from tests.integration.world import PROPOSER, World, proposal
+from server.simulation.sandbox.faults import FaultKind
 from tests.server.console.visitor import Visitor, forms, text
 from tests.support.desk import OPERATOR, Desk
 from tests.support.engine.heartbeats import record_heartbeat
 from tests.support.engine.reviews import lost_mail
 from tests.support.intents.built_in import applied, opening
 from tests.support.operators import key_of
+from tests.system.integration.world import PROPOSER, World, proposal
 
 SLUG = "how-to-brew-coffee"
 
@@ -296,7 +296,7 @@ async def test_overview_lists_items_that_need_attention(world, olivia, monkeypat
     for number in range(4):
         await world.until_approval(proposal(article=f"flood-{number}", slug=f"flood-{number}"))
     other = await world.until_approval(proposal(article="b", slug="b"), replace(PROPOSER, principal="agent:other"))
-    monkeypatch.setattr("server.console._inbox.BATCH_MAX", 3)
+    monkeypatch.setattr("server.console.inbox.BATCH_MAX", 3)
     flooded = await olivia.get("/")
     assert "7 items need attention" in text(flooded)
     assert ("and 4 more by writer for blog" in text(flooded), text(flooded).count("left")) == (True, 3)

@@ -11,10 +11,8 @@ from capabilities.keys import save_private_key
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
+from server.endpoints.http_server import bind, serve
 from server.machine import SystemClock
-from server.transport.http_server import bind, serve
-from tests.e2e.real import fresh_name
-from tests.editorial.steps import paragraph, swap
 from tests.support.console.browsing import BROWSER_MARKS, SIZES, TITLE, check_page
 from tests.support.operators import key_of
 from tests.support.pictures import png
@@ -28,6 +26,8 @@ from tests.support.wordpress.correcting import (
     outcome_event,
     requests_of,
 )
+from tests.system.e2e.real import fresh_name
+from tests.system.editorial.steps import paragraph, swap
 
 pytestmark = BROWSER_MARKS
 APPROVE = ".decide form[data-sign] button.main"

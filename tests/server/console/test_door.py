@@ -11,12 +11,12 @@ from starlette.types import ASGIApp
 from capabilities.keys import OperatorKey, generate_operator_key, load_operator_key
 from server.app import SystemClock, open_installation
 from server.configuration.loader import load_config
-from server.console._sign_in.login import ATTEMPTS_MAX, CHALLENGE_S
 from server.console.app import COOKIE, console_app
 from server.console.sessions import IDLE_S, SESSIONS_MAX, WHOLE_S, SessionStore
-from tests.integration.world import MovableClock
+from server.console.sign_in.login import ATTEMPTS_MAX, CHALLENGE_S
 from tests.server.console.visitor import ADDRESS, Visitor, forms, text
 from tests.support.desk import OPERATOR, Desk
+from tests.system.integration.world import MovableClock
 
 PAGES = ("/", "/commands", "/commands/cmd_none", "/approvals/cmd_none", "/reviews/rev_none", "/nowhere", "/sign/act_1")
 

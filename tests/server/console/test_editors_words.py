@@ -5,14 +5,14 @@ import re
 
 import pytest
 
-from tests.e2e.real import fresh_name
-from tests.editorial.steps import swap
-from tests.reads.conftest import real_room as real_room
-from tests.reads.conftest import room as room
 from tests.support.pictures import data_url, png
 from tests.support.wechat_copies import add_to_library
 from tests.support.wordpress.correcting import console_of, correcting, report_worker
 from tests.support.wordpress.editing import Site
+from tests.system.e2e.real import fresh_name
+from tests.system.editorial.steps import swap
+from tests.system.reads.conftest import real_room as real_room
+from tests.system.reads.conftest import room as room
 
 pytestmark = pytest.mark.slow
 

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from server.configuration.loader import load_config
-from server.console._sign_in import enrollment
+from server.console.sign_in import enrollment
 from tests.support.desk import furnish
 
 LOGINS = {

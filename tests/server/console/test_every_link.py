@@ -13,24 +13,24 @@ import pytest
 import tomlkit
 
 from execution.catalog import Catalog
-from execution.core._plans.groups import link_of
 from execution.core.follow_up import step_link_of
-from execution.simulation.bench import SimulationDatabase
-from execution.simulation.intents._added_steps import AddedStepWorld
-from execution.simulation.intents._files import FileWorld
-from execution.simulation.intents._identities import SIM
-from execution.simulation.intents._plans import PlanSchedule
-from execution.simulation.run import Schedule
-from execution.simulation.scenario import TENANT, mixed_scenario
-from execution.store._approvals import pending
-from execution.store._commands import registry
+from execution.core.plans.groups import link_of
+from execution.store.approvals import pending
+from execution.store.commands import registry
 from execution.store.opening import open_store
 from execution.views.status import StatusReader
-from server._simulation.databases.agent_undo import AgentUndoWorld
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
 from server.machine import SystemClock
+from server.simulation.engine.bench import SimulationDatabase
+from server.simulation.engine.intents.added_steps import AddedStepWorld
+from server.simulation.engine.intents.files import FileWorld
+from server.simulation.engine.intents.identities import SIM
+from server.simulation.engine.intents.plans import PlanSchedule
+from server.simulation.engine.run import Schedule
+from server.simulation.engine.scenario import TENANT, mixed_scenario
+from server.simulation.worlds.databases.agent_undo import AgentUndoWorld
 from tests.server.console.visitor import Visitor, text
 from tests.support.connectors import call
 from tests.support.console.busy_home import LIMITED_APPROVER, busy_home

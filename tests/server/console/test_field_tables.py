@@ -5,10 +5,10 @@ from types import SimpleNamespace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from execution.api._previews.change_results import show_changes
-from execution.core._calls.changes import Change, ChangeAction, ChangeList
-from server.console._layout.change import Diff, change_of
-from server.console._layout.field_tables import Cell, FieldTable
+from execution.core.calls.changes import Change, ChangeAction, ChangeList
+from execution.intents.previews.change_results import show_changes
+from server.console.layout.change import Diff, change_of
+from server.console.layout.field_tables import Cell, FieldTable
 
 
 def parts_of(*changes):

@@ -2,9 +2,9 @@
 
 import pytest
 
-from execution.sagas.publishing._content.content import render
-from server.console._layout.content_diff import content_diffs
-from server.console._layout.formatted_diff import formatted_diff, formatted_excerpts
+from execution.articles.publishing.content.content import render
+from server.console.layout.content_diff import content_diffs
+from server.console.layout.formatted_diff import formatted_diff, formatted_excerpts
 
 PROSE = "Plums ripen in late summer, and the old kinds make the best jam. " * 6
 

@@ -6,7 +6,7 @@ from contextlib import nullcontext
 
 import pytest
 
-from server._approvals import approvals
+from server.operations.approvals import approvals
 from tests.support.console.busy_home import LIMITED_APPROVER, busy_home
 from tests.support.engine.statements import recorded_queries
 

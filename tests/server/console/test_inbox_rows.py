@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from tests.server.wrapping.console import operating
+from tests.server.setup.wrapping.console import operating
 from tests.support.connectors import call, connected
 from tests.support.first_screens import propose, shop_home, sql
 

@@ -12,8 +12,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from execution.sagas.publishing._content.content import render
-from execution.text._articles.reading.inert_in_editor import is_inert_content
+from execution.articles.publishing.content.content import render
+from execution.articles.text.reading.inert_in_editor import is_inert_content
 from tests.support.console.browsing import BROWSER_MARKS
 from tests.support.wordpress.hosting import hosted_with
 from tests.support.wordpress.plugins import with_plugins

@@ -4,8 +4,8 @@ from unittest.mock import patch
 
 import pytest
 
-from execution.store._commands import artifacts, attachments, registry
-from server.console._approvals import overlap, pending
+from execution.store.commands import artifacts, attachments, registry
+from server.console.approvals import overlap, pending
 from tests.server.console.visitor import text
 from tests.support.console.busy_home import KINDS, busy_home
 from tests.support.engine.statements import recorded_queries

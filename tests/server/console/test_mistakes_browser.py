@@ -7,9 +7,9 @@ import pytest
 from tests.adapters.database.conftest import lite as lite
 from tests.adapters.database.review.food_bank import FOOD_BANK
 from tests.adapters.database.wrapping import change
-from tests.integration.plans.screens import phone
 from tests.server.intents.declared.conftest import api as api
 from tests.support.connectors import call, connected, connector_home
+from tests.system.integration.plans.screens import phone
 
 pytestmark = [pytest.mark.services, pytest.mark.xdist_group("console-browser")]
 SIZES = ((1280, 800), (390, 844))

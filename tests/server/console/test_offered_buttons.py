@@ -7,12 +7,12 @@ import pytest
 from server.console.app import console_app
 from tests.adapters.database.conftest import lite as lite
 from tests.adapters.database.wrapping import wrapped
-from tests.editorial.steps import approve, new_article
-from tests.reads.conftest import room as room
 from tests.server.console.visitor import Visitor, forms, text
-from tests.server.wrapping.conftest import WrapDesk
-from tests.server.wrapping.console import operating
+from tests.server.setup.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.console import operating
 from tests.support.agent_work import working
+from tests.system.editorial.steps import approve, new_article
+from tests.system.reads.conftest import room as room
 
 pytestmark = pytest.mark.slow
 
@@ -110,7 +110,7 @@ async def test_an_approver_is_told_who_can_withdraw(room):
 
 
 async def test_the_rest_of_an_undo_is_offered_only_while_some_of_it_can_be_undone(lite, tmp_path, monkeypatch):
-    monkeypatch.setattr("execution.api._undo.selection.CALLS_MAX", 1)
+    monkeypatch.setattr("execution.intents.undo.selection.CALLS_MAX", 1)
     lite.sql("CREATE TABLE item (id integer PRIMARY KEY, price integer); INSERT INTO item VALUES (1, 10), (2, 20);")
     desk = WrapDesk(tmp_path / "home")
     await wrapped(desk, lite)

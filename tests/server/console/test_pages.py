@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from adapters.sandbox.faults import FaultKind
 from capabilities import base64url
 from capabilities.keys import LOGIN_DOMAIN
 from execution.settings import EngineSettings
@@ -14,11 +13,12 @@ from execution.views.search import SearchCriteria, search
 from remit import orders
 from remit.orders.memory import MemoryShop
 from remit.testing import Harness
-from server.console._sign_in.login_link import LINK_S, link_id
+from server.console.sign_in.login_link import LINK_S, link_id
 from server.console.timeline import TimelineGroup, timeline_of
-from tests.integration.world import PROPOSER, proposal, world_at
+from server.simulation.sandbox.faults import FaultKind
 from tests.server.console.visitor import ADDRESS, Visitor, text
 from tests.support.intents.built_in import ORDER, applied, opening
+from tests.system.integration.world import PROPOSER, proposal, world_at
 
 
 @pytest.fixture
@@ -54,7 +54,7 @@ async def test_command_list_can_be_searched_and_filtered(world, olivia):
 @pytest.mark.parametrize("limit", ["server.console.pages.LISTED_MAX", "execution.views.search.SCANNED_MAX"])
 async def test_paging_lists_each_match_once_with_the_exact_one_first(world, olivia, monkeypatch, limit):
     monkeypatch.setattr(limit, 2)
-    monkeypatch.setattr("execution.store._objects.search.BATCH_MIN", 1)
+    monkeypatch.setattr("execution.store.objects.search.BATCH_MIN", 1)
     oldest, *others = [await world.accepted(proposal(article=f"tea{'s' * count}")) for count in range(6)]
     pages = [await olivia.get("/commands?q=tea")]
     while older := re.search(r'rel="next" href="(.*?)"', pages[-1].text):

@@ -6,17 +6,17 @@ from dataclasses import replace
 
 import pytest
 
-from capabilities._passkeys import registered_passkey
 from capabilities.base64url import encode
 from capabilities.keys import APPROVAL_DOMAIN
+from capabilities.passkeys import registered_passkey
 from execution.policy.approvers import approval_statement
-from server._people.operator_config import add_passkey
-from tests.integration.world import PROPOSER, decided, proposal
+from server.operations.people.operator_config import add_passkey
 from tests.server.console.passkeys import PRESENT, VERIFIED, Device, configured_worker, sha256
 from tests.server.console.visitor import ADDRESS, Visitor, forms, text
 from tests.support.console.signing import passkey_of
 from tests.support.engine.tampering import plant
 from tests.support.operators import key_of
+from tests.system.integration.world import PROPOSER, decided, proposal
 
 BEN = "operator:ben"
 

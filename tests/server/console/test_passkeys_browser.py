@@ -5,16 +5,16 @@ import re
 
 from server.app import open_installation
 from server.configuration.loader import load_config
+from server.endpoints.http_server import bind
 from server.intents.ports import build_adapters
-from server.jobs import digest
-from server.jobs.alerts import AlertSender
-from server.transport.http_server import bind
+from server.jobs.alerts import digest
+from server.jobs.alerts.delivery import AlertSender
 from tests.adapters.raw_server import answering, reply, serving
-from tests.integration.world import proposal
 from tests.server.console.passkeys import configured_worker
 from tests.support.console.browsing import BROWSER_MARKS, TITLE, check_page, running_console
 from tests.support.console.browsing import world as world
 from tests.support.transport.reverse_proxies import documented_proxy
+from tests.system.integration.world import proposal
 
 pytestmark = BROWSER_MARKS
 

@@ -6,15 +6,15 @@ from functools import partial
 import pytest
 
 from execution.proposal import IntakeRefused
-from execution.store._maintenance import archives
-from execution.text._images import IMAGE_BYTES_MAX
-from server.agent_api.arguments import ProposePublish, parse_arguments
-from server.agent_api.errors import GatewayRefused
-from server.agent_api.request import publish_proposal
+from execution.store.maintenance import archives
+from execution.text.images import IMAGE_BYTES_MAX
+from server.gateway.arguments import ProposePublish, parse_arguments
+from server.gateway.errors import GatewayRefused
+from server.gateway.request import publish_proposal
 from tests.adapters.raw_server import answering, reply, serving
-from tests.integration.world import proposal
 from tests.server.console.visitor import ADDRESS, forms, text
 from tests.support.pictures import data_url, png
+from tests.system.integration.world import proposal
 
 
 def media(world):

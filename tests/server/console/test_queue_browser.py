@@ -7,13 +7,13 @@ import pytest
 
 from server.app import open_installation
 from server.configuration.loader import load_config
-from server.transport.http_server import bind
-from tests.integration.world import proposal
+from server.endpoints.http_server import bind
 from tests.server.console.passkeys import configured_worker
 from tests.support.access.tokens import started
 from tests.support.console.browsing import BROWSER_MARKS, TITLE, check_page, running_console
 from tests.support.console.browsing import world as world
 from tests.support.engine.proposals import waiting
+from tests.system.integration.world import proposal
 
 pytestmark = BROWSER_MARKS
 ZONE = "Asia/Kathmandu"

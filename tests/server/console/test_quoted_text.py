@@ -6,12 +6,12 @@ import pytest
 
 from capabilities.details import GrantAction
 from execution.proposal import CallView
-from server._approvals.post_edits import post_edit
-from server.console._layout.field_tables import FieldTable, field_tables
-from tests.integration.world import proposal
+from server.console.layout.field_tables import FieldTable, field_tables
+from server.operations.approvals.articles.post_edits import post_edit
 from tests.server.console.visitor import text
 from tests.support.connectors import call
 from tests.support.console.busy_home import LIMITED_APPROVER, busy_home
+from tests.system.integration.world import proposal
 
 LOOKALIKE = "Due 2027-03-01T09:00:00Z or 2 Mar 2027, 09:00 UTC: `remit review ls` {step}"
 

@@ -1,10 +1,10 @@
 """An article's page in Chromium: its layout, and the requests that opening it causes."""
 
 from tests.adapters.raw_server import answering, reply, serving
-from tests.editorial.steps import applied, edit, new_article, swap
-from tests.reads.conftest import real_room as real_room
 from tests.support.console.browsing import BROWSER_MARKS, SIZES, browsing, check_page
 from tests.support.pictures import data_url, png
+from tests.system.editorial.steps import applied, edit, new_article, swap
+from tests.system.reads.conftest import real_room as real_room
 
 pytestmark = BROWSER_MARKS
 LAST_WORDS = "These are the last words."

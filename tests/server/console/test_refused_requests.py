@@ -8,15 +8,15 @@ import pytest
 
 from capabilities import base64url
 from capabilities.keys import LOGIN_DOMAIN
-from execution.store._access import invitations
+from execution.store.access import invitations
 from execution.store.errors import StoreError
-from server.configuration._sso_sections import LinkSection
 from server.configuration.loader import load_config
 from server.configuration.settings import OperatorSection
+from server.configuration.sso_sections import LinkSection
 from server.console import app, signing
-from server.console._sign_in.login_link import LINK_S, link_id, login_link
 from server.console.app import console_app
 from server.console.sessions import SessionStore
+from server.console.sign_in.login_link import LINK_S, link_id, login_link
 from server.exits import CommandFailed
 from server.machine import SystemClock, new_secret
 from tests.server.console.passkeys import Device

@@ -7,11 +7,11 @@ from dataclasses import replace
 
 import pytest
 
-from tests.integration.world import PROPOSER, decided, proposal
 from tests.server.console.visitor import forms, text
 from tests.support.console.signing import selection
 from tests.support.engine.proposals import waiting
 from tests.support.pictures import png
+from tests.system.integration.world import PROPOSER, decided, proposal
 
 COMMENT = "Make it <b>15</b> percent"
 
@@ -107,7 +107,7 @@ async def test_high_risk_and_warnings_cannot_be_approved_in_a_selection(world, o
 
 
 async def test_csv_export_is_complete_and_escapes_spreadsheet_formulas(world, office, olivia, monkeypatch):
-    monkeypatch.setattr("execution.store._approvals.log.PAGE_ROWS", 2)
+    monkeypatch.setattr("execution.store.approvals.log.PAGE_ROWS", 2)
     titles = ["=1+1", "007", 'Café, 糖 9";@SUM(1)']
     first, second, third, _ = await waiting(world, *titles, "Undecided")
     await world.approve(first)

@@ -6,12 +6,12 @@ import pytest
 
 from execution.core.next_action import VERDICTS
 from execution.core.states import ReviewKind
-from tests.integration.world import proposal
 from tests.support.console.browsing import BROWSER_MARKS, SIZES, TITLE, browsing, check_page
 from tests.support.console.reviews import article_with_copy
 from tests.support.console.reviews import wechat_chain as wechat_chain
 from tests.support.engine.reviews import ASKING, left_draft, lost_mail
 from tests.support.sampling import sampled
+from tests.system.integration.world import proposal
 
 pytestmark = [*BROWSER_MARKS, pytest.mark.usefixtures("authenticator")]
 BELOW_THE_SCREEN = """return [...document.querySelectorAll(".briefing, .option")]

@@ -8,11 +8,11 @@ from unittest.mock import Mock
 import pytest
 import tomlkit
 
-from server._approvals import recheck
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
-from server.transport.http_server import bind, serve
+from server.endpoints.http_server import bind, serve
+from server.operations.approvals import recheck
 from tests.support.connectors import connected, connector_home
 from tests.support.console.browsing import BROWSER_MARKS, check_page
 
@@ -124,7 +124,7 @@ async def test_progress_is_shown_past_a_lost_response_and_an_outdated_proposal(
     shop, agent, tickets, console, window, authenticator, monkeypatch
 ):
     # The worker in this process sends no heartbeats, so it is listed here.
-    monkeypatch.setattr("execution.store._fleet.workers.live_workers", lambda *_: [Mock(started_at_ms=0)])
+    monkeypatch.setattr("execution.store.fleet.workers.live_workers", lambda *_: [Mock(started_at_ms=0)])
     monkeypatch.setattr(recheck, "_SELECTION_WAIT_S", 120)
     shop.execute("UPDATE customer SET credit = 100 WHERE id = 4")
     is_at_last = asyncio.Event()

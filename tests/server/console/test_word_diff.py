@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from server.console._layout.word_diff import diff_spans, word_diff
+from server.console.layout.word_diff import diff_spans, word_diff
 
 
 @pytest.mark.parametrize(

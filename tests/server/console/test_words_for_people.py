@@ -2,14 +2,14 @@
 
 import pytest
 
-from execution.text._phrases import ForAgent, agent_advice_of, for_people, join_phrases, phrase, with_agent_advice
-from server._approvals.stored_wording import reworded_for_people
+from execution.text.phrases import ForAgent, agent_advice_of, for_people, join_phrases, phrase, with_agent_advice
 from server.console.app import console_app
-from tests.editorial.steps import new_article
-from tests.reads.conftest import room as room
+from server.operations.approvals.stored_wording import reworded_for_people
 from tests.server.console.visitor import Visitor, text
 from tests.support.console.reviews import article_with_copy
 from tests.support.console.reviews import wechat_chain as wechat_chain
+from tests.system.editorial.steps import new_article
+from tests.system.reads.conftest import room as room
 
 pytestmark = pytest.mark.slow
 

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from adapters.sandbox.faults import FaultKind
 from server.configuration.loader import load_config
 from server.doctor.support_bundle import secret_redactor
-from tests.integration.world import World, proposal
+from server.simulation.sandbox.faults import FaultKind
 from tests.support.desk import Desk
 from tests.support.diagnostics import read
+from tests.system.integration.world import World, proposal
 
 CANARIES = {
     "password": "canary-Site-Password-1f0a",

@@ -20,23 +20,23 @@ import pytest
 from capabilities.keys import generate_operator_key, generate_signing_key, save_private_key
 from execution.ports import Severity
 from execution.store import incarnation
-from execution.store._commands import artifacts
-from execution.store._fleet import periodic_jobs
-from execution.store._maintenance.diagnostics import wal_bytes
+from execution.store.commands import artifacts
+from execution.store.fleet import periodic_jobs
+from execution.store.maintenance.diagnostics import wal_bytes
 from execution.store.opening import open_store
-from server._processes.processes import run_worker
 from server.app import open_for_inspection
 from server.configuration.loader import ConfigError, load_config
 from server.doctor import disk, packages
 from server.doctor.clock import record_clock_readings
 from server.doctor.files import refuse_if_writable_by_others
 from server.doctor.journal import file_symptoms
-from server.jobs import digest
+from server.hosting.processes.processes import run_worker
+from server.jobs.alerts import digest
 from server.observability.logs import JsonFormatter
-from tests.e2e.world import environment
-from tests.integration.world import PROPOSER, MovableClock, World, proposal
 from tests.support.desk import OPERATOR, Desk, Finished
 from tests.support.engine.heartbeats import record_heartbeat
+from tests.system.e2e.world import environment
+from tests.system.integration.world import PROPOSER, MovableClock, World, proposal
 
 START_MAX_S = 60.0
 WRITTEN_BYTES = 4 * 1024 * 1024

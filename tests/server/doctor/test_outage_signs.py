@@ -6,15 +6,15 @@ import logging
 import pytest
 
 from _remit import platform
-from adapters.sandbox.faults import FaultKind
 from execution.store import incarnation
-from server._processes.processes import warn_at_start
-from server.agent_api.results import full_status
 from server.app import open_installation
 from server.configuration.loader import ConfigError, load_config
-from server.transport.metrics import Metrics
-from tests.integration.world import proposal
+from server.endpoints.monitoring.metrics import Metrics
+from server.gateway.results import full_status
+from server.hosting.processes.processes import warn_at_start
+from server.simulation.sandbox.faults import FaultKind
 from tests.support.engine.heartbeats import record_heartbeat
+from tests.system.integration.world import proposal
 
 NO_WORKER = "No worker is running"
 

@@ -8,15 +8,15 @@ from contextlib import closing
 
 import pytest
 
-from server._clients.config import McpHost
-from server._clients.files import config_file_of
-from server._clients.installed import record_installation
-from server._conditions.reporting import clear_change, report_change
-from server._setup.user_service import service_for
 from server.app import open_installation
 from server.configuration.loader import load_config
+from server.runtime.conditions.reporting import clear_change, report_change
+from server.setup.clients.config import McpHost
+from server.setup.clients.files import config_file_of
+from server.setup.clients.installed import record_installation
+from server.setup.installing.user_service import service_for
 from tests.adapters.database.wrapping import change
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.conditions import shown_to_people
 from tests.support.connectors import connected
 

@@ -7,8 +7,8 @@ import pytest
 from execution.catalog import Catalog
 from server.configuration.loader import load_config
 from server.intents.registry import build_catalog
-from tests.e2e.agent_home import home_with
 from tests.support.intents.http import RESTART
+from tests.system.e2e.agent_home import home_with
 
 
 @pytest.fixture

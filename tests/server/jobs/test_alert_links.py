@@ -6,18 +6,18 @@ from contextlib import aclosing
 
 import pytest
 
-from adapters.webhook import encode_event
+from adapters.notify.webhook import encode_event
 from execution.ports import WebhookEvent
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.intents.ports import build_adapters
-from server.jobs import digest
-from server.jobs.alerts import AlertSender
+from server.jobs.alerts import digest
+from server.jobs.alerts.delivery import AlertSender
 from tests.adapters.raw_server import answering, reply, serving
-from tests.integration.world import proposal
 from tests.support.administration import configure
 from tests.support.engine.proposals import flood
 from tests.support.engine.reviews import ASKING, left_draft, questions
+from tests.system.integration.world import proposal
 
 CONSOLE = "https://console.example.org"
 

@@ -6,13 +6,13 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from adapters.webhook import encode_event
+from adapters.notify.webhook import encode_event
 from execution.core.outcomes import Landed, Receipt, WriteOutcome
 from execution.core.quiescence import Bounds
 from execution.ports import MailMessage, Ports, WebhookEvent
 from execution.ports.alerts import Alert
 from server.configuration.loader import Config, parse_settings
-from server.jobs.alerts import AlertSender
+from server.jobs.alerts.delivery import AlertSender
 
 TEXT = """
 [installation]

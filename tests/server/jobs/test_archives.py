@@ -17,20 +17,20 @@ from execution.admin.retention import PAGE, archive_finished_commands
 from execution.core.command import SagaState
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import CommitUnit
-from execution.store._access import refusals
-from execution.store._access.refusals import RefusedProposal
-from execution.store._commands import artifacts
-from execution.store._commands.units import apply_unit
-from execution.store._fleet import periodic_jobs
-from execution.store._maintenance import archives, counters
+from execution.store.access import refusals
+from execution.store.access.refusals import RefusedProposal
+from execution.store.commands import artifacts
+from execution.store.commands.units import apply_unit
+from execution.store.fleet import periodic_jobs
+from execution.store.maintenance import archives, counters
 from execution.store.opening import open_store
 from server.app import Installation
 from server.app import open_installation as opened_home
 from server.configuration.loader import child_environment, load_config, own_command
-from server.jobs.archive import archive_periodically
+from server.jobs.journal.archive import archive_periodically
 from tests.execution.store.building import draft_of, opened
-from tests.integration.world import World, eventually, proposal
 from tests.support.desk import Desk
+from tests.system.integration.world import World, eventually, proposal
 
 COMMANDS = 120
 KILLED_AFTER = 5

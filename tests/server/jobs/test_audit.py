@@ -9,24 +9,24 @@ from typing import Any
 
 import pytest
 
-from adapters.sandbox.faults import FaultKind
-from adapters.sandbox.webhooks import SECRET
 from execution.core.states import Verdict
 from execution.engine.observer import step_context
-from execution.engine.throttle import Throttle
+from execution.engine.scheduling.throttle import Throttle
 from execution.ports import Ports
 from execution.ports.alerts import Alert
 from execution.store import incarnation
 from server.app import Installation, open_for_inspection
 from server.configuration.loader import load_config
 from server.intents.ports import build_adapters
-from server.jobs.alerts import AlertSender
+from server.jobs.alerts.delivery import AlertSender
 from server.jobs.audit import audit_and_alert, audit_periodically
-from tests.integration.passage import CREATE, UPDATE
-from tests.integration.world import World, person, proposal
+from server.simulation.sandbox.faults import FaultKind
+from server.simulation.sandbox.webhooks import SECRET
 from tests.support.desk import Desk, Finished
 from tests.support.engine.heartbeats import record_heartbeat
 from tests.support.engine.reviews import AUDIT, ask_again, lost_mail
+from tests.system.integration.passage import CREATE, UPDATE
+from tests.system.integration.world import World, person, proposal
 
 
 def findings(done: Finished) -> list[tuple[str, str, str | None]]:
@@ -500,7 +500,7 @@ async def test_a_drift_review_closes_once_a_later_version_is_published(world, of
     ],
 )
 async def test_only_an_alert_that_was_not_sent_is_retried(world, office, monkeypatch, match, kind, status, delivered):
-    monkeypatch.setattr("server.jobs.alerts.RETRY_DELAYS_S", (0,) * 5)
+    monkeypatch.setattr("server.jobs.alerts.delivery.RETRY_DELAYS_S", (0,) * 5)
     world.arm(match, kind, status=status, left=3)
     async with opened_beside(world, office, "") as (at, ports):
         alerts = AlertSender(ports=ports, ids=at.ids, config=at.config, names=("team",))

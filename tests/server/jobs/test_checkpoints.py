@@ -15,11 +15,11 @@ import pytest
 
 from capabilities.errors import KeyFileError
 from execution.core.events import GENESIS, chain_hash
-from execution.store._access import authority
+from execution.store.access import authority
 from server.app import open_installation
 from server.configuration.loader import load_config
-from server.jobs import checkpoints
-from server.jobs.checkpoints import (
+from server.jobs.journal import checkpoints
+from server.jobs.journal.checkpoints import (
     CheckpointExporter,
     JournalMismatch,
     export_periodically,
@@ -27,8 +27,8 @@ from server.jobs.checkpoints import (
     read_public_key,
     signing_key,
 )
-from tests.integration.world import World, eventually, proposal
 from tests.support.desk import Desk
+from tests.system.integration.world import World, eventually, proposal
 
 FROZEN = [("freeze:all", "remit")]
 CONFIGURED = '[checkpoints]\nfile = "elsewhere/journal.notes"\npublic_file = "elsewhere/journal.pub"\n[site.blog]\n'

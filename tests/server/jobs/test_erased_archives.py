@@ -11,15 +11,15 @@ import pytest
 
 from execution.admin.erasure import erase
 from execution.admin.retention import archive_finished_commands
-from execution.store._commands import artifacts
-from execution.store._drivers.engine import database_url, writer_engine
-from execution.store._maintenance import archives
+from execution.store.commands import artifacts
+from execution.store.drivers.engine import database_url, writer_engine
+from execution.store.maintenance import archives
 from execution.store.migrate import upgrade
 from execution.store.opening import REVISIONS, open_store
 from execution.store.writer import Store
-from tests.integration.world import MovableClock, World, proposal
 from tests.support.desk import Desk
 from tests.support.engine.backups import put_back, saved
+from tests.system.integration.world import MovableClock, World, proposal
 
 CANARY = "canary-content-7d02-that-somebody-wants-forgotten"
 

@@ -11,23 +11,23 @@ from email.utils import parsedate_to_datetime
 
 import pytest
 
-from adapters.sandbox import cloudflare, github, healthchecks
-from adapters.sandbox.faults import FaultKind
-from execution.core._decisions.outage import RETRY_WINDOW_S
+from execution.bundled import notifications
+from execution.core.decisions.outage import RETRY_WINDOW_S
 from execution.ports import Listing, Severity, SupportsProbe
-from execution.sagas import notifications
-from server._processes import processes
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.doctor.support_bundle import redacted_configuration, secret_redactor
+from server.hosting.processes import processes
 from server.intents.ports import build_adapters
 from server.intents.registry import publish_settings
 from server.jobs.page_checks import check_pages
 from server.observability.logs import JsonFormatter
+from server.simulation.sandbox import cloudflare, github, healthchecks
+from server.simulation.sandbox.faults import FaultKind
 from tests.adapters.raw_server import answering, reply, serving
-from tests.integration.world import SETTINGS, eventually, person, proposal, world_at
 from tests.support.administration import configure
 from tests.support.sampling import sampled
+from tests.system.integration.world import SETTINGS, eventually, person, proposal, world_at
 
 DEFAULT_WINDOW = replace(SETTINGS, retry_window_s=RETRY_WINDOW_S)
 

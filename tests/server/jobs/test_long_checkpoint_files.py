@@ -11,7 +11,13 @@ from execution.integrity import checkpoint
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.doctor.checkpoints import check_checkpoints
-from server.jobs.checkpoints import CheckpointExporter, JournalMismatch, export_file, signing_key, write_checkpoint
+from server.jobs.journal.checkpoints import (
+    CheckpointExporter,
+    JournalMismatch,
+    export_file,
+    signing_key,
+    write_checkpoint,
+)
 
 MANY = 6_000
 """More notes than Remit reads at once."""
@@ -118,7 +124,7 @@ async def test_a_note_that_could_not_be_written_is_no_contradiction(world, insta
     await world.accepted()
     full_disk = OSError("No space left on device")
     with (
-        mock.patch("server.jobs.checkpoints._append_note", side_effect=full_disk),
+        mock.patch("server.jobs.journal.checkpoints._append_note", side_effect=full_disk),
         pytest.raises(OSError, match="space"),
     ):
         await exporter.export_new()

@@ -6,7 +6,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from server.jobs._reminder_times import expires_soon, home_zone, reminder_ms
+from server.jobs.alerts.reminder_times import expires_soon, home_zone, reminder_ms
 
 BERLIN = ZoneInfo("Europe/Berlin")
 HOUR_MS = 3_600_000

@@ -5,7 +5,7 @@ import logging
 
 import pytest
 
-from execution.store._batches.outage_log import OutageLog
+from execution.store.batches.outage_log import OutageLog
 from execution.store.errors import StoreUnavailable
 from server.jobs.supervisor import restart_on_failure
 

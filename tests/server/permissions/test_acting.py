@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 
 from execution.policy import signed_acts
-from execution.store._commands.acts import OperatorAct, recent
-from server._permissions.operators import known_operators
+from execution.store.commands.acts import OperatorAct, recent
 from server.app import open_installation
 from server.cli.main import run
 from server.configuration.loader import load_config
-from tests.integration.world import World, proposal
+from server.permissions.operators import known_operators
 from tests.support.desk import OPERATOR, Desk
+from tests.system.integration.world import World, proposal
 
 
 def kept(desk: Desk) -> tuple[OperatorAct, ...]:

@@ -2,9 +2,9 @@
 
 import pytest
 
-from server._permissions.operators import operator_with_key
 from server.configuration.loader import load_config
 from server.exits import CommandFailed
+from server.permissions.operators import operator_with_key
 from tests.support.desk import furnish
 
 

@@ -4,12 +4,12 @@ from unittest import mock
 
 import pytest
 
-from server._access.access import agents_access
-from server._people.operator_config import remove_operator
-from server._permissions.operators import ConfiguredOperators, approvers_of, approvers_within
 from server.app import open_installation
 from server.configuration.loader import ConfigError, load_config
 from server.doctor.keys import operator_symptoms
+from server.operations.access.access import agents_access
+from server.operations.people.operator_config import remove_operator
+from server.permissions.operators import ConfiguredOperators, approvers_of, approvers_within
 from tests.support.access.tokens import started
 from tests.support.desk import Desk, key_of
 
@@ -33,7 +33,7 @@ def test_worker_notices_a_removed_operator_after_a_failed_reload(desk):
     approvers = ConfiguredOperators(load_config(desk.home), approvers_of)
     remove_operator(desk.home, "ben")
     with mock.patch(
-        "server._permissions.reloading.load_config", side_effect=ConfigError("remit.toml", "too many open files", "")
+        "server.permissions.reloading.load_config", side_effect=ConfigError("remit.toml", "too many open files", "")
     ):
         assert approvers.get("operator:olivia") is not None
     assert approvers.get("operator:ben") is None

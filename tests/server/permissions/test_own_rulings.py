@@ -2,12 +2,12 @@
 
 from dataclasses import replace
 
-from adapters.sandbox.faults import FaultKind
 from execution.core.states import Verdict
-from server._permissions.operators import known_operators
 from server.configuration.loader import load_config
-from tests.integration.world import PROPOSER, proposal
+from server.permissions.operators import known_operators
+from server.simulation.sandbox.faults import FaultKind
 from tests.support.administration import configure
+from tests.system.integration.world import PROPOSER, proposal
 
 
 async def test_a_person_can_abandon_their_own_step_but_not_have_it_sent_again(world, office):

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from server._permissions.person_limits import PersonLimits
-from server.configuration._sso.memberships import FILE
-from server.configuration._sso_sections import LinkSection
 from server.configuration.loader import load_config
+from server.configuration.sso.memberships import FILE
+from server.configuration.sso_sections import LinkSection
+from server.permissions.person_limits import PersonLimits
 from tests.support.access.single_sign_on import SINGLE_SIGN_ON
 from tests.support.access.waiting_writes import stepped_home as stepped_home
 

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 from execution.core.command import parse_params
 from execution.core.events import canonical
-from execution.policy._permissions import Action, Place, refusal
-from server._permissions.operators import known_operators
-from server._permissions.policy import may
+from execution.policy.permissions import Action, Place, refusal
 from server.configuration.loader import load_config
-from tests.server.people.conftest import editing, rename, running_team
+from server.permissions.operators import known_operators
+from server.permissions.policy import may
+from tests.server.operations.people.conftest import editing, rename, running_team
 
 COLUMNS = (
     *(Action.PROPOSE, Action.READ, Action.APPROVE, Action.REJECT),

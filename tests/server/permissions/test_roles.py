@@ -7,15 +7,15 @@ import pytest
 from capabilities.keys import save_private_key
 from execution.bus.memory import MemoryBus
 from execution.ports import Ports
-from server._permissions.operators import approvers_of
-from server.agent_api.gateway import proposer_of
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.configuration.roles import ROLES, OperatorRole, OperatorVerb, verbs_of
-from tests.integration.world import NoArtifacts, World, proposal
+from server.gateway.gateway import proposer_of
+from server.permissions.operators import approvers_of
 from tests.support.administration import PAT, staffed
 from tests.support.desk import OPERATOR, Desk
 from tests.support.operators import key_of
+from tests.system.integration.world import NoArtifacts, World, proposal
 
 ALL = "issue", "approve", "repair", "audit"
 

@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
-from tests.integration.world import PROPOSER
 from tests.support.administration import configure
+from tests.system.integration.world import PROPOSER
 
 
 async def test_a_person_can_approve_their_own_article_only_once_the_site_allows_it(world, office):

@@ -6,13 +6,13 @@ import re
 import httpx
 import pytest
 
-from server._sso.checks import check_due_accounts
-from server.configuration._sso.memberships import changing_memberships
 from server.configuration.loader import load_config
+from server.configuration.sso.memberships import changing_memberships
 from server.console.app import console_app
+from server.sso.checks import check_due_accounts
 from tests.server.console.passkeys import Device
 from tests.server.console.visitor import Visitor, forms, text
-from tests.server.people.conftest import URL, running_team
+from tests.server.operations.people.conftest import URL, running_team
 from tests.testbeds.third_party.identity_provider import CLIENT_ID, CLIENT_SECRET, identity_provider
 
 GROUPS = ("--use", "staff", "--approve", "dba=shop", "--approve", "sales leads=crm")

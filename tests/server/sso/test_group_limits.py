@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.server.people.conftest import editing
+from tests.server.operations.people.conftest import editing
 from tests.server.sso.conftest import age_checks
 
 pytestmark = pytest.mark.services

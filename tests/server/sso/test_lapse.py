@@ -2,10 +2,10 @@
 
 import pytest
 
-from server._permissions.operators import ConfiguredOperators, approvers_of
 from server.configuration.loader import load_config
 from server.machine import SystemClock
-from tests.server.people.conftest import rename
+from server.permissions.operators import ConfiguredOperators, approvers_of
+from tests.server.operations.people.conftest import rename
 from tests.server.sso.conftest import age_checks
 from tests.support.access.code_flow import issuer
 from tests.support.access.people import symptoms
@@ -97,7 +97,7 @@ async def test_without_refresh_tokens_time_alone_ends_access(server, monkeypatch
         def now_ms(self):
             return super().now_ms() + LAPSE_S * 1000
 
-    monkeypatch.setattr("server.configuration._sso.access.SystemClock", LaterClock)
+    monkeypatch.setattr("server.configuration.sso.access.SystemClock", LaterClock)
     assert not approvers.get("operator:eva")
     server.desk.settings.write_text("broken")
     assert not approvers.get("operator:eva")

@@ -4,7 +4,7 @@ import pytest
 
 from server.configuration.loader import load_config
 from tests.server.console.visitor import text
-from tests.server.people.conftest import editing, rename
+from tests.server.operations.people.conftest import editing, rename
 from tests.server.sso.conftest import GROUPS, age_checks, setup_command
 from tests.support.access.people import symptoms
 from tests.testbeds.third_party.identity_provider import CLIENT_SECRET

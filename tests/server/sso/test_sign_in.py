@@ -7,7 +7,7 @@ import pytest
 from server.configuration.loader import load_config
 from server.doctor.support_bundle import secret_redactor
 from tests.server.console.visitor import text
-from tests.server.people.conftest import rename
+from tests.server.operations.people.conftest import rename
 from tests.server.sso.conftest import GROUPS, refusal, setup_command
 from tests.support.access.administrators import USER, administrator
 from tests.testbeds.third_party.identity_provider import CLIENT_SECRET

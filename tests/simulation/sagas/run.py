@@ -11,13 +11,13 @@ from dataclasses import dataclass, field
 
 from sqlalchemy import select
 
-from execution.core._decisions.recheck import failed_pivot
-from execution.core._saga_outcome import command_outcome
-from execution.core._stop_here import can_stop_here
+from execution.core.decisions.recheck import failed_pivot
+from execution.core.saga_outcome import command_outcome
+from execution.core.stop_here import can_stop_here
 from execution.store import schema
 from execution.views.review_case import load_review_case
 from remit.testing import IntakeRefused, OperationRefused
-from server._repair.review_answers import answers_of
+from server.operations.repair.review_answers import answers_of
 from tests.simulation.sagas import invariants, views
 from tests.simulation.sagas.author import RIVAL, System, write_intent
 from tests.simulation.sagas.invariants import Promise, Violation, require

@@ -2,11 +2,11 @@
 
 from dataclasses import dataclass
 
-from execution._outcomes.events import build_event, outcome_of
-from execution.store._approvals.attention import failed_after_approval
-from execution.store._approvals.log import decided_page
-from server.console._history import _result_of
-from server.console._layout.wording import result_badge
+from execution.outcome_events.events import build_event, outcome_of
+from execution.store.approvals.attention import failed_after_approval
+from execution.store.approvals.log import decided_page
+from server.console.history import _result_of
+from server.console.layout.wording import result_badge
 
 
 @dataclass

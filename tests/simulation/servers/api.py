@@ -8,7 +8,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 import httpcore
 
-from adapters.transport.connection import HttpConnection
+from adapters.http.connection import HttpConnection
 from tests.simulation.servers.habits import Habit
 from tests.simulation.servers.server import CALL_S, READS, Disconnected, ToolError
 

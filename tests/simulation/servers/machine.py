@@ -15,14 +15,14 @@ import pytest
 from mcp.shared.message import SessionMessage
 from mcp_types import jsonrpc_message_adapter
 
-from adapters.transport import http
+from adapters.http import system as http
 from adapters.upstream import mcp_client
-from adapters.upstream._mcp_stdio import ProcessExit
-from execution.api._reads.runner import PURGE_S, ReadRunner
-from execution.store._batches.executors import InlineExecutor
+from adapters.upstream.mcp_stdio import ProcessExit
+from execution.intents.reads.runner import PURGE_S, ReadRunner
+from execution.store.batches.executors import InlineExecutor
 from execution.store.opening import open_store
-from server._connections import journal
 from server.machine import SystemClock, SystemJitter
+from server.runtime.connections import journal
 from tests.simulation.servers.api import Api, ApiStream, ConnectionWithoutSocket
 from tests.simulation.servers.server import CALL_S, Disconnected
 

@@ -9,10 +9,11 @@ from dataclasses import dataclass
 
 import pytest
 
-from execution.api._objects import watched_calls
-from execution.api._undo import guard as undo_guard
-from execution.core._calls.read_back import DIFFERS
-from server.intents._pairs import (
+from execution.core.calls.read_back import DIFFERS
+from execution.intents.objects import watched_calls
+from execution.intents.undo import guard as undo_guard
+from server.intents.declared.fields.values import WrittenField
+from server.intents.pairs import (
     intent,
     inverse,
     observation,
@@ -27,16 +28,15 @@ from server.intents._pairs import (
     wording,
     write,
 )
-from server.intents._pairs.call import PairedCall
-from server.intents._pairs.inverse import PairInverse
-from server.intents._pairs.proof import ProvingWatch
-from server.intents._pairs.side_effects import SideEffects
-from server.intents._pairs.state import IDS_LABEL, ObjectState
-from server.intents._pairs.undo_binding import PairedUndoBinding
-from server.intents._wrapped import compiler
-from server.intents.declared._fields.values import WrittenField
-from server.wrapping import _switches
-from server.wrapping._pairing import fitting
+from server.intents.pairs.call import PairedCall
+from server.intents.pairs.inverse import PairInverse
+from server.intents.pairs.proof import ProvingWatch
+from server.intents.pairs.side_effects import SideEffects
+from server.intents.pairs.state import IDS_LABEL, ObjectState
+from server.intents.pairs.undo_binding import PairedUndoBinding
+from server.intents.wrapped import compiler
+from server.setup.wrapping import switches
+from server.setup.wrapping.pairing import fitting
 from tests.simulation.servers.habits import EXTRA, ODD, Habit
 from tests.simulation.servers.invariants import Invariant
 from tests.simulation.servers.jobs import Event
@@ -382,12 +382,12 @@ def takes_any_change_for_the_write(patch):
 
 @mutant(Invariant.CONTEXT_HOLDS, "update", Event.SWITCH, habits=[Habit.SWITCHES])
 def knows_switches_only_by_their_nouns(patch):
-    patch.setattr(_switches, "seems_to_switch", _switches.is_switch_by_default)
+    patch.setattr(switches, "seems_to_switch", switches.is_switch_by_default)
 
 
 @mutant(Invariant.STAYS_USEFUL, "update", Event.LOOKALIKE, habits=[Habit.SWITCHES])
 def knows_switches_only_by_their_verbs(patch):
-    patch.setattr(_switches, "seems_to_switch", lambda name, _: name.startswith(("select_", "use_", "open_")))
+    patch.setattr(switches, "seems_to_switch", lambda name, _: name.startswith(("select_", "use_", "open_")))
 
 
 @mutant(Invariant.CONTEXT_HOLDS, "update", Event.RESTART, habits=[Habit.SWITCHES])

@@ -4,7 +4,7 @@ import json
 import re
 from dataclasses import dataclass
 
-from execution.core._calls.shown_values import ON_REQUEST
+from execution.core.calls.shown_values import ON_REQUEST
 
 CONTINUED = "↪ "
 _DIFF_LINE = re.compile(r"\s*\| ([-+])(?![-+]{2} )")

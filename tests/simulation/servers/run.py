@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
-from tests.crash.power import scratch
-from tests.server.wrapping.conftest import WrapDesk
+from tests.faults.crash.power import scratch
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.simulation.servers.invariants import Violation, violations
 from tests.simulation.servers.machine import Clock, simulated
 from tests.simulation.servers.server import Server

@@ -7,10 +7,10 @@ import json
 
 from rich.console import Console
 
-from execution.store._commands.saved_values import load_observation
-from server._approvals import approvals
-from server.cli._approvals.approve import _render_proposal
-from tests.server.wrapping.conftest import QuickApprover
+from execution.store.commands.saved_values import load_observation
+from server.cli.approvals.approve import _render_proposal
+from server.operations.approvals import approvals
+from tests.server.setup.wrapping.conftest import QuickApprover
 from tests.simulation.servers.api import Api
 from tests.simulation.servers.habits import Habit
 from tests.simulation.servers.page import Page, joined_lines

@@ -6,7 +6,7 @@ from capabilities.base64url import decode
 from server.console.app import console_app
 from tests.server.console.passkeys import Device
 from tests.server.console.visitor import text
-from tests.server.people.conftest import URL
+from tests.server.operations.people.conftest import URL
 
 APPROVER = {"role.approve": "on", "system.shop": "on", "writes": "all"}
 USER = {"role.use": "on", "all_systems": "on", "writes": "all"}

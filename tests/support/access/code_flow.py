@@ -9,13 +9,13 @@ from sqlalchemy import text as sql
 
 from capabilities import base64url
 from capabilities.keys import load_operator_key
-from server._setup.init_home import create_home
-from server.agent_api.errors import GatewayRefused
 from server.app import SystemClock, UlidGenerator, open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
-from server.transport.http_guard import RequestGuard, allowed_hosts_and_origins
-from server.transport.token_endpoint import issuer_app
+from server.endpoints.http_guard import RequestGuard, allowed_hosts_and_origins
+from server.endpoints.token_endpoint import issuer_app
+from server.gateway.errors import GatewayRefused
+from server.setup.installing.init_home import create_home
 from tests.server.console.visitor import Visitor
 from tests.support.desk import OPERATOR, Desk
 from tests.support.operators import key_of

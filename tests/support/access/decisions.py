@@ -13,7 +13,7 @@ from capabilities.issuer import (
     TokenBudget,
     TokenRequest,
 )
-from tests.security.forge import AGENT, AUDIENCE, DEC, ISSUER, JTI, KEY, NOW_S, TENANT
+from tests.system.security.forge import AGENT, AUDIENCE, DEC, ISSUER, JTI, KEY, NOW_S, TENANT
 
 BLOG = Permission(intent=GrantAction.PUBLISH, resources=("site/blog/*",))
 ARTICLE = Permission(intent=GrantAction.PUBLISH, resources=("site/blog/article-0028",))

@@ -8,14 +8,14 @@ import io
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
-from server.doctor._sso import check_sso
-from server.jobs.digest import claim_due_alerts
-from server.transport.http_server import bind, serve
-from tests.integration.plans.screens import Phone
+from server.doctor.sso import check_sso
+from server.endpoints.http_server import bind, serve
+from server.jobs.alerts.digest import claim_due_alerts
 from tests.server.console.passkeys import Device
-from tests.server.people.conftest import URL, editing, in_both, rename
+from tests.server.operations.people.conftest import URL, editing, in_both, rename
 from tests.support.availability import require_services
 from tests.support.browser import browser, missing_browser
+from tests.system.integration.plans.screens import Phone
 from tests.testbeds.shared_server import TlsProxy
 
 

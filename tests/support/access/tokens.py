@@ -12,13 +12,13 @@ import jwt
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from server.cli._run.renewal import TokenRenewal
 from server.cli.options import acting_operator
+from server.cli.run.renewal import TokenRenewal
 from server.configuration.roles import OperatorVerb
-from server.transport.token_endpoint import ASSERTION_TYPE
-from tests.integration.world import World
-from tests.security import forge
+from server.endpoints.token_endpoint import ASSERTION_TYPE
 from tests.support.desk import Desk
+from tests.system.integration.world import World
+from tests.system.security import forge
 
 CLIENT: Final = "client:nightly"
 ISSUER: Final = "http://127.0.0.1:8766"

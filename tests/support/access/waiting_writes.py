@@ -13,13 +13,13 @@ from dataclasses import dataclass
 
 import pytest
 
-from adapters.sandbox.running import Sandbox
 from execution.engine.leased_saga import LeasedSaga
 from execution.engine.orchestrator import run_saga
 from server.machine import SystemClock
-from tests.reads.conftest import Newsroom
+from server.simulation.sandbox.running import Sandbox
 from tests.repo.tree import ROOT
 from tests.support.desk import furnish
+from tests.system.reads.conftest import Newsroom
 
 NAME = "plums"
 """The argument that was approved."""

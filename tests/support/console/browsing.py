@@ -14,9 +14,9 @@ from execution.settings import EngineSettings
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
-from server.transport.http_server import bind, serve
-from tests.integration.world import world_at
+from server.endpoints.http_server import bind, serve
 from tests.support.availability import require_service
+from tests.system.integration.world import world_at
 from tests.testbeds.clients import cache
 
 BROWSER_MARKS = [pytest.mark.services, pytest.mark.xdist_group("console-browser")]

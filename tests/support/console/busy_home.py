@@ -7,13 +7,13 @@ import time
 
 import tomlkit
 
-from adapters.sandbox.running import Sandbox, SandboxSettings
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
+from server.simulation.sandbox.running import Sandbox, SandboxSettings
 from tests.server.console.visitor import ADDRESS
-from tests.server.wrapping.conftest import WrapDesk
-from tests.server.wrapping.console import Operator
+from tests.server.setup.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.console import Operator
 from tests.support.connectors import ConnectorAgent, call
 from tests.support.desk import furnish
 from tests.testbeds.tools_mcp import Upstream, tool

@@ -2,7 +2,7 @@
 
 import re
 
-from capabilities._passkeys import registered_passkey
+from capabilities.passkeys import registered_passkey
 from tests.server.console.visitor import ADDRESS, forms
 
 

@@ -6,8 +6,8 @@ from unittest.mock import patch
 
 import pytest
 
-from adapters._database.batches import pacing
-from adapters._database.batches.job import Job
+from adapters.database.batches import pacing
+from adapters.database.batches.job import Job
 from tests.adapters.database.batches.running import INCREMENT, in_batches, items
 from tests.support.connectors import connected
 from tests.support.database.writes import home_for

@@ -4,11 +4,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from adapters._database.connection.client import Database
-from adapters._database.reads.query import Query, run_query
-from adapters._database.reads.schema import SchemaQuery, read_schema
-from adapters._database.settings import Settings
-from execution.api.model import Rejected
+from adapters.database.connection.client import Database
+from adapters.database.reads.query import Query, run_query
+from adapters.database.reads.schema import SchemaQuery, read_schema
+from adapters.database.settings import Settings
+from execution.intents.model import Rejected
 from server.configuration.loader import load_config
 from server.intents.places import validated_places
 

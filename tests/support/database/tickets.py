@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 
 SCHEMA = """
 CREATE TABLE customer (id integer PRIMARY KEY, credit integer, status text);

@@ -8,8 +8,8 @@ from pathlib import Path
 from execution.core.states import Verdict
 from execution.engine.orchestrator import run_saga
 from execution.proposal import CommandView
-from tests.integration.world import Process, World
 from tests.support.operators import ruled
+from tests.system.integration.world import Process, World
 
 
 def backed_up(world: World) -> Path:

@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from execution.store._fleet import workers
+from execution.store.fleet import workers
 
 
 async def record_heartbeat(store, seen_at_ms, *, running):

@@ -3,55 +3,57 @@
 from dataclasses import replace
 from types import SimpleNamespace
 
-from adapters._database.markers import Marker
-from adapters._database.stale_reads import assignments
-from adapters._database.stale_reads.tracing import WrittenTable
-from adapters._database.undo import reversal
-from execution._added_steps import approval as step_approval
-from execution._added_steps import hooks as step_hooks
-from execution._added_steps.outdated import article_state, fence, requests
-from execution._plans import approval as plan_approval
-from execution._plans import gates as plan_gates
-from execution._plans.work_undo.later_writes import WrittenFields
+from adapters.database.markers import Marker
+from adapters.database.stale_reads import assignments
+from adapters.database.stale_reads.tracing import WrittenTable
+from adapters.database.undo import reversal
 from execution.admin import operations
-from execution.api._connectors import undo as connector_undo
-from execution.api._undo import compiler as undo_compiler
-from execution.api._undo import guard as undo_guard
-from execution.api._undo import jobs
+from execution.articles.added_steps import approval as step_approval
+from execution.articles.added_steps import hooks as step_hooks
+from execution.articles.added_steps.outdated import article_state, fence, requests
+from execution.articles.publishing.steps.added_steps import ArticleSteps
 from execution.core import nested
-from execution.core._calls.order import SelectionStep
-from execution.core._calls.undo import undoes
-from execution.core._decisions import compensation, decide, own_changes
-from execution.core._plans import groups
-from execution.core._plans.step_notices import StepNotice
+from execution.core.calls.order import SelectionStep
+from execution.core.calls.undo import undoes
+from execution.core.decisions import compensation, decide, own_changes
+from execution.core.plans import groups
+from execution.core.plans.step_notices import StepNotice
 from execution.core.quiescence import Bounds
 from execution.core.transitions import Trigger
-from execution.engine import _own_changes, _turns, after_restore, attempts, rule_approval
-from execution.engine._stale_reads import check as read_check
-from execution.engine._stale_reads import search
-from execution.policy._signed_undos import SignedUndo
-from execution.sagas.publishing._steps.added_steps import ArticleSteps
-from execution.simulation.intents._added_steps import AddedStepWorld
-from execution.simulation.intents._calls import CallWorld
-from execution.simulation.intents._direct_edits import DirectEditWorld
-from execution.simulation.intents._files import FileWorld
-from execution.simulation.intents._identities import SIM
-from execution.simulation.intents._jobs import JobWorld
-from execution.simulation.intents._outcomes import OutcomeWorld
-from execution.simulation.intents.nested import NestedWorld
-from execution.simulation.intents.orders import OrderWorld
-from execution.simulation.monitors.witness import Invariant
-from execution.store._approvals.rule_usage import reservation_id
-from execution.store._commands import outcome_queue
-from execution.store._commands import turns as stored_turns
-from execution.store._objects import writers
+from execution.engine import after_restore, attempts, turns
+from execution.engine.approval import own_changes as _own_changes
+from execution.engine.approval import rule_approval
+from execution.engine.stale_reads import check as read_check
+from execution.engine.stale_reads import search
+from execution.intents.connectors import undo as connector_undo
+from execution.intents.undo import compiler as undo_compiler
+from execution.intents.undo import guard as undo_guard
+from execution.intents.undo import jobs
+from execution.plans import approval as plan_approval
+from execution.plans import gates as plan_gates
+from execution.plans.work_undo.later_writes import WrittenFields
+from execution.policy.signed_undos import SignedUndo
+from execution.store.approvals.rule_usage import reservation_id
+from execution.store.commands import outcome_queue
+from execution.store.commands import turns as stored_turns
+from execution.store.objects import writers
 from remit.orders.memory import MemoryShop
-from server._simulation.databases import connector_schedule
-from server._simulation.databases.agent_undo import AgentUndoWorld
-from server._simulation.databases.stale_reads import StaleReadWorld
-from server._simulation.databases.turns import TurnWorld
-from server._simulation.plans_under_rules import PlanRuleWorld
-from server.agent_api._repeats import repeated_calls
+from server.gateway.repeats import repeated_calls
+from server.simulation.engine.intents.added_steps import AddedStepWorld
+from server.simulation.engine.intents.calls import CallWorld
+from server.simulation.engine.intents.direct_edits import DirectEditWorld
+from server.simulation.engine.intents.files import FileWorld
+from server.simulation.engine.intents.identities import SIM
+from server.simulation.engine.intents.jobs import JobWorld
+from server.simulation.engine.intents.nested import NestedWorld
+from server.simulation.engine.intents.orders import OrderWorld
+from server.simulation.engine.intents.outcomes import OutcomeWorld
+from server.simulation.engine.monitors.witness import Invariant
+from server.simulation.worlds.databases import connector_schedule
+from server.simulation.worlds.databases.agent_undo import AgentUndoWorld
+from server.simulation.worlds.databases.stale_reads import StaleReadWorld
+from server.simulation.worlds.databases.turns import TurnWorld
+from server.simulation.worlds.plans_under_rules import PlanRuleWorld
 from tests.support.engine.plan_rule_mutants import PLAN_RULE_MUTANTS
 
 NO_ROWS = ("SELECT 1 WHERE 0", ())
@@ -98,7 +100,7 @@ def ignores_writes_in_flight(patch):
 
 
 def checks_the_turn_only_before_the_fence(patch):
-    patch.setattr(_turns.Turn, "fence_guard", lambda self, root, other: other)
+    patch.setattr(turns.Turn, "fence_guard", lambda self, root, other: other)
 
 
 def ignores_running_writes_of_a_row(patch):
@@ -106,7 +108,7 @@ def ignores_running_writes_of_a_row(patch):
 
 
 def checks_a_row_s_turn_only_before_the_fence(patch):
-    patch.setattr(_turns.Turn, "is_overtaken", lambda *_: False)
+    patch.setattr(turns.Turn, "is_overtaken", lambda *_: False)
 
 
 def approves_a_fixed_value_again(patch):
@@ -124,9 +126,9 @@ def counts_a_recomputed_change_twice(patch):
 
 
 def carries_on_after_a_failure(patch):
-    step = _turns.selection_step
+    step = turns.selection_step
     patch.setattr(
-        _turns, "selection_step", lambda previous: SelectionStep.RUN if previous.root.is_terminal else step(previous)
+        turns, "selection_step", lambda previous: SelectionStep.RUN if previous.root.is_terminal else step(previous)
     )
 
 

@@ -3,13 +3,13 @@
 from dataclasses import replace
 
 from capabilities.details import RULE_OR_HUMAN
-from execution._plans import approval, gates, hooks
-from execution._plans.under_rules import calls, forecast
-from execution.core._plans.groups import Reversibility
-from execution.engine import rule_approval
+from execution.core.plans.groups import Reversibility
+from execution.engine.approval import rule_approval
+from execution.plans import approval, gates, hooks
+from execution.plans.under_rules import calls, forecast
 from execution.policy import approval_rules
-from execution.simulation.monitors.witness import Invariant
-from execution.store._objects import tool_calls
+from execution.store.objects import tool_calls
+from server.simulation.engine.monitors.witness import Invariant
 
 
 def takes_the_start_of_a_plan_for_an_approval(patch):

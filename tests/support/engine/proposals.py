@@ -4,7 +4,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
-from tests.integration.world import PROPOSER, World, proposal
+from tests.system.integration.world import PROPOSER, World, proposal
 
 
 def at(world: World, seconds: float) -> str:

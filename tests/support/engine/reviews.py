@@ -4,9 +4,9 @@ import json
 import sqlite3
 from typing import Any
 
-from adapters.sandbox.faults import FaultKind
-from tests.integration.world import World, person, proposal
+from server.simulation.sandbox.faults import FaultKind
 from tests.support.desk import Desk
+from tests.system.integration.world import World, person, proposal
 
 AUDIT = ("audit", "--pace", "0")
 LEFT = "remit-abcdefghijklmnopqrstuvwx"

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from execution.core.command import Review
 from execution.core.states import AttemptSettlement, ReviewKind, State
-from execution.store._approvals import rule_usage
-from execution.store._commands.units import apply_unit
+from execution.store.approvals import rule_usage
+from execution.store.commands.units import apply_unit
 from tests.execution.store.building import NOW, approval, attempt, draft_of, opened
 
 RULES = ("rul_a", "rul_b")

@@ -7,9 +7,9 @@ from unittest.mock import patch
 import aiosqlite
 import psycopg
 
-from execution.store._batches.jobs import StoreJob
-from execution.store._batches.postgresql_writer import PostgresqlWriter
-from execution.store._drivers.round_trip import RoundTrip
+from execution.store.batches.jobs import StoreJob
+from execution.store.batches.postgresql_writer import PostgresqlWriter
+from execution.store.drivers.round_trip import RoundTrip
 
 _IS_OF_BLOCK = ContextVar("is_of_block", default=False)
 _OF_THE_CONNECTION = ("set_config", "pg_backend_pid", "pg_stat_activity")

@@ -7,8 +7,8 @@ from typing import Any
 
 from execution.core.command import Approval
 from execution.core.states import ApprovalState
-from tests.integration.passage import CREATE, STAGE
-from tests.integration.world import World
+from tests.system.integration.passage import CREATE, STAGE
+from tests.system.integration.world import World
 
 OLIVIA = "operator:olivia"
 

@@ -4,7 +4,7 @@ import copy
 import json
 from dataclasses import replace
 
-from execution.core._calls.check_fields import PreviewData
+from execution.core.calls.check_fields import PreviewData
 from execution.core.command import receipt_json
 from execution.core.events import canonical
 from execution.core.outcomes import Receipt

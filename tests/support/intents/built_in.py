@@ -5,7 +5,7 @@ from typing import Any
 from execution.core.outcomes import FailureClass, Refused
 from execution.ports import MailMessage, Service
 from execution.proposal import Proposal
-from tests.integration.world import World
+from tests.system.integration.world import World
 
 MUGS = {"sku": "mug", "quantity": 2}
 ORDER = {

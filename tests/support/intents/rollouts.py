@@ -7,12 +7,12 @@ import time
 
 import pytest
 
-from server.agent_api.tools import IncomingToolCall
+from server.gateway.tools import IncomingToolCall
 from server.machine import SystemClock
-from tests.e2e.world import Home
 from tests.repo.tree import ROOT
 from tests.support.desk import furnish
 from tests.support.intents.wallet import Shop
+from tests.system.e2e.world import Home
 
 _PAGE = (ROOT / "docs/guides/saga-recipes.md").read_text()
 [_RECIPE] = re.findall(r'(?s)```toml title="rollout.toml"\n(.*?)```', _PAGE)

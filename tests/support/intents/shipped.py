@@ -2,7 +2,7 @@
 
 import json
 
-from server.authoring.fixtures import Fixtures
+from server.setup.authoring.fixtures import Fixtures
 from tests.testbeds.vendors import cloudflare, google, indexnow, wechat
 
 

@@ -3,12 +3,12 @@
 import random
 
 from execution.admission.intake import Intake
-from execution.api._undo.compiler import with_undo
-from execution.api._undo.requests import undo_request
 from execution.engine.observer import Observer
+from execution.intents.undo.compiler import with_undo
+from execution.intents.undo.requests import undo_request
 from execution.views.review_case import load_review_case
 from remit.testing import Harness
-from server.authoring._harness import _AGENT, _OPERATOR
+from server.setup.authoring.harness import _AGENT, _OPERATOR
 
 START_MS = 1_800_000_000_000
 

@@ -8,15 +8,15 @@ import pytest
 
 from execution.bus.memory import MemoryBus
 from execution.engine.orchestrator import run_saga
-from server.agent_api.tools import IncomingToolCall
 from server.app import open_installation
 from server.configuration.loader import load_config
+from server.gateway.tools import IncomingToolCall
 from server.intents.ports import build_adapters
 from server.machine import SystemClock
-from tests.e2e.world import Home
 from tests.repo.tree import ROOT
 from tests.support.desk import furnish
 from tests.support.overrides import last_values
+from tests.system.e2e.world import Home
 
 SECTIONS = """
 [intent.refund]

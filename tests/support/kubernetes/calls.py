@@ -2,8 +2,8 @@
 
 import pytest
 
-from adapters._kubernetes.connection.client import Response
-from execution.api.model import Rejected
+from adapters.kubernetes.connection.client import Response
+from execution.intents.model import Rejected
 from tests.support.services import wait_until
 
 IMAGE = "spec.template.spec.containers[name=web].image"

@@ -8,9 +8,9 @@ import ssl
 import subprocess
 import sys
 
-from server.agent_api.tools import IncomingToolCall
 from server.app import open_installation
 from server.configuration.loader import load_config
+from server.gateway.tools import IncomingToolCall
 from tests.support.administration import issue
 from tests.support.connectors import ConnectorAgent
 from tests.testbeds.fault_proxy import FaultProxy

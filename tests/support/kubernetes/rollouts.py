@@ -7,12 +7,12 @@ from dataclasses import replace
 import pytest
 
 from execution.bus.memory import MemoryBus
-from execution.core._plans.readiness import ReadinessState
-from execution.engine._readiness import Follower
+from execution.core.plans.readiness import ReadinessState
+from execution.engine.readiness import Follower
 from server.intents.ports import worker_systems
-from server.jobs._idle import idle_poll
+from server.jobs.idle import idle_poll
 from tests.adapters.kubernetes.shop import TOOLS, containers, deployment, job, manifest
-from tests.server.wrapping.conftest import _SERVING
+from tests.server.setup.wrapping.conftest import _SERVING
 from tests.support.connectors import connected
 from tests.support.services import wait_until
 

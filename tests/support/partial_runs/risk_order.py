@@ -84,7 +84,7 @@ def rotated(items, turn):
 
 
 def last_release():
-    from tests.compat.conftest import RELEASES  # it imports Remit, which a plugin must not do before pytest starts
+    from tests.upgrades.conftest import RELEASES  # it imports Remit, which a plugin must not do before pytest starts
 
     return list(RELEASES)[-1]
 

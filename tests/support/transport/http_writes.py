@@ -1,7 +1,7 @@
 """Sends one HTTP write and classifies its outcome."""
 
-from adapters.transport.http import HttpSystem
-from adapters.transport.responses import Reply, classify_undocumented, parse_object
+from adapters.http.responses import Reply, classify_undocumented, parse_object
+from adapters.http.system import HttpSystem
 from execution.core.outcomes import Landed, Receipt, WriteOutcome
 from execution.core.quiescence import Bounds
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from tests.e2e.world import ROUNDS_MAX
 from tests.support.availability import require_services
+from tests.system.e2e.world import ROUNDS_MAX
 from tests.testbeds.clients import missing_clients
 
 

@@ -11,12 +11,12 @@ import httpx2
 
 from capabilities.issuer import TokenRequest
 from capabilities.token import Claims
-from server._access import tokens as issuing
-from server._access.signing import acting_with_key
-from server.cli._access.decisions import sign_and_record_decision
+from server.cli.access.decisions import sign_and_record_decision
 from server.configuration.roles import OperatorVerb
-from tests.e2e.http_world import MODERN, http_agent
+from server.operations.access import tokens as issuing
+from server.operations.access.signing import acting_with_key
 from tests.stage.scene import Scene
+from tests.system.e2e.http_world import MODERN, http_agent
 
 AGENTS: Final = 4
 ARTICLES: Final = tuple(f"article-{number}" for number in range(2 * AGENTS))

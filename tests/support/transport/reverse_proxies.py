@@ -10,10 +10,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from tests.adapters.raw_server import self_signed
-from tests.e2e.world import COMMAND_MAX_S
 from tests.repo.tree import text
 from tests.support.availability import require_service
 from tests.support.services import SYSTEM_PATH
+from tests.system.e2e.world import COMMAND_MAX_S
 
 
 def guide_from(heading: str) -> str:

@@ -9,11 +9,11 @@ from typing import Any
 
 from mcp.client.client import Client
 
-from server.agent_api.errors import standard_refusal
-from server.agent_api.tools import INSTRUCTIONS
-from server.transport import stdio_proxy
-from server.transport.mcp_server import _new_server, error_body
-from server.transport.stdio_proxy import open_remote_gateway
+from server.endpoints.connect import stdio_proxy
+from server.endpoints.connect.stdio_proxy import open_remote_gateway
+from server.endpoints.mcp_server import _new_server, error_body
+from server.gateway.errors import standard_refusal
+from server.gateway.tools import INSTRUCTIONS
 from tests.adapters.raw_server import Behaviour, RawServer, answering, reply, reset
 from tests.support.result_schemas import check_result
 

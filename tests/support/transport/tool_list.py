@@ -10,8 +10,8 @@ from pathlib import Path
 
 from server.app import open_installation
 from server.configuration.loader import load_config
-from server.transport.mcp_server import listed_tool
-from tests.e2e.world import Home
+from server.endpoints.mcp_server import listed_tool
+from tests.system.e2e.world import Home
 
 TOOL_LIST = Path(__file__).with_suffix(".json")
 

@@ -7,8 +7,8 @@ from typing import Any
 from adapters.wordpress import WordPressSite
 from execution.core.outcomes import Foreign, Landed, LookupResult, Present, Receipt
 from execution.ports import Article, Image, MediaLibrary
-from tests.conformance.beds import carry_out, fresh_marker
 from tests.support.pictures import png
+from tests.system.conformance.beds import carry_out, fresh_marker
 
 TITLE = "Tom & Jerry at work"
 

@@ -4,12 +4,12 @@ import asyncio
 import contextlib
 import json
 
-from adapters.sandbox import github, webhooks
-from adapters.sandbox.running import Sandbox
-from execution._outcomes.events import build_event, outcome_of
+from execution.outcome_events.events import build_event, outcome_of
 from server.console.app import console_app
 from server.jobs.presence import report_presence
 from server.machine import SystemClock
+from server.simulation.sandbox import github, webhooks
+from server.simulation.sandbox.running import Sandbox
 from tests.server.console.visitor import Visitor
 from tests.support.added_steps import write_secret
 from tests.support.operators import key_of

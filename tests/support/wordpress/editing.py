@@ -4,9 +4,9 @@ import contextlib
 import sqlite3
 
 from server.console.app import console_app
-from tests.e2e.real import fresh_name
 from tests.server.console.visitor import Visitor
 from tests.support.pictures import png
+from tests.system.e2e.real import fresh_name
 
 PARAGRAPH = "<!-- wp:paragraph -->\n<p>{}</p>\n<!-- /wp:paragraph -->"
 CONTENT = "\n\n".join(

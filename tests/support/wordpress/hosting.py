@@ -2,7 +2,7 @@
 
 import contextlib
 
-from tests.e2e.real import fresh_name
+from tests.system.e2e.real import fresh_name
 
 RECIPES = """
 add_action('init', function () {

@@ -13,7 +13,7 @@ from html.parser import HTMLParser
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from adapters.wordpress_plugin._archive import write_archive
+from adapters.wordpress.plugin.archive import write_archive
 from tests.support.services import REST_MAX_S
 
 SEO_PLUGINS = ("yoast", "rank-math", "")

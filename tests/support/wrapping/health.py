@@ -6,7 +6,7 @@ import sys
 import tomlkit
 
 from server.intents.ports import worker_systems
-from server.jobs._server_checks import ServerWatch
+from server.jobs.server_checks import ServerWatch
 from tests.testbeds.tools_mcp import Upstream, tool
 
 LEAK = "a-password-in-the-output"

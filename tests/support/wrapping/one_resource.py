@@ -2,7 +2,7 @@
 
 import json
 
-from server.intents._wrapped.toml_text import toml_lines
+from server.intents.wrapped.toml_text import toml_lines
 
 PATH = "/zones/${args.id}"
 PAIR = {"read": "get", "action": "update", "noun": "zone", "arguments": {"id": "${args.id}"}}

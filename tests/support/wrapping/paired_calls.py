@@ -3,11 +3,11 @@
 import json
 
 from adapters.upstream.responses import CallResponse, parse_json
-from execution.core._calls.readings import CURRENT
-from server.intents._pairs.call import paired_call
-from server.intents._pairs.state import ObjectState
-from server.intents._wrapped.file import parse_wrapped_file
-from server.intents._wrapped.toml_text import toml_lines
+from execution.core.calls.readings import CURRENT
+from server.intents.pairs.call import paired_call
+from server.intents.pairs.state import ObjectState
+from server.intents.wrapped.file import parse_wrapped_file
+from server.intents.wrapped.toml_text import toml_lines
 
 
 def call_with(values, schemas=None, request=None, required=(), **keys):

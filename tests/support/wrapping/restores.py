@@ -5,8 +5,8 @@ import contextlib
 import shutil
 import sqlite3
 
-from execution._plans import gates as plan_gates
-from tests.server.wrapping.profiled import serving, until
+from execution.plans import gates as plan_gates
+from tests.server.setup.wrapping.profiled import serving, until
 
 
 def back_up(desk):

@@ -6,14 +6,14 @@ import re
 
 import pytest
 
-from server._access.signing import acting_with_key
-from server._permissions.operators import operator_with_key
 from server.app import open_installation
-from server.cli._run.renewal import TokenRenewal
+from server.cli.run.renewal import TokenRenewal
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
 from server.console.app import console_app
-from server.transport.http_server import bind, serve
+from server.endpoints.http_server import bind, serve
+from server.operations.access.signing import acting_with_key
+from server.permissions.operators import operator_with_key
 from tests.server.console.visitor import Visitor
 from tests.support.overrides import last_values
 from tests.testbeds.tools_mcp import Upstream, tool

@@ -2,8 +2,8 @@
 
 import json
 
-from tests.e2e.agent_home import home_with
-from tests.server.wrapping.profiled import approved
+from tests.server.setup.wrapping.profiled import approved
+from tests.system.e2e.agent_home import home_with
 
 FLAG = """
 from pathlib import Path

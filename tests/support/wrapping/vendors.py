@@ -5,8 +5,8 @@ import re
 from dataclasses import dataclass
 
 from tests.server.console.visitor import text
-from tests.server.wrapping.console import diff_of, operating
-from tests.server.wrapping.profiled import approved, serving, undo
+from tests.server.setup.wrapping.console import diff_of, operating
+from tests.server.setup.wrapping.profiled import approved, serving, undo
 
 
 @dataclass

@@ -14,7 +14,7 @@ import urllib.request
 from pathlib import Path
 from typing import Final
 
-from server.agent_api._texts.tool_texts import publish_schema
+from server.gateway.texts.tool_texts import publish_schema
 from tests.stage import starter
 from tests.support.services import wait_until
 from tests.testbeds.agents.conversion import until_offered

@@ -10,10 +10,10 @@ import signal
 import sys
 from unittest.mock import patch
 
-from adapters._database.batches import pacing
-from adapters._database.batches.choice import storage
-from adapters._database.connection.session import Session
-from adapters._database.markers import Marker
+from adapters.database.batches import pacing
+from adapters.database.batches.choice import storage
+from adapters.database.connection.session import Session
+from adapters.database.markers import Marker
 from server.cli.main import run
 
 

@@ -3,7 +3,7 @@
 import uuid
 from dataclasses import replace
 
-from adapters._database.batches.tool import SQL_TOOL, SqlArguments
+from adapters.database.batches.tool import SQL_TOOL, SqlArguments
 from remit import Batch, Call, Done
 from tests.adapters.database.writing import Proposed, arguments, dump, numbers
 

@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from adapters._database.batches import pacing
+from adapters.database.batches import pacing
 from tests.adapters.database.batches.application import connection_to
 from tests.adapters.database.batches.running import propose, same_as_direct
 from tests.adapters.database.conftest import on_all_databases

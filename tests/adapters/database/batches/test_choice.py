@@ -5,10 +5,10 @@ from contextlib import closing
 
 import pytest
 
-from adapters._database.batches import pacing
-from adapters._database.batches.choice import storage
-from adapters._database.batches.choice.syntax import conjuncts
-from adapters._database.statement.text import tokenize
+from adapters.database.batches import pacing
+from adapters.database.batches.choice import storage
+from adapters.database.batches.choice.syntax import conjuncts
+from adapters.database.statement.text import tokenize
 from tests.adapters.database.batches.application import connection_to
 from tests.adapters.database.batches.running import INCREMENT, items, propose, same_as_direct
 from tests.adapters.database.conftest import on_all_databases

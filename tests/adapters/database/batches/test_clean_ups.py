@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from adapters._database.batches.tool import SQL_TOOL, SqlArguments
+from adapters.database.batches.tool import SQL_TOOL, SqlArguments
 from tests.adapters.database.batches.running import propose, same_as_direct
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.writing import Writer, arguments, dump, hiding, numbers

@@ -2,7 +2,7 @@
 
 import pytest
 
-from adapters._database.batches import undo_outlook
+from adapters.database.batches import undo_outlook
 from tests.adapters.database.batches.running import INCREMENT, items, propose
 from tests.adapters.database.conftest import on_all_databases, on_servers
 from tests.adapters.database.writing import Writer, dump, hiding, numbers

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from adapters._database.batches import undo_survey
-from adapters._database.batches.tool import SQL_TOOL, SqlArguments
-from adapters._database.preview import time_limit
+from adapters.database.batches import undo_survey
+from adapters.database.batches.tool import SQL_TOOL, SqlArguments
+from adapters.database.preview import time_limit
 from tests.adapters.database.batches.running import INCREMENT, items, propose
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.writing import Writer, arguments, dump

@@ -4,7 +4,7 @@ from itertools import zip_longest
 
 import pytest
 
-from adapters._database.batches import changing, pacing
+from adapters.database.batches import changing, pacing
 from tests.adapters.database.batches.running import items, propose, trigger
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.writing import Writer, dump, hiding, numbers

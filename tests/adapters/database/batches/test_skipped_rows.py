@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from adapters._database.batches import skipped_names
-from adapters._database.batches.choice import storage, watching
+from adapters.database.batches import skipped_names
+from adapters.database.batches.choice import storage, watching
 from tests.adapters.database.batches.running import in_batches, propose
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.writing import Writer, numbers

@@ -5,8 +5,8 @@ from contextlib import closing
 
 import pytest
 
-from adapters._database.batches import pacing, write
-from adapters._database.connection.errors import translate
+from adapters.database.batches import pacing, write
+from adapters.database.connection.errors import translate
 from tests.adapters.database.batches.application import connection_to
 from tests.adapters.database.batches.running import INCREMENT, items, propose
 from tests.adapters.database.conftest import on_servers

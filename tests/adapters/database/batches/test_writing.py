@@ -5,9 +5,9 @@ from dataclasses import replace
 import psycopg
 import pytest
 
-from adapters._database.batches import job, pacing
-from adapters._database.batches.pacing import Pace
-from adapters._database.sqlite.batcher import SqliteBatcher
+from adapters.database.batches import job, pacing
+from adapters.database.batches.pacing import Pace
+from adapters.database.sqlite.batcher import SqliteBatcher
 from remit import Rejected
 from tests.adapters.database.batches.running import INCREMENT, items, propose, same_as_direct
 from tests.adapters.database.conftest import on_all_databases, on_servers

@@ -2,7 +2,7 @@
 
 import pytest
 
-from execution.api.model import Rejected, Secret, Unavailable
+from execution.intents.model import Rejected, Secret, Unavailable
 from tests.adapters.database.conftest import on_all_databases, on_servers
 
 TABLE = "CREATE TABLE t (id integer PRIMARY KEY, note text, pin text, CHECK (note <> 'bad')); "

@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from adapters._database.mysql.scripts import scripts_for
-from adapters._database.reads.query import Query, run_query
-from execution.api.model import Rejected
+from adapters.database.mysql.scripts import scripts_for
+from adapters.database.reads.query import Query, run_query
+from execution.intents.model import Rejected
 from tests.adapters.database.conftest import on_all_databases, on_servers
 from tests.adapters.database.distance import relayed
 from tests.adapters.database.writing import Writer, dump, numbers

@@ -4,8 +4,8 @@ from contextlib import aclosing
 
 import pytest
 
-from adapters._database.mysql.control import MysqlControl
-from execution.api.model import Unavailable
+from adapters.database.mysql.control import MysqlControl
+from execution.intents.model import Unavailable
 from tests.adapters.database.beds import MysqlBed
 from tests.adapters.database.conftest import MYSQL_PRODUCTS
 from tests.adapters.database.writing import Writer

@@ -7,9 +7,9 @@ import socket
 import pytest
 from pydantic import ValidationError
 
-from adapters._database.connection.replica_lag import replica_lag_s
-from adapters._database.settings import Settings
-from adapters._database.setup import replica as replica_setup
+from adapters.database.connection.replica_lag import replica_lag_s
+from adapters.database.settings import Settings
+from adapters.database.setup import replica as replica_setup
 from tests.adapters.database.conftest import MYSQL_PRODUCTS
 from tests.adapters.database.replicas import replicated
 from tests.adapters.database.wrapping import change, doctors_warnings, section, traces, wrap, wrapped

@@ -7,7 +7,7 @@ import pytest
 
 from tests.adapters.database.wrapping import change, wrapped
 from tests.adapters.database.writing import Writer, dump
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import connected
 
 pytestmark = pytest.mark.services
@@ -44,7 +44,7 @@ def count(sent):
 
 async def finish(agent, waiting):
     # `remit approve --show` repeats the preview only if a worker has registered.
-    with patch("execution.store._fleet.workers.live_workers", return_value=[Mock(started_at_ms=0)]):
+    with patch("execution.store.fleet.workers.live_workers", return_value=[Mock(started_at_ms=0)]):
         assert "could not" not in await agent.page(waiting)
     done = await agent.approve(waiting)
     assert done["state"] == "SUCCESS"

@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from adapters._database.connection.rounds import ask, ask_all, together
-from execution.api.model import Rejected
+from adapters.database.connection.rounds import ask, ask_all, together
+from execution.intents.model import Rejected
 
 pytestmark = pytest.mark.services
 

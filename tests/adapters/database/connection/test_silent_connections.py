@@ -13,8 +13,8 @@ import psycopg
 import pymysql
 import pytest
 
-from adapters._database import connector
-from adapters._database.connection import abandoned, server_session, silence
+from adapters.database import connector
+from adapters.database.connection import abandoned, server_session, silence
 from remit import Rejected, Unavailable
 from server.doctor.outages import recorded_conditions
 from tests.adapters.database.batches import running as batches

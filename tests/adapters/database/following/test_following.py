@@ -6,11 +6,11 @@ import psycopg
 import pymysql
 import pytest
 
-from adapters._database.following import follower
-from adapters._database.following.granter import Granter
-from adapters._database.mysql.names import grant_procedure_name
-from adapters._database.settings import Settings
-from adapters._database.setup.followed_state import generation
+from adapters.database.following import follower
+from adapters.database.following.granter import Granter
+from adapters.database.mysql.names import grant_procedure_name
+from adapters.database.settings import Settings
+from adapters.database.setup.followed_state import generation
 from remit import Unavailable
 from server.configuration.loader import load_config
 from server.intents.places import validated_places
@@ -323,8 +323,8 @@ async def test_the_function_grants_no_way_around_setups_limits(pg, desk):
 async def test_the_doctor_names_an_outdated_routine_until_setup_replaces_it(db, desk, monkeypatch):
     db.sql(SHOP)
     with monkeypatch.context() as earlier:
-        earlier.setattr("adapters._database.postgresql.setup.grant_function.REVISION", "revision 1")
-        earlier.setattr("adapters._database.mysql.setup.grant_procedure.REVISION", "revision 1")
+        earlier.setattr("adapters.database.postgresql.setup.grant_function.REVISION", "revision 1")
+        earlier.setattr("adapters.database.mysql.setup.grant_procedure.REVISION", "revision 1")
         await wrapped(desk, db)
     assert "remit wrap shop" in (await doctors_warnings(desk))["reachable_by_reads"]
     await wrapped(desk, db)

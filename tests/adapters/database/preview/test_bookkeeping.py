@@ -2,13 +2,13 @@
 
 import pytest
 
-from adapters._database.markers import Marker
-from adapters._database.write import commit
+from adapters.database.markers import Marker
+from adapters.database.write import commit
 from remit import Rejected
 from tests.adapters.database.conftest import on_all_databases, on_servers
 from tests.adapters.database.wrapping import change, wrapped
 from tests.adapters.database.writing import Writer, numbers
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import call, connected, message
 from tests.support.sampling import sampled
 

@@ -9,7 +9,7 @@ from tests.adapters.database.batches import running
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.wrapping import change, wrapped
 from tests.adapters.database.writing import Writer, arguments, numbers
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import call, connected
 from tests.support.database.writes import TOOL, home_for
 

@@ -3,7 +3,7 @@
 import os
 import random
 
-from adapters._database.rows.source import open_catalog
+from adapters.database.rows.source import open_catalog
 from remit import Rejected
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.own_client import FAILURES, tried
@@ -122,7 +122,7 @@ async def test_the_page_names_the_triggers_of_cascaded_rows_if_the_server_fires_
     variables = "SELECT 'version', '9.7.0' UNION SELECT 'innodb_native_foreign_keys', '{}' UNION SELECT '{}', 'ON'"
     for native, note in (("OFF", "These also run: trigger gone on child."), ("ON", "Rows that a foreign key changes")):
         monkeypatch.setattr(
-            "adapters._database.mysql.catalog.CASCADE_VARIABLES", variables.format(native, "enable_cascade_triggers")
+            "adapters.database.mysql.catalog.CASCADE_VARIABLES", variables.format(native, "enable_cascade_triggers")
         )
         notes = (await writer.propose("DELETE FROM parent WHERE id = 1")).preview.changes.notes
         assert [each[: len(note)] for each in notes if "gone" in each] == [note]

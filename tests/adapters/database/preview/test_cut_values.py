@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from adapters._database.review.differences import json_difference, text_difference
+from adapters.database.review.differences import json_difference, text_difference
 from tests.adapters.database.writing import Writer, numbers
 from tests.support.lossy_reads import fixed, prose
 

@@ -7,7 +7,7 @@ from tests.adapters.database.batches import running
 from tests.adapters.database.migrating import running as running_home
 from tests.adapters.database.wrapping import change, wrapped
 from tests.adapters.database.writing import Writer
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import call, connected
 
 pytestmark = pytest.mark.services

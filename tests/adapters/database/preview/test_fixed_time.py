@@ -6,12 +6,12 @@ from datetime import datetime
 
 import pytest
 
-from adapters._database.preview.forecast import forecast
-from adapters._database.rows.changes import Overlay
+from adapters.database.preview.forecast import forecast
+from adapters.database.rows.changes import Overlay
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.wrapping import change, wrapped
 from tests.adapters.database.writing import Writer
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import call, connected
 
 LOG = """

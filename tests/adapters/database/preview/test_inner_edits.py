@@ -2,7 +2,7 @@
 
 import pytest
 
-from adapters._database.preview.inner_edits import inner_edits
+from adapters.database.preview.inner_edits import inner_edits
 
 KEEPING = {
     "doubles": ('{"a": 0}', '{"a": 0.2}', '{"a": 0.1}', '{"a": 0.30000000000000004}'),

@@ -2,9 +2,9 @@
 
 import pytest
 
-from adapters._database.mysql.inspection.catalog_procedure import create_statement, procedure_name
-from adapters._database.mysql.inspection.privileges import Privileges
-from adapters._database.mysql.session import PINNED
+from adapters.database.mysql.inspection.catalog_procedure import create_statement, procedure_name
+from adapters.database.mysql.inspection.privileges import Privileges
+from adapters.database.mysql.session import PINNED
 from remit import Rejected
 from tests.adapters.database.writing import Writer, hiding
 from tests.testbeds.mysql_server import run_script

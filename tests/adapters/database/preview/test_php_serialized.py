@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from adapters._database.rows.php_serialized import parse_serialized
+from adapters.database.rows.php_serialized import parse_serialized
 from tests.support.availability import require_service
 
 pytestmark = pytest.mark.services

@@ -2,12 +2,12 @@
 
 import json
 
-from adapters._database.table_lookup import find_tables
-from capabilities._access_limits import NO_LIMITS
-from execution.core._calls.check_fields import CHANGES_FIELD, FACTS_FIELD, STATE_FIELD
-from execution.core._plans.same_finding import same_finding
-from execution.policy._write_limits import limit_problem
-from execution.views._results.change_lists import count_changes
+from adapters.database.table_lookup import find_tables
+from capabilities.access_limits import NO_LIMITS
+from execution.core.calls.check_fields import CHANGES_FIELD, FACTS_FIELD, STATE_FIELD
+from execution.core.plans.same_finding import same_finding
+from execution.policy.write_limits import limit_problem
+from execution.views.results.change_lists import count_changes
 from remit import Result
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.triggers import serial, stamp, trigger

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from adapters._database.preview.forecast import forecast
-from adapters._database.rows.changes import Overlay
+from adapters.database.preview.forecast import forecast
+from adapters.database.rows.changes import Overlay
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.writing import Writer
 

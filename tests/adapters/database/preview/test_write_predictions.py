@@ -186,7 +186,7 @@ async def test_a_left_out_column_can_be_set_to_a_constant_and_restored(db, monke
     db.sql("UPDATE usr SET password = 'HASH-6' WHERE id = 1")
     assert (await writer.refused(changed.undo())).code == "changed_since"
 
-    monkeypatch.setattr("adapters._database.rows.changes.Budget.__init__.__defaults__", (10, 10**6))
+    monkeypatch.setattr("adapters.database.rows.changes.Budget.__init__.__defaults__", (10, 10**6))
     db.sql(f"{numbers(20)} INSERT INTO usr SELECT i + 2, '', 'HASH', 'HASH' FROM n")
     many = await writer.run(("UPDATE usr SET otp_secret = NULL", 22))
     assert "HASH" not in repr(many.preview)

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from adapters._database.privacy.credentials import Masker
-from adapters._database.reads.results import RESULT_BYTES_MAX, json_size
-from adapters._database.write.tool import SQL_WRITE
+from adapters.database.privacy.credentials import Masker
+from adapters.database.reads.results import RESULT_BYTES_MAX, json_size
+from adapters.database.write.tool import SQL_WRITE
 from remit import CREDENTIAL_MASK as MASK
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.wrapping import change, section, wrapped

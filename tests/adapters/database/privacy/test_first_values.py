@@ -7,12 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from adapters._database.connection.session import Session
-from adapters._database.privacy import first_values
-from adapters._database.privacy.known_secrets import KnownSecrets
-from adapters._database.privacy.samples import SampleSql
-from adapters._database.privacy.secret_sources import finder_of
-from adapters._database.reads.query import Query, run_query
+from adapters.database.connection.session import Session
+from adapters.database.privacy import first_values
+from adapters.database.privacy.known_secrets import KnownSecrets
+from adapters.database.privacy.samples import SampleSql
+from adapters.database.privacy.secret_sources import finder_of
+from adapters.database.reads.query import Query, run_query
 from remit import CREDENTIAL_MASK as MASK
 from remit import Rejected
 from tests.adapters.database.conftest import on_all_databases

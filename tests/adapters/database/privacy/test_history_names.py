@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from adapters._database.following.choices import _contains
-from adapters._database.setup.copies import Originals
+from adapters.database.following.choices import _contains
+from adapters.database.setup.copies import Originals
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.wrapping import doctors_warnings, wrapped
 from tests.support.connectors import connector_home

@@ -5,11 +5,11 @@ from dataclasses import replace
 
 import pytest
 
-from adapters._database.markers import Marker
-from adapters._database.privacy import secret_sources
-from adapters._database.privacy.known_secrets import KnownSecrets
-from adapters._database.undo.layouts import WITHHELD
-from adapters._database.write.tool import SQL_WRITE
+from adapters.database.markers import Marker
+from adapters.database.privacy import secret_sources
+from adapters.database.privacy.known_secrets import KnownSecrets
+from adapters.database.undo.layouts import WITHHELD
+from adapters.database.write.tool import SQL_WRITE
 from remit import CREDENTIAL_MASK as MASK
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.wrapping import change, wrapped

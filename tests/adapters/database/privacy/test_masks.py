@@ -2,7 +2,7 @@
 
 import hashlib
 
-from adapters._database.privacy.masks import PSEUDONYM
+from adapters.database.privacy.masks import PSEUDONYM
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.wrapping import change, doctors_warnings, rows_as, section, traces, unwrap, wrap, wrapped
 from tests.adapters.database.writing import Writer, dump

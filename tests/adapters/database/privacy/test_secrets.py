@@ -2,7 +2,7 @@
 
 import pytest
 
-from adapters._database.privacy.secret_names import looks_secret
+from adapters.database.privacy.secret_names import looks_secret
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.wrapping import wrapped
 from tests.adapters.database.writing import Writer

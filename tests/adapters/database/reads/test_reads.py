@@ -3,7 +3,7 @@
 import asyncio
 import json
 
-from adapters._database.reads.results import RESULT_BYTES_MAX
+from adapters.database.reads.results import RESULT_BYTES_MAX
 from tests.adapters.database.conftest import on_all_databases
 from tests.support.database.reads import COUNTING, USERS, endless, query, refusal, schema
 from tests.support.sampling import sampled

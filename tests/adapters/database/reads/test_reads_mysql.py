@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from adapters._database.mysql.errors import error_number
+from adapters.database.mysql.errors import error_number
 from remit import Rejected, Unavailable
 from tests.adapters.database.wrapping import rows_as, wrapped
 from tests.adapters.database.writing import Writer
@@ -256,5 +256,5 @@ def test_a_home_without_mysql_does_not_import_its_driver(lite, tmp_path):
     lite.sql(USERS)
     command = [sys.executable, "-c", SQLITE_HOME, tmp_path / "home", lite.path]
     modules = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout.split()
-    assert "adapters._database.sqlite.session" in modules
-    assert [name for name in modules if name.startswith(("asyncmy", "adapters._database.mysql"))] == []
+    assert "adapters.database.sqlite.session" in modules
+    assert [name for name in modules if name.startswith(("asyncmy", "adapters.database.mysql"))] == []

@@ -8,15 +8,15 @@ import random
 
 import pytest
 
-from execution.core._calls.all_changes import pack, unpack
-from execution.core._calls.check_fields import ALL_CHANGES_FIELD
+from execution.core.calls.all_changes import pack, unpack
+from execution.core.calls.check_fields import ALL_CHANGES_FIELD
 from remit import Change, ChangeAction, DecimalText
-from server._approvals.all_changes import as_csv, cut_values_note, fields_of
+from server.operations.approvals.all_changes import as_csv, cut_values_note, fields_of
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.wrapping import change
 from tests.adapters.database.writing import Writer, numbers
 from tests.server.console.visitor import text
-from tests.server.people.conftest import rename, running_team
+from tests.server.operations.people.conftest import rename, running_team
 from tests.support.connectors import connected
 from tests.support.database.writes import home_for
 

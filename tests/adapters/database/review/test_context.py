@@ -7,13 +7,13 @@ from datetime import UTC, date, datetime, timedelta
 
 import pytest
 
-from adapters._database.preview import prediction
-from adapters._database.write.tool import SQL_WRITE
-from execution.core._calls.change_context import context_json
+from adapters.database.preview import prediction
+from adapters.database.write.tool import SQL_WRITE
+from execution.core.calls.change_context import context_json
 from tests.adapters.database.review.food_bank import FOOD_BANK
 from tests.adapters.database.wrapping import change, wrapped
 from tests.adapters.database.writing import Writer, hiding
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import call, connected
 
 COMPLETE = "UPDATE deliveries SET state = 10, updated_at = CURRENT_TIMESTAMP WHERE id = 22"

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.integration.plans.screens import phone
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import connected
+from tests.system.integration.plans.screens import phone
 
 pytestmark = pytest.mark.services
 SIZES = ((390, 664), (1280, 800))

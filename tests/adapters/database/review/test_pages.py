@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.integration.plans.screens import phone
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import call, connected
+from tests.system.integration.plans.screens import phone
 
 pytestmark = [pytest.mark.services, pytest.mark.xdist_group("console-browser")]
 MARKUP = "<img src=x id=injected><b>Ann</b>"

@@ -7,16 +7,16 @@ import json
 
 import pytest
 
-from adapters._database.privacy.secret_names import looks_personal
-from adapters._database.review.differences import json_difference
-from adapters._database.review.time_shifts import time_shifts
-from adapters._database.rows.geometry import as_coordinates
-from server._approvals.argument_layout import argument_blocks
+from adapters.database.privacy.secret_names import looks_personal
+from adapters.database.review.differences import json_difference
+from adapters.database.review.time_shifts import time_shifts
+from adapters.database.rows.geometry import as_coordinates
+from server.operations.approvals.argument_layout import argument_blocks
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.writing import Writer, arguments, hiding, numbers
-from tests.integration.plans.screens import phone
 from tests.support.connectors import call, connected
 from tests.support.database.writes import TOOL, home_for
+from tests.system.integration.plans.screens import phone
 
 STORE = f"""
 CREATE TABLE customer (id integer PRIMARY KEY, first_name text, last_name text, email text);
@@ -122,7 +122,7 @@ def test_a_count_is_not_personal_data():
 
 @on_all_databases
 async def test_rows_above_the_limit_are_summed_up_too_and_sampled_throughout(db, monkeypatch):
-    monkeypatch.setattr("adapters._database.rows.changes.Budget.__init__.__defaults__", (100, 10**6))
+    monkeypatch.setattr("adapters.database.rows.changes.Budget.__init__.__defaults__", (100, 10**6))
     writer = Writer(db, STORE)
     counted = (await writer.propose(RISE)).preview.changes
     assert counted.summary[0].startswith("Exception: price becomes 0.01 in 3 rows of product: product 7")

@@ -6,16 +6,16 @@ from itertools import permutations
 import psycopg
 import pytest
 
-from adapters._database.mysql.setup.url import parse_owner_url
-from adapters._database.postgresql.setup.url import connection_parameters, stored_url
-from adapters._database.postgresql.tls import url_parameters
-from adapters._database.settings import Settings
-from adapters._database.setup.doctor import certificate_warnings
-from adapters._database.setup.plan import SetupError
-from adapters._database.setup.replica import with_replica
-from adapters._database.setup.url import parse_target
-from adapters.sql.dialects import engine_for
-from execution.store._drivers import postgresql as journal
+from adapters.business_tables.dialects import engine_for
+from adapters.database.mysql.setup.url import parse_owner_url
+from adapters.database.postgresql.setup.url import connection_parameters, stored_url
+from adapters.database.postgresql.tls import url_parameters
+from adapters.database.settings import Settings
+from adapters.database.setup.doctor import certificate_warnings
+from adapters.database.setup.plan import SetupError
+from adapters.database.setup.replica import with_replica
+from adapters.database.setup.url import parse_target
+from execution.store.drivers import postgresql as journal
 from remit import Rejected, Unavailable
 from tests.adapters.database.beds import PostgresqlBed
 from tests.adapters.database.providers import managed_server

@@ -3,7 +3,7 @@
 import psycopg
 import pytest
 
-from adapters._database.postgresql.setup import logins
+from adapters.database.postgresql.setup import logins
 from tests.adapters.database.wrapping import rows_as, target, wrapped
 
 NOTES = "CREATE TABLE note (id integer PRIMARY KEY, body text); INSERT INTO note VALUES (1, 'old');"

@@ -6,9 +6,9 @@ from urllib.parse import quote
 
 import pytest
 
-from adapters._database.postgresql.setup.url import stored_url
-from adapters._database.setup.plan import SetupError
-from execution.api.model import Rejected, Unavailable
+from adapters.database.postgresql.setup.url import stored_url
+from adapters.database.setup.plan import SetupError
+from execution.intents.model import Rejected, Unavailable
 from tests.adapters.database.beds import OWNER_PASSWORD, PASSWORD, PostgresqlBed, verifier
 from tests.adapters.database.providers import Gateway, managed_server
 from tests.adapters.database.wrapping import (
@@ -63,7 +63,7 @@ async def test_supabases_pooler_gets_the_project_after_each_login(server, manage
 async def test_cleanup_names_the_owner_because_current_user_crashes_older_supabase(server, managed, desk, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(
-            "adapters._database.postgresql.setup.scripts.login_statement",
+            "adapters.database.postgresql.setup.scripts.login_statement",
             lambda login, *_, **__: f"CREATE ROLE {login}",
         )
         assert (await wrap(desk, managed)).document["error"]["code"] == "login_refused"

@@ -8,17 +8,17 @@ from unittest.mock import ANY
 import psycopg
 import pytest
 
-from adapters._database.postgresql.setup.url import stored_url
-from adapters._database.privacy.secret_names import looks_secret
-from adapters._database.setup.plan import SetupError
-from adapters._database.setup.url import parse_target
-from adapters._database.sqlite.setup.preparation import database_path
-from server._isolated import checks
+from adapters.database.postgresql.setup.url import stored_url
+from adapters.database.privacy.secret_names import looks_secret
+from adapters.database.setup.plan import SetupError
+from adapters.database.setup.url import parse_target
+from adapters.database.sqlite.setup.preparation import database_path
 from server.configuration.loader import ConfigError, load_config
+from server.hosting.isolated import checks
 from tests.adapters.database.beds import OWNER_PASSWORD, PASSWORD, verifier
 from tests.adapters.database.conftest import on_all_databases, on_servers
 from tests.adapters.database.wrapping import parameters_of, rows_as, section, target, traces, unwrap, wrap, wrapped
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import connected
 from tests.support.database.schemas import SHOP
 
@@ -254,7 +254,7 @@ async def test_a_failure_leaves_nothing(db, desk, monkeypatch):
         assert traces(db)
         raise ConfigError("remit.toml", "the disk is full", "")
 
-    monkeypatch.setattr("server.cli._wrap.connector.install_connector", fail)
+    monkeypatch.setattr("server.cli.wrap.connector.install_connector", fail)
     assert (await wrap(desk, db)).code != 0
     assert traces(db) == []
     assert section(desk) is None
@@ -263,7 +263,7 @@ async def test_a_failure_leaves_nothing(db, desk, monkeypatch):
 async def test_logins_that_cannot_connect_are_removed_again(pg, desk, monkeypatch):
     pg.sql(SHOP)
     monkeypatch.setattr(
-        "adapters._database.postgresql.setup.scripts.login_statement", lambda login, *_, **__: f"CREATE ROLE {login}"
+        "adapters.database.postgresql.setup.scripts.login_statement", lambda login, *_, **__: f"CREATE ROLE {login}"
     )
     assert (await wrap(desk, pg)).document["error"]["code"] == "login_refused"
     assert traces(pg) == []

@@ -7,13 +7,13 @@ import subprocess
 import pytest
 from pydantic import ValidationError
 
-from adapters._database.mysql.address import parse_address
-from adapters._database.mysql.setup.requirements import require_version
-from adapters._database.mysql.setup.url import parse_owner_url
-from adapters._database.settings import Settings
-from adapters._database.setup.plan import SetupError
-from adapters._database.setup.url import parse_target
-from server.cli._wrap import database_question
+from adapters.database.mysql.address import parse_address
+from adapters.database.mysql.setup.requirements import require_version
+from adapters.database.mysql.setup.url import parse_owner_url
+from adapters.database.settings import Settings
+from adapters.database.setup.plan import SetupError
+from adapters.database.setup.url import parse_target
+from server.cli.wrap import database_question
 from tests.adapters.database.beds import OWNER_PASSWORD, PASSWORD, MysqlBed
 from tests.adapters.database.portable import for_mysql
 from tests.adapters.database.wrapping import doctors_warnings, rows_as, section, traces, unwrap, wrap, wrapped

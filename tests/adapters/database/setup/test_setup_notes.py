@@ -4,10 +4,10 @@ import re
 
 import pytest
 
-from adapters._database.settings import Settings
-from adapters._database.setup.migration_tools import migration_tool_notes
-from adapters._database.setup.notes import describe_tables
-from adapters._database.setup.survey import Relation
+from adapters.database.settings import Settings
+from adapters.database.setup.migration_tools import migration_tool_notes
+from adapters.database.setup.notes import describe_tables
+from adapters.database.setup.survey import Relation
 from tests.repo.tree import text
 
 SETTINGS = Settings(path="/srv/shop.db")

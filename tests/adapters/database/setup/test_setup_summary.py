@@ -8,7 +8,7 @@ import pytest
 
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.wrapping import section, target, traces, wrap
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 
 TABLES = [f"table_{number}" for number in range(39)]
 SCHEMA = "CREATE TABLE users (id int PRIMARY KEY, email varchar(99), password_hash varchar(99));" + "".join(

@@ -28,8 +28,8 @@ def forum(db):
 @on_all_databases
 async def test_a_total_follows_or_the_undo_reports_the_difference(db, is_large, monkeypatch):
     if is_large:
-        monkeypatch.setattr("adapters._database.postgresql.side_effects.SCANNED_BYTES_MAX", 0)
-        monkeypatch.setattr("adapters._database.mysql.writing.table_comparison.SCANNED_ROWS_MAX", 0)
+        monkeypatch.setattr("adapters.database.postgresql.side_effects.SCANNED_BYTES_MAX", 0)
+        monkeypatch.setattr("adapters.database.mysql.writing.table_comparison.SCANNED_ROWS_MAX", 0)
     writer = Writer(db, forum(db))
     voted = await writer.run("INSERT INTO vote VALUES (4, 1)")
     assert voted.result.notice == "Triggers also changed 1 row of author (score)."

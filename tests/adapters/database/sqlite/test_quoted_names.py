@@ -3,7 +3,7 @@
 import pytest
 
 from tests.adapters.database.wrapping import change, wrapped
-from tests.server.wrapping.conftest import WrapDesk
+from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import connected
 
 TABLES = """

@@ -2,7 +2,7 @@
 
 import pytest
 
-from adapters._database.undo import saved_rows
+from adapters.database.undo import saved_rows
 from remit import Rejected
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.triggers import trigger

@@ -7,7 +7,7 @@ import pytest
 from tests.adapters.database.batches.running import in_batches, items, propose
 from tests.adapters.database.writing import Writer, arguments, dump
 from tests.server.console.visitor import text
-from tests.server.wrapping.console import operating
+from tests.server.setup.wrapping.console import operating
 from tests.support.connectors import call, connected
 from tests.support.database.writes import TOOL, home_for
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from adapters._database.undo import rehearsal
+from adapters.database.undo import rehearsal
 from remit import Rejected
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.triggers import trigger

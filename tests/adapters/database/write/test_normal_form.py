@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from adapters._database.parts import KINDS
-from adapters._database.tools import SqlStatement
-from adapters._database.write.normal_form import normal_form
+from adapters.database.parts import KINDS
+from adapters.database.tools import SqlStatement
+from adapters.database.write.normal_form import normal_form
 from tests.adapters.database.conftest import on_servers
 from tests.adapters.database.writing import arguments
 from tests.support.connectors import connected

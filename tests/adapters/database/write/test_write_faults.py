@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import pytest
 
-from execution.api.model import Unavailable
+from execution.intents.model import Unavailable
 from tests.adapters.database.beds import MysqlBed, PostgresqlBed
 from tests.adapters.database.conftest import ALL_DATABASES, MYSQL_PRODUCTS, on_all_databases
 from tests.adapters.database.killed_call import apply_and_die

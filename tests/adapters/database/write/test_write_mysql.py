@@ -7,12 +7,12 @@ from unittest.mock import patch
 
 import pytest
 
-from adapters._database import markers
-from adapters._database.connection.session import Session
-from adapters._database.mysql.inspection import catalog_procedure
-from adapters._database.mysql.session import PINNED
-from adapters._database.mysql.writing.row_writer import RowWriter
-from execution.api.model import Rejected, Unavailable
+from adapters.database import markers
+from adapters.database.connection.session import Session
+from adapters.database.mysql.inspection import catalog_procedure
+from adapters.database.mysql.session import PINNED
+from adapters.database.mysql.writing.row_writer import RowWriter
+from execution.intents.model import Rejected, Unavailable
 from tests.adapters.database.conftest import MYSQL_PRODUCTS
 from tests.adapters.database.writing import Writer, arguments, hiding, numbers
 from tests.support.connectors import connected
@@ -290,7 +290,7 @@ async def test_a_table_behind_a_trigger_that_became_myisam_after_the_approval_is
 
 
 async def test_in_large_tables_related_and_new_rows_are_found_and_others_admitted(my, monkeypatch):
-    monkeypatch.setattr("adapters._database.mysql.writing.table_comparison.SCANNED_ROWS_MAX", 10)
+    monkeypatch.setattr("adapters.database.mysql.writing.table_comparison.SCANNED_ROWS_MAX", 10)
     writer = Writer(
         my,
         f"""CREATE TABLE film (id int PRIMARY KEY, n int); CREATE TABLE copy (film int PRIMARY KEY, n int);
@@ -336,7 +336,7 @@ async def test_an_undo_is_refused_if_it_could_cascade_into_a_table_that_the_writ
 
 
 async def test_saved_rows_can_span_several_rows_of_the_marker_table(my, monkeypatch):
-    monkeypatch.setattr("adapters._database.mysql.marker_table.PIECE_BYTES", 100)
+    monkeypatch.setattr("adapters.database.mysql.marker_table.PIECE_BYTES", 100)
     writer = Writer(my, ACCOUNTS)
     await writer.round_trip(("DELETE FROM account", 3))
     assert my.read(f"SELECT max(length(payload)), count(*) > 3 FROM {writer.client.settings.location.marker[1]}") == [

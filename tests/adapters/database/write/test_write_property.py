@@ -16,9 +16,9 @@ import pytest
 from hypothesis import HealthCheck, event, given, settings
 from hypothesis import strategies as st
 
-from adapters._database import markers
-from adapters._database.write.tool import SQL_WRITE
-from execution.api.model import Rejected
+from adapters.database import markers
+from adapters.database.write.tool import SQL_WRITE
+from execution.intents.model import Rejected
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.own_client import FAILURES, tried
 from tests.adapters.database.triggers import trigger
@@ -180,7 +180,7 @@ async def attempt(db, proposed, other):
 
     with (
         patch.object(markers, "claimed", interfering),
-        patch("adapters._database.undo.transaction.claimed", interfering),
+        patch("adapters.database.undo.transaction.claimed", interfering),
     ):
         try:
             await proposed.apply()

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from adapters._database.undo.expiry import clear_expired
+from adapters.database.undo.expiry import clear_expired
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.triggers import serial, stamp, trigger
 from tests.adapters.database.writing import SHOP, Writer, dump, hiding, numbers
@@ -423,7 +423,7 @@ async def test_cascades_into_left_out_data_are_announced_or_restored(db):
 
 @on_all_databases
 async def test_a_large_change_is_counted_sampled_and_bound_to_its_rows(db, monkeypatch):
-    monkeypatch.setattr("adapters._database.rows.changes.Budget.__init__.__defaults__", (100, 10**6))
+    monkeypatch.setattr("adapters.database.rows.changes.Budget.__init__.__defaults__", (100, 10**6))
     writer = Writer(
         db,
         f"""CREATE TABLE item (id integer PRIMARY KEY, price real);

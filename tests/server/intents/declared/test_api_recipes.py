@@ -8,8 +8,8 @@ from urllib.parse import parse_qsl
 
 import pytest
 
-from server.authoring.workspace import describe_intent
 from server.intents.declared.loader import parse_declared_intent
+from server.setup.authoring.workspace import describe_intent
 from tests.support.intents.http import POST, harness, one_step
 
 ROOT = Path(__file__).parents[4]

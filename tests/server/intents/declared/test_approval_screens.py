@@ -9,11 +9,11 @@ import pytest
 from pydantic import BaseModel
 
 import remit
-from execution.api._previews.compare import DIFF_CHARS_MAX
+from execution.intents.previews.compare import DIFF_CHARS_MAX
 from remit.testing import Harness
 from server.console.app import console_app
-from tests.e2e.agent_home import advised, home_with, session
 from tests.server.console.visitor import Visitor, text
+from tests.system.e2e.agent_home import advised, home_with, session
 
 WRITE = """summary = "Write a file. Use with caution, because it overwrites existing files."
 key = "request_id"

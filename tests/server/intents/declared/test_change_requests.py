@@ -3,9 +3,9 @@
 import pytest
 
 from server.console.app import console_app
-from tests.e2e.agent_home import advised, home_with, session
 from tests.server.console.visitor import Visitor
 from tests.support.console.signing import selection
+from tests.system.e2e.agent_home import advised, home_with, session
 
 DISCOUNT = """summary = "Set a discount"
 key = "code"

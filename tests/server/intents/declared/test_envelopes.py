@@ -8,8 +8,8 @@ from pydantic import ValidationError
 
 from remit import Secret
 from remit.testing import Harness
-from server.intents.declared._requests import bodies as requests_bodies
 from server.intents.declared.loader import parse_declared_intent
+from server.intents.declared.requests import bodies as requests_bodies
 from tests.support.intents.http import DOCS, POST, POST_KEY, one_step
 
 pytestmark = pytest.mark.usefixtures("short_waits")

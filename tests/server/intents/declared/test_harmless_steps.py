@@ -6,8 +6,8 @@ import pytest
 
 from server.configuration.loader import ConfigError
 from server.intents.declared.loader import parse_declared_intent
-from tests.e2e.agent_home import home_with, session
 from tests.support.intents.http import one_step
+from tests.system.e2e.agent_home import home_with, session
 
 PING = """summary = "Announce a URL"
 %s

@@ -7,7 +7,7 @@ from urllib.parse import parse_qsl
 import pytest
 from pydantic import ValidationError
 
-from adapters.transport.network import NetworkSettings, Proxy
+from adapters.http.network import NetworkSettings, Proxy
 from execution.catalog import StatusWording
 from execution.views.status import build_status
 from remit import Secret

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from adapters.transport.network import NetworkSettings, Proxy
+from adapters.http.network import NetworkSettings, Proxy
 from adapters.upstream.mcp_client import McpServerConnection, ToolCall
-from execution.api.redaction import contains_secret
 from execution.core.outcomes import Lost
+from execution.intents.redaction import contains_secret
 from tests.adapters.raw_server import self_signed
 from tests.support.intents.http import one_step
 from tests.support.intents.mcp_servers import EVENTS, JSON, LOOKUP, harness, serve_tools, serving

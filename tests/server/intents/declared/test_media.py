@@ -10,12 +10,12 @@ import pytest
 from execution.proposal import IntakeRefused
 from server.configuration.loader import ConfigError
 from server.console.app import console_app
-from server.transport.health import HealthEndpoints
-from server.transport.mcp_http import build_mcp_app
-from tests.e2e.agent_home import home_with, session
+from server.endpoints.mcp_http import build_mcp_app
+from server.endpoints.monitoring.health import HealthEndpoints
 from tests.server.console.visitor import Visitor
 from tests.support.intents.http import POST, one_step
 from tests.support.pictures import data_url, png, png_of_size
+from tests.system.e2e.agent_home import home_with, session
 
 ARTICLE = """summary = "Post an article"
 key = "slug"

@@ -5,8 +5,8 @@ from urllib.parse import parse_qsl
 
 import pytest
 
-from tests.e2e.agent_home import advised, home_with, session
 from tests.support.desk import Desk
+from tests.system.e2e.agent_home import advised, home_with, session
 
 NOTES = """\
 openapi: 3.0.3

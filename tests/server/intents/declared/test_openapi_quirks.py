@@ -5,12 +5,12 @@ import tomllib
 
 import pytest
 
-from server.wrapping._choices import tool_fingerprint
-from server.wrapping._openapi.document import OpenApiDocument
-from server.wrapping._openapi.operations import operations_of
-from server.wrapping._openapi.tools import tool_for_operation
-from tests.e2e.agent_home import home_with, session
+from server.setup.wrapping.choices import tool_fingerprint
+from server.setup.wrapping.openapi.document import OpenApiDocument
+from server.setup.wrapping.openapi.operations import operations_of
+from server.setup.wrapping.openapi.tools import tool_for_operation
 from tests.support.desk import Desk
+from tests.system.e2e.agent_home import home_with, session
 
 SHOP = """\
 openapi: 3.0.3

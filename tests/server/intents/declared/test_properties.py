@@ -8,7 +8,7 @@ from urllib.parse import parse_qsl, urlsplit
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from adapters.transport.responses import NoReply, Reply
+from adapters.http.responses import NoReply, Reply
 from execution.core.outcomes import Absent, CannotTell, FailureClass, Landed, Lost, Refused, Unprepared
 from remit import Context
 from server.intents.declared.loader import parse_declared_intent

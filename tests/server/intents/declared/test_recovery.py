@@ -5,10 +5,10 @@ import json
 import pytest
 from pydantic import ValidationError
 
-from server.authoring.fault_test import FaultTest, select_scenarios
-from server.authoring.fixtures import Fixtures
 from server.configuration.loader import ConfigError
 from server.intents.declared.loader import parse_declared_intent
+from server.setup.authoring.fault_test import FaultTest, select_scenarios
+from server.setup.authoring.fixtures import Fixtures
 from tests.support.intents.http import BRANCH, POST, POST_KEY, one_step
 
 pytestmark = pytest.mark.usefixtures("short_waits")

@@ -10,12 +10,12 @@ import pytest
 from execution.core.identity import generation_suffix
 from execution.proposal import AcceptedProposal
 from execution.store import schema
-from execution.store._commands import registry
-from server.agent_api._repeats.duplicates import as_duplicate
-from server.agent_api.results import status_result
-from tests.e2e.agent_home import advised, home_with, session
+from execution.store.commands import registry
+from server.gateway.repeats.duplicates import as_duplicate
+from server.gateway.results import status_result
 from tests.repo.tree import ROOT
 from tests.support.intents.http import RESTART
+from tests.system.e2e.agent_home import advised, home_with, session
 
 SET = """summary = "Set a value"
 key = %s

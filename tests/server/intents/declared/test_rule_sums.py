@@ -3,7 +3,7 @@
 import pytest
 
 from execution.policy.approval_rules import ApprovalRule, RuleTerms
-from server.agent_api.tools import IncomingToolCall
+from server.gateway.tools import IncomingToolCall
 from tests.support.intents.rollouts import rollouts as rollouts
 
 PAYOUT = """

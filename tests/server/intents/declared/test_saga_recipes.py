@@ -12,11 +12,11 @@ from pydantic import ValidationError
 import remit
 from execution.admission import new_saga
 from remit.testing import Harness
-from server._approvals.step_text import step_summary
-from server.authoring.fault_test import FaultTest, select_scenarios
-from server.authoring.fixtures import Fixtures
 from server.configuration.loader import ConfigError
 from server.intents.declared.loader import parse_declared_intent
+from server.operations.approvals.step_text import step_summary
+from server.setup.authoring.fault_test import FaultTest, select_scenarios
+from server.setup.authoring.fixtures import Fixtures
 from tests.repo.tree import ROOT
 from tests.support.examples import Deployment
 from tests.support.intents.http import harness as declared_harness

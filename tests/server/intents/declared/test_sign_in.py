@@ -9,7 +9,7 @@ from urllib.parse import urlencode
 import pytest
 from mcp.shared.auth import OAuthClientInformationFull
 
-from adapters.transport.network import DIRECT
+from adapters.http.network import DIRECT
 from adapters.upstream.sign_ins import StoredSignIn
 from execution.core.outcomes import Unsent
 from remit.testing import Harness, Hooks, WrappedRequest
@@ -17,12 +17,12 @@ from server.exits import CommandFailed
 from server.intents.declared.loader import parse_declared_intent
 from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.declared.runtime import IntentRuntime
-from server.wrapping import _sign_in
-from tests.e2e.world import REMIT, Home, agent, answer, environment
+from server.setup.wrapping import sign_in as _sign_in
 from tests.support.desk import Desk
 from tests.support.intents.mcp_servers import hosted as hosted
 from tests.support.intents.mcp_servers import redirect_of, visit
 from tests.support.services import free_port
+from tests.system.e2e.world import REMIT, Home, agent, answer, environment
 
 NOTE = """name = "note"\nsummary = "Add a note"\nkey = "text"\narguments.text = "string"
 systems.notes = { url = "URL", sign_in = "notes" }

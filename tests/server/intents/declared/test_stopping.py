@@ -6,7 +6,7 @@ import pytest
 import typer
 
 from execution.policy.restrictions import restriction_acts
-from server.cli._approvals import cancel
+from server.cli.approvals import cancel
 from server.console.app import console_app
 from tests.server.console.visitor import Visitor, forms, text
 from tests.support.intents.rollouts import applied

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from execution.core._calls.read_back import STORED
+from execution.core.calls.read_back import STORED
 from remit import CREDENTIAL_MASK
-from server.intents.declared._responses.stored_values import dropped_by_response, stored_instead
+from server.intents.declared.responses.stored_values import dropped_by_response, stored_instead
 from tests.support.credentials import KEY
 
 

@@ -12,8 +12,8 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 
 from server.configuration.loader import ConfigError
 from server.machine import SystemClock
-from tests.e2e.agent_home import home_with, session
 from tests.support.intents.http import POST, POST_KEY, one_step
+from tests.system.e2e.agent_home import home_with, session
 
 pytestmark = pytest.mark.usefixtures("short_waits")
 

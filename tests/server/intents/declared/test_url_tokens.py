@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from server.wrapping._source import ToolSource
-from server.wrapping._url_secrets import with_path_tokens_as_secrets
-from tests.e2e.agent_home import home_with, session
+from server.setup.wrapping.source import ToolSource
+from server.setup.wrapping.url_secrets import with_path_tokens_as_secrets
+from tests.system.e2e.agent_home import home_with, session
 
 TOKEN = "bot123456:AAH9x7Qk2LmZp0Rt5Vw8"
 UUID = "3f2b8c1e-5d4a-4e7b-9c6d-1a2b3c4d5e6f"

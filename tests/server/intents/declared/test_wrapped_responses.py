@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from tests.e2e.agent_home import home_with, session
+from tests.system.e2e.agent_home import home_with, session
 
 BODY = {"content": {"application/json": {"schema": {"type": "object"}}}}
 ROWS = {"get": {"operationId": "listRows"}, "post": {"operationId": "importRows", "requestBody": BODY}}

@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from execution.api._objects import watched_calls
-from execution.core._calls.undo import NOT_YET
+from execution.core.calls.undo import NOT_YET
+from execution.intents.objects import watched_calls
 from tests.server.intents.declared.conftest import api as api
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, plan, serving, undo
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import approved, plan, serving, undo
 from tests.support.wrapping.one_resource import CURRENT, PAIR, PATH, Zone, edit, wrap_zone
 
 pytestmark = pytest.mark.slow

@@ -2,11 +2,11 @@
 
 import pytest
 
-from server.intents._pairs.raw_responses import whole_response
-from server.intents._pairs.responses import NotShown, find_object
-from server.intents._pairs.state import ObjectState
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import serving
+from server.intents.pairs.raw_responses import whole_response
+from server.intents.pairs.responses import NotShown, find_object
+from server.intents.pairs.state import ObjectState
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import serving
 from tests.support.wrapping.office import office as office
 from tests.support.wrapping.paired_calls import call_with, response
 

@@ -5,10 +5,10 @@ import json
 
 import pytest
 
-from server.intents._wrapped.toml_text import toml_lines
+from server.intents.wrapped.toml_text import toml_lines
 from tests.server.intents.declared.conftest import api as api
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, plan, serving
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import approved, plan, serving
 
 PATH = "/issues/${args.id}"
 SCHEMA = json.dumps({"type": "object", "properties": {"id": {}, "body": {"properties": {"milestone": {}}}}})

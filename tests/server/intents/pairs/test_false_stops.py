@@ -5,10 +5,10 @@ import json
 
 import pytest
 
-from server.intents._pairs.key_order import with_sorted_keys
+from server.intents.pairs.key_order import with_sorted_keys
 from tests.server.intents.declared.conftest import api as api
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, serving
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import approved, serving
 from tests.support.wrapping.one_resource import PAIR, PATH, Zone, edit, page_of, wrap_zone
 
 RAW = PAIR | {"raw": True}

@@ -4,14 +4,14 @@ import json
 
 import pytest
 
-from execution.core._calls.shown_values import ON_REQUEST
-from execution.store._approvals.dropped_writes import dropped_writes
-from server.intents._pairs import inverse, wording
-from server.intents._pairs.planned import EarlierCalls
-from server.intents._pairs.responses import find_object
-from server.intents._pairs.restore import plan_restore
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, serving, undo
+from execution.core.calls.shown_values import ON_REQUEST
+from execution.store.approvals.dropped_writes import dropped_writes
+from server.intents.pairs import inverse, wording
+from server.intents.pairs.planned import EarlierCalls
+from server.intents.pairs.responses import find_object
+from server.intents.pairs.restore import plan_restore
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import approved, serving, undo
 from tests.support.wrapping.office import FRONT_MATTER, terminal_page
 from tests.support.wrapping.office import office as office
 from tests.support.wrapping.paired_calls import call_with, response, saved

@@ -5,8 +5,8 @@ import hashlib
 import json
 
 from tests.server.intents.declared.conftest import api as api
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, serving, undo
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import approved, serving, undo
 from tests.support.intents.shipped import page, stored_outside_secrets
 
 OLD, NEW = (base64.b64encode(hashlib.sha256(seed).digest()).decode() for seed in (b"old", b"new"))

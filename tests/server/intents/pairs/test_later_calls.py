@@ -7,8 +7,8 @@ import pytest
 
 from execution.core.retry import RetryPolicy
 from server import app
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, serving, until
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import approved, serving, until
 from tests.support.wrapping.rules import add
 from tests.testbeds.tracker_mcp import Tracker
 

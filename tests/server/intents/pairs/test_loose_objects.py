@@ -2,11 +2,11 @@
 
 import pytest
 
-from server.intents._pairs.inverse import PairInverse
-from server.intents._pairs.planned import EarlierCalls
-from server.intents._pairs.responses import find_object
-from server.intents._pairs.restore import plan_restore
-from server.intents._pairs.wording import notes
+from server.intents.pairs.inverse import PairInverse
+from server.intents.pairs.planned import EarlierCalls
+from server.intents.pairs.responses import find_object
+from server.intents.pairs.restore import plan_restore
+from server.intents.pairs.wording import notes
 from tests.support.wrapping.paired_calls import call_with, response, saved
 
 RECORD = {"title": "Jam", "text": "Old", "jar_count": 4}

@@ -2,10 +2,10 @@
 
 import pytest
 
-from execution.core._calls.shown_values import ON_REQUEST
+from execution.core.calls.shown_values import ON_REQUEST
 from tests.server.intents.declared.conftest import api as api
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, plan, serving, undo
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import approved, plan, serving, undo
 from tests.support.wrapping.one_resource import CURRENT, PAIR, PATH, Zone, edit, merged, page_of, wrap_zone
 
 pytestmark = pytest.mark.slow
@@ -122,7 +122,7 @@ async def test_a_patch_that_an_earlier_release_previewed_without_the_warning_sti
     await wrap_zone(desk, api, current=CURRENT)
     async with serving(desk) as agent:
         with monkeypatch.context() as earlier_release:
-            earlier_release.setattr("server.intents.declared._fields.merges.patch_caution", lambda *_: "")
+            earlier_release.setattr("server.intents.declared.fields.merges.patch_caution", lambda *_: "")
             waiting = await agent.settled(await agent.propose(*replace_record(MOVED)))
         done = await approved(agent, waiting)
     assert (done["state"], zone.stored["rrsets"]) == ("SUCCESS", [MX, NS, MOVED])

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from server.jobs._saved_values import SAVED_MS, expire_saved_values
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.console import diff_of, operating
-from tests.server.wrapping.profiled import plan, serving, undo
+from server.jobs.journal.saved_values import SAVED_MS, expire_saved_values
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.console import diff_of, operating
+from tests.server.setup.wrapping.profiled import plan, serving, undo
 from tests.support.wrapping.office import office as office
 from tests.support.wrapping.office import raw_office as raw_office
 

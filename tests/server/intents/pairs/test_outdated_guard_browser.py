@@ -1,7 +1,7 @@
 """The page of a call whose guard is outdated, in Chromium."""
 
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import serving
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import serving
 from tests.support.console.browsing import BROWSER_MARKS, SIZES, browsing, check_page
 from tests.support.wrapping.tracker import delete
 from tests.support.wrapping.tracker import tracker as tracker
@@ -12,7 +12,7 @@ return document.querySelector(".two").getBoundingClientRect().bottom > document.
 
 
 async def test_the_approver_leaves_a_changing_field_unguarded(desk, tracker, window, authenticator, monkeypatch):
-    monkeypatch.setattr("server._approvals.new_preview._WAIT_S", 90)
+    monkeypatch.setattr("server.operations.approvals.new_preview._WAIT_S", 90)
     tracker.edit(1, other={"urgency": 1.5})
     async with browsing(desk, window) as url, serving(desk) as agent:
         waiting = await agent.propose(*delete(1))

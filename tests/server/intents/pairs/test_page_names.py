@@ -2,10 +2,10 @@
 
 import pytest
 
-from server.intents._pairs.naming import name_of, ordered_name
+from server.intents.pairs.naming import name_of, ordered_name
 from tests.server.intents.declared.conftest import api as api
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import serving
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import serving
 from tests.support.wrapping.one_resource import PAIR, Zone, edit, page_of, wrap_zone
 from tests.support.wrapping.paired_calls import call_with
 

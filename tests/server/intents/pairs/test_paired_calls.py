@@ -2,10 +2,10 @@
 
 import json
 
-from execution.core._calls.shown_values import AS_SHOWN
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, plan, serving, undo
-from tests.server.wrapping.selections import key_file
+from execution.core.calls.shown_values import AS_SHOWN
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import approved, plan, serving, undo
+from tests.server.setup.wrapping.selections import key_file
 from tests.support.wrapping.tracker import ISSUE, PAIR, comment, delete, page, update
 from tests.support.wrapping.tracker import tracker as tracker
 from tests.support.wrapping.undo import promises
@@ -134,7 +134,7 @@ async def test_a_bad_read_costs_the_diff_and_never_an_approved_guard(desk, track
             assert (await undo(agent, done))["code"] == "not_undoable"
         tracker.set(read_result=None)
         with monkeypatch.context() as patch:
-            patch.setattr("server.intents._pairs.preview.PAGE_READ_S", 0)
+            patch.setattr("server.intents.pairs.preview.PAGE_READ_S", 0)
             assert (await agent.run(*update(1, body="Slow")))["state"] == "SUCCESS"
             assert "too long" in page(agent)
 
@@ -143,7 +143,7 @@ async def test_a_bad_read_costs_the_diff_and_never_an_approved_guard(desk, track
         calls = [{"tool": "propose_bugs_delete_issue", "arguments": {"issue_number": number}} for number in (3, 4)]
         planned = await agent.settled(await agent.send("propose_plan", {"title": "Tidy", "calls": calls}))
         tracker.set(read_result="Error: no access")
-        monkeypatch.setattr("server.intents._pairs.watch.READ_PAUSES_S", (0.01, 0.01))
+        monkeypatch.setattr("server.intents.pairs.watch.READ_PAUSES_S", (0.01, 0.01))
         for status in (waiting, planned):
             ended = await approved(agent, status)
             assert (ended["state"], "could not read" in json.dumps(ended)) == ("FAILED", True), ended

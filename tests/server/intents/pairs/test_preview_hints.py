@@ -8,10 +8,10 @@ import shlex
 import pytest
 import tomlkit
 
-from server.wrapping._pairing.hints import hint_for
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.console import operating
-from tests.server.wrapping.profiled import approved, serving
+from server.setup.wrapping.pairing.hints import hint_for
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.console import operating
+from tests.server.setup.wrapping.profiled import approved, serving
 from tests.support.wrapping.office import office as office
 from tests.support.wrapping.office import terminal_page
 from tests.support.wrapping.pairing import table

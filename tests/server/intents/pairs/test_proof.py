@@ -7,8 +7,8 @@ import pytest
 
 from server.intents.declared.expressions import condition_holds
 from tests.server.intents.declared.conftest import api as api
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import serving, undo
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import serving, undo
 from tests.support.wrapping.one_resource import PAIR, PATH, Zone, edit, wrap_zone
 
 pytestmark = pytest.mark.slow

@@ -4,15 +4,15 @@ from dataclasses import replace
 
 import pytest
 
-from execution.core._calls.deleted_copies import unpack_copy
+from execution.core.calls.deleted_copies import unpack_copy
 from server.configuration.loader import ConfigError
-from server.intents._pairs.guard import self_changing, whole_values
-from server.intents._pairs.raw_responses import whole_response
-from server.intents._pairs.responses import NotShown, ReadFailed, find_object
-from server.intents._pairs.state import ObjectState
-from server.intents._pairs.terms import Terms
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, plan, serving, undo
+from server.intents.pairs.guard import self_changing, whole_values
+from server.intents.pairs.raw_responses import whole_response
+from server.intents.pairs.responses import NotShown, ReadFailed, find_object
+from server.intents.pairs.state import ObjectState
+from server.intents.pairs.terms import Terms
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import approved, plan, serving, undo
 from tests.support.wrapping.office import TASKS, terminal_page
 from tests.support.wrapping.office import office as office
 from tests.support.wrapping.office import raw_office as raw_office

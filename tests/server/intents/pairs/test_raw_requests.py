@@ -5,8 +5,8 @@ import itertools
 import pytest
 
 from tests.server.intents.declared.conftest import api as api
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, plan, serving
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import approved, plan, serving
 from tests.support.wrapping.one_resource import PAIR, Zone, edit, page_of, wrap_zone
 
 pytestmark = pytest.mark.slow

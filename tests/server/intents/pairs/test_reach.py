@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from server.wrapping._pairing.fitting import Fitter
+from server.setup.wrapping.pairing.fitting import Fitter
 from tests.server.intents.declared.conftest import api as api
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, serving
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import approved, serving
 from tests.support.wrapping.one_resource import page_of
 from tests.support.wrapping.pairing import typed
 from tests.testbeds.tools_mcp import Upstream, tool

@@ -6,14 +6,14 @@ from dataclasses import replace
 
 import pytest
 
-from server.intents._pairs.restore import plan_restore
-from server.intents._pairs.state import ROUND_TRIP, ObjectState
-from server.intents._pairs.terms import Terms
-from server.wrapping._openapi.missing_ids import seems_to_lack_ids
-from server.wrapping._openapi.schemas import _Place
+from server.intents.pairs.restore import plan_restore
+from server.intents.pairs.state import ROUND_TRIP, ObjectState
+from server.intents.pairs.terms import Terms
+from server.setup.wrapping.openapi.missing_ids import seems_to_lack_ids
+from server.setup.wrapping.openapi.schemas import _Place
 from tests.server.intents.declared.conftest import api as api
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, plan, serving, undo
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import approved, plan, serving, undo
 from tests.support.wrapping.one_resource import page_of
 from tests.support.wrapping.paired_calls import call_with, saved
 
@@ -219,7 +219,7 @@ NESTED = {
 
 @pytest.mark.parametrize("is_inlined", [True, False])
 async def test_a_nested_read_only_id_can_be_sent(desk, api, monkeypatch, is_inlined):
-    monkeypatch.setattr("server.wrapping._openapi.schemas.INLINED_MAX", 50 if is_inlined else 0)
+    monkeypatch.setattr("server.setup.wrapping.openapi.schemas.INLINED_MAX", 50 if is_inlined else 0)
     Task(api, {"12": ANN}, merges=True)
     await wrap_tasks(desk, api, schemas=SCHEMAS, **NESTED)
     async with serving(desk) as agent:
@@ -245,7 +245,7 @@ async def test_an_earlier_file_gets_the_ids_by_the_step_that_doctor_names(desk, 
         return tomllib.loads((desk.home / "intents/work.toml").read_text())["tools"]["update_task"]
 
     with monkeypatch.context() as earlier:
-        earlier.setattr("server.wrapping._openapi.schemas._nested_place", lambda _, __, depth: _Place(depth))
+        earlier.setattr("server.setup.wrapping.openapi.schemas._nested_place", lambda _, __, depth: _Place(depth))
         await wrap_tasks(desk, api, schemas=SCHEMAS, **NESTED)
     assert "schema_lacks_ids" in (await desk.asks("doctor")).stdout
     await wrap_tasks(desk, api, schemas=SCHEMAS, **NESTED)

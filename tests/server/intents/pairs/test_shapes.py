@@ -5,9 +5,9 @@ import json
 import pytest
 
 from server.configuration.loader import ConfigError
-from server.intents._pairs.inverse import PairInverse
-from server.intents._pairs.responses import NotShown, find_object
-from server.intents._pairs.restore import plan_restore
+from server.intents.pairs.inverse import PairInverse
+from server.intents.pairs.responses import NotShown, find_object
+from server.intents.pairs.restore import plan_restore
 from tests.support.wrapping.paired_calls import call_with, response, saved
 
 ISSUE = {"id": 2, "title": "Login fails", "text": "Old"}

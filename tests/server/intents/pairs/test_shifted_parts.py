@@ -4,11 +4,11 @@ import asyncio
 
 import pytest
 
-from server.intents._pairs import preview
-from server.intents._pairs.state import ObjectState
-from server.intents._pairs.watch import PairWatch
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, serving
+from server.intents.pairs import preview
+from server.intents.pairs.state import ObjectState
+from server.intents.pairs.watch import PairWatch
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import approved, serving
 from tests.support.wrapping.office import DOCUMENT_PAIR, terminal_page
 from tests.support.wrapping.office import office as office
 from tests.support.wrapping.paired_calls import call_with

@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from server.intents._pairs.responses import find_object
-from server.intents._pairs.state import ObjectState
-from server.intents._pairs.surroundings import location_labels
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, plan, serving, undo
+from server.intents.pairs.responses import find_object
+from server.intents.pairs.state import ObjectState
+from server.intents.pairs.surroundings import location_labels
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import approved, plan, serving, undo
 from tests.support.wrapping.office import TASKS, terminal_page
 from tests.support.wrapping.office import office as office
 from tests.support.wrapping.paired_calls import call_with, response

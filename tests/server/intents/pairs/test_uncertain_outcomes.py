@@ -5,8 +5,8 @@ import itertools
 import pytest
 
 from tests.server.intents.declared.conftest import api as api
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, plan, serving, undo
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import approved, plan, serving, undo
 from tests.support.wrapping.one_resource import PAIR, Zone, edit, merged, page_of, wrap_zone
 
 pytestmark = pytest.mark.slow
@@ -74,7 +74,7 @@ async def test_a_call_that_may_only_create_is_not_said_to_overwrite(desk, api, s
     ("habits", "said"), [({"update": merged}, "kept the members"), ({"stale_reads": 100}, "did not confirm")]
 )
 async def test_the_history_does_not_present_a_guess_as_what_was_written(desk, api, monkeypatch, habits, said):
-    monkeypatch.setattr("execution.api._objects.watched_calls.ACCEPTED_PAUSES_S", ())
+    monkeypatch.setattr("execution.intents.objects.watched_calls.ACCEPTED_PAUSES_S", ())
     Zone(api, {"id": 1, "words": ["a"]}, **habits)
     await wrap_zone(desk, api, pair=PAIR)
     async with serving(desk) as agent:

@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from execution.core._calls.shown_values import ON_REQUEST
-from server.intents._pairs.inverse import PairInverse
+from execution.core.calls.shown_values import ON_REQUEST
+from server.intents.pairs.inverse import PairInverse
 from tests.server.intents.declared.conftest import api as api
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.profiled import approved, serving, undo
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.profiled import approved, serving, undo
 from tests.support.wrapping.one_resource import PAIR, Zone, edit, page_of, wrap_zone
 
 pytestmark = pytest.mark.slow

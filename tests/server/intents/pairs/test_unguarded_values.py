@@ -2,16 +2,16 @@
 
 import pytest
 
-from server.intents._pairs.planned import EarlierCalls
-from server.intents._pairs.state import ObjectState
-from server.intents._pairs.terms import Terms
-from server.intents._pairs.wording import notes
+from server.intents.pairs.planned import EarlierCalls
+from server.intents.pairs.state import ObjectState
+from server.intents.pairs.terms import Terms
+from server.intents.pairs.wording import notes
 from server.machine import SystemClock
 from tests.server.console.visitor import text
 from tests.server.intents.declared.conftest import api as api
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.console import operating
-from tests.server.wrapping.profiled import approved, serving
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.console import operating
+from tests.server.setup.wrapping.profiled import approved, serving
 from tests.support.wrapping.one_resource import PAIR, Zone, page_of, wrap_zone
 from tests.support.wrapping.paired_calls import call_with
 

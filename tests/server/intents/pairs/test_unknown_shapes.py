@@ -7,16 +7,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from execution.core._calls.read_back import LOST_VALUES, MERGED, NOTICE
-from server.intents._pairs import wording
-from server.intents._pairs.guard import value_digest
-from server.intents._pairs.planned import EarlierCalls
-from server.intents._pairs.read_back import ReadBack
-from server.intents._pairs.responses import NotShown, find_object
-from server.intents._pairs.restore import plan_restore
-from server.intents._pairs.state import ROUND_TRIP, ObjectState
-from server.intents._pairs.terms import Terms
-from server.intents._wrapped.undeclared import split_undeclared
+from execution.core.calls.read_back import LOST_VALUES, MERGED, NOTICE
+from server.intents.pairs import wording
+from server.intents.pairs.guard import value_digest
+from server.intents.pairs.planned import EarlierCalls
+from server.intents.pairs.read_back import ReadBack
+from server.intents.pairs.responses import NotShown, find_object
+from server.intents.pairs.restore import plan_restore
+from server.intents.pairs.state import ROUND_TRIP, ObjectState
+from server.intents.pairs.terms import Terms
+from server.intents.wrapped.undeclared import split_undeclared
 from tests.support.wrapping.paired_calls import call_with, response, saved
 
 EVENTS = [{"uid": "a1", "summary": "Lunch"}, {"uid": "b2", "summary": "Review"}]

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.console import operating
-from tests.server.wrapping.profiled import approved, serving
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.console import operating
+from tests.server.setup.wrapping.profiled import approved, serving
 from tests.support.wrapping.office import office as office
 from tests.support.wrapping.office import raw_office as raw_office
 from tests.support.wrapping.office import terminal_page
@@ -86,8 +86,8 @@ async def test_a_value_in_the_observed_diff_is_not_called_unreadable(desk, offic
 async def test_a_page_that_was_signed_in_other_words_still_runs(desk, office, monkeypatch, is_plan):
     async with serving(desk) as agent:
         with monkeypatch.context() as earlier:
-            earlier.setattr("execution.api._previews.compare._SEE_ARGUMENTS", "… Earlier words.")
-            earlier.setattr("server.intents._pairs.wording._changed_by_earlier_calls", lambda *_: "`(name)`, `value`")
+            earlier.setattr("execution.intents.previews.compare._SEE_ARGUMENTS", "… Earlier words.")
+            earlier.setattr("server.intents.pairs.wording._changed_by_earlier_calls", lambda *_: "`(name)`, `value`")
             proposal = propose_edits_and_deletion(agent) if is_plan else agent.propose("office_delete_paragraph", FIRST)
             waiting = await proposal
         assert "Earlier words" in await terminal_page(desk, waiting)

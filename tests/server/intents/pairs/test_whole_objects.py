@@ -5,12 +5,12 @@ import re
 
 import pytest
 
-from execution.store._approvals.dropped_writes import dropped_writes
+from execution.store.approvals.dropped_writes import dropped_writes
 from tests.server.console.visitor import text
-from tests.server.wrapping.conftest import desk as desk
-from tests.server.wrapping.console import operating
-from tests.server.wrapping.profiled import approved, plan, serving, undo
-from tests.server.wrapping.selections import key_file
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.console import operating
+from tests.server.setup.wrapping.profiled import approved, plan, serving, undo
+from tests.server.setup.wrapping.selections import key_file
 from tests.support.wrapping.tracker import ISSUE, PAIR, comment, delete, page, update
 from tests.support.wrapping.tracker import tracker as tracker
 

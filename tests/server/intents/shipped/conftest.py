@@ -1,6 +1,6 @@
 import pytest
 
-from tests.server.wrapping.conftest import desk as desk
+from tests.server.setup.wrapping.conftest import desk as desk
 from tests.testbeds.vendors.cloudflare import Cloudflare
 from tests.testbeds.vendors.indexnow import IndexNow
 

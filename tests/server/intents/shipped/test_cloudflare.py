@@ -5,8 +5,8 @@ import copy
 
 import pytest
 
-from tests.server.wrapping.profiled import approved, plan, serving, undo, until
-from tests.server.wrapping.selections import approve_together
+from tests.server.setup.wrapping.profiled import approved, plan, serving, undo, until
+from tests.server.setup.wrapping.selections import approve_together
 from tests.support.intents.shipped import (
     applied,
     code_of,

@@ -10,9 +10,9 @@ from capabilities.keys import load_operator_key
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
-from server.intents._shipped import github_merge
+from server.intents.shipped import github_merge
 from tests.server.console.visitor import Visitor, text
-from tests.server.wrapping.profiled import approved, serving, undo, until
+from tests.server.setup.wrapping.profiled import approved, serving, undo, until
 from tests.support.intents.shipped import (
     applied,
     code_of,

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from tests.server.wrapping.profiled import approved, serving
+from tests.server.setup.wrapping.profiled import approved, serving
 from tests.support.intents.shipped import enable, enable_google, fault_test, page, stored_outside_secrets, try_to_enable
 from tests.testbeds.vendors.google import SITE, TOKEN_PREFIX, Google, key_file
 

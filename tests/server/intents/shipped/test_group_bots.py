@@ -7,12 +7,12 @@ from contextlib import aclosing
 
 import pytest
 
-from adapters.transport.unjournaled import send_unjournaled
-from adapters.webhook import WebhookEndpoint
+from adapters.http.unjournaled import send_unjournaled
+from adapters.notify.webhook import WebhookEndpoint
 from execution.core.outcomes import FailureClass, Landed, Lost, Refused
 from execution.core.quiescence import Bounds
 from execution.ports import WebhookEvent
-from tests.server.wrapping.profiled import approved, serving
+from tests.server.setup.wrapping.profiled import approved, serving
 from tests.support.administration import configure
 from tests.support.intents.shipped import code_of, enable, propose, stored_outside_secrets
 from tests.testbeds.vendors.group_bots import TOKEN, DingTalk, Feishu, WeCom

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from tests.server.wrapping.profiled import approved, serving
+from tests.server.setup.wrapping.profiled import approved, serving
 from tests.support.intents.shipped import enable_indexnow, fault_test, page, stored_outside_secrets, try_to_enable
 from tests.testbeds.vendors.indexnow import KEY
 

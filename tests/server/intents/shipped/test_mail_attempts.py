@@ -7,9 +7,9 @@ from email.utils import parsedate_to_datetime
 
 import pytest
 
-from server.intents._shipped import mail as mail_intent
+from server.intents.shipped import mail as mail_intent
 from server.machine import SystemClock
-from tests.server.wrapping.profiled import approved, serving
+from tests.server.setup.wrapping.profiled import approved, serving
 from tests.support.intents.shipped import enable, propose
 from tests.support.mail_relay import Relay, running
 from tests.support.services import wait_until

@@ -7,7 +7,7 @@ import hmac
 
 import pytest
 
-from tests.server.wrapping.profiled import approved, serving
+from tests.server.setup.wrapping.profiled import approved, serving
 from tests.support.intents.shipped import (
     applied,
     code_of,

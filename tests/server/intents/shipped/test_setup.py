@@ -9,9 +9,9 @@ import zipfile
 
 import pytest
 
-from server.intents._shipped import setups
+from server.intents.shipped import setups
 from tests.repo.tree import ROOT
-from tests.server.wrapping.profiled import answer_prompts
+from tests.server.setup.wrapping.profiled import answer_prompts
 from tests.support.intents.shipped import enable, enable_cloudflare, try_to_enable
 from tests.testbeds.vendors.cloudflare import TOKEN, ZONE_ID
 

@@ -6,8 +6,8 @@ import sys
 
 import tomlkit
 
-from server.agent_api.tools import IncomingToolCall
-from tests.server.wrapping.profiled import approved
+from server.gateway.tools import IncomingToolCall
+from tests.server.setup.wrapping.profiled import approved
 from tests.support.intents.shipped import enable_cloudflare, enable_indexnow
 from tests.testbeds.third_party.servers import HERE
 

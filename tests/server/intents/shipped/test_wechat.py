@@ -7,9 +7,9 @@ import sys
 import pytest
 
 from server.configuration.loader import ConfigError, load_config
-from server.intents._shipped.setups import load_setup
-from server.intents._wrapped.file import parse_wrapped_file
-from tests.server.wrapping.profiled import approved, serving
+from server.intents.shipped.setups import load_setup
+from server.intents.wrapped.file import parse_wrapped_file
+from tests.server.setup.wrapping.profiled import approved, serving
 from tests.support.intents.shipped import enable_wechat, fault_test, page, stored_outside_secrets, try_to_enable
 from tests.support.pictures import GIF, data_url, png
 from tests.testbeds.vendors.wechat import APP_ID, APP_SECRET, REFUSED_BY_MODERATION, TOKEN_PREFIX, WeChat

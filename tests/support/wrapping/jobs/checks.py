@@ -11,11 +11,11 @@ from html import unescape
 
 import httpx
 
-from execution.core._calls.shown_values import ON_REQUEST
+from execution.core.calls.shown_values import ON_REQUEST
 from tests.adapters.database.distance import DISTANCE_S
 from tests.server.console.visitor import text
-from tests.server.wrapping.console import operating
-from tests.server.wrapping.profiled import approved, losing, serving, undo
+from tests.server.setup.wrapping.console import operating
+from tests.server.setup.wrapping.profiled import approved, losing, serving, undo
 from tests.testbeds.delay_proxy import delay_proxy
 from tests.testbeds.fault_proxy import Armed, Fault, FaultProxy
 

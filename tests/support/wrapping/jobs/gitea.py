@@ -3,7 +3,7 @@
 import contextlib
 import itertools
 
-from execution.text._encoded_text import to_base64
+from execution.text.encoded_text import to_base64
 from tests.support.wrapping.jobs.checks import Job, System, proxy_to
 from tests.support.wrapping.jobs.rest import Objects, fields, three_times
 from tests.testbeds.third_party import servers

@@ -1,0 +1,75 @@
+"""Says why a connection to a server failed and what to do about it, and backs off after a refused login."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import Final, TypeVar
+
+from adapters.database.connection.errors import Errors, Obstacle, translate
+from adapters.database.settings import Settings
+from remit import LoginBackoff, Unavailable
+
+_SETUP: Final = "`remit wrap NAME --database URL`"
+_Connection = TypeVar("_Connection")
+
+
+def guarded_login(
+    connect: Callable[[], Awaitable[_Connection]], settings: Settings, *, is_writer: bool
+) -> Callable[[], Awaitable[_Connection]]:
+    """Return a `connect` that raises Unavailable. Open connections stay usable while it backs off."""
+    errors = Errors.of(settings.kind)(settings)
+    backoff = LoginBackoff()
+    password = settings.writer_password if is_writer else settings.reader_password
+
+    async def connect_across_rotation() -> _Connection:
+        tried = password.get() if password else ""
+        try:
+            return await connect()
+        except errors.driver_error as error:
+            is_refused = errors.obstacle(error) is Obstacle.PASSWORD
+            if not (is_refused and password and await password.renew(tried)):
+                raise
+        return await connect()
+
+    async def log_in() -> _Connection:
+        backoff.raise_if_waiting()
+        try:
+            connection = await connect_across_rotation()
+        except errors.driver_error as error:
+            message = translate(error, settings).message
+            failure = _explain(errors.obstacle(error), message, settings, is_writer=is_writer)
+            if failure.condition == "login_refused":
+                backoff.failed(failure)
+            raise failure from None
+        backoff.succeeded()
+        return connection
+
+    return log_in
+
+
+def _explain(obstacle: Obstacle, message: str, settings: Settings, *, is_writer: bool) -> Unavailable:
+    role = "writer" if is_writer else "reader"
+    login = settings.writer if is_writer else settings.reader
+    match obstacle:
+        case Obstacle.PASSWORD:
+            cause = f"The password of {login} is wrong or has expired, or that login was removed."
+            fix = f"Correct the secret {role}_password, or run {_SETUP} to set the login up again."
+            return Unavailable(condition="login_refused", cause=cause, fix=fix, message=message)
+        case Obstacle.NOT_ALLOWED:
+            cause = f"The login {login} is locked, or may not connect to this database from this machine."
+            fix = "Have the database's administrator allow it. `remit doctor` shows the server's reason."
+            return Unavailable(condition="login_refused", cause=cause, fix=fix, message=message)
+        case Obstacle.NO_DATABASE:
+            cause = f"The {settings.describe()} does not exist."
+            fix = f"Restore it, or run {_SETUP} with its new name."
+            return Unavailable(condition="changed", cause=cause, fix=fix, message=message)
+        case Obstacle.TLS:
+            cause = "The server's certificate or TLS settings do not fit the URL."
+            fix = f"Renew the certificate, or run {_SETUP} with the right TLS options."
+            return Unavailable(condition="changed", cause=cause, fix=fix, message=message)
+        case Obstacle.FULL:
+            return Unavailable(cause="The server allows no more connections.", message=message)
+        case Obstacle.NO_CONNECTION:
+            cause = f"The {settings.describe()} accepts no connection."
+            fix = f"Remit keeps trying. Check that it is running. If it has moved, run {_SETUP}."
+            return Unavailable(condition="unreachable", cause=cause, fix=fix, message=message)

@@ -1,0 +1,128 @@
+"""Reads through a cursor, which takes only one query that does not write."""
+
+# ruff: noqa: S608 (the reader may run any query)
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final
+
+from sqlglot import Dialect, TokenType
+from sqlglot.errors import SqlglotError
+
+from adapters.database.connection.session import Session
+from adapters.database.postgresql.hidden_statistics import RESTRICTED_VIEWS, statistics_notes
+from adapters.database.postgresql.read_policies import NARROWED, naming_failed_policies, row_security_notes
+from adapters.database.postgresql.secret_columns import planning, secrets_in_plan
+from adapters.database.privacy.screening import refuse_secrets, require_screened
+from adapters.database.privacy.secret_names import looks_secret
+from adapters.database.reads.diagnostics import (
+    Explain,
+    checked_explain,
+    screened_write,
+    shown_name,
+    split_explain,
+    writers_plan,
+)
+from adapters.database.reads.reader import Reader
+from adapters.database.reads.results import (
+    RESULT_BYTES_MAX,
+    VALUE_CHARS_MAX,
+    Result,
+    listed_result,
+    with_notes,
+)
+from adapters.database.statement.text import tokenize
+from remit import ErrorCode, Rejected
+
+_RUNNING_OPTION: Final = re.compile(r"analy[sz]e\b(?!\s+(false|off|0)$)")
+_OVERRIDDEN: Final = "SELECT name, concat(reset_val, unit) FROM pg_settings WHERE source = 'session' ORDER BY 1"
+
+
+class PostgresqlReader(Reader):
+    """An agent's reads on PostgreSQL."""
+
+    def parse_explain(self, sql: str) -> Explain | None:
+        """Return None for other statements. Refuse an EXPLAIN that would run a write."""
+        if (parts := split_explain(sql)) is None:
+            return None
+        options, statement = parts
+        prefix = f"EXPLAIN ({', '.join(options or ['costs'])})"
+        runs_statement = any(map(_RUNNING_OPTION.match, options))
+        return checked_explain(prefix, tokenize(statement, "postgresql"), runs_statement=runs_statement)
+
+    async def show(self, sql: str) -> Result:
+        """Return the settings, and a note on those that Remit sets for its own transactions."""
+        wanted = shown_name(sql) or ""
+        if "." in wanted and looks_secret(wanted):
+            raise Rejected(ErrorCode.LEFT_OUT, f"The setting {wanted} looks like a secret, so it is not shown.")
+        async with self.database.reading() as session:
+            shown, overridden = await session.finish([sql, _OVERRIDDEN])
+        result = await listed_result(shown, self.settings)
+        if usual := [f"{name} is {value}" for name, value in overridden.rows if wanted in ("all", name.lower())]:
+            note = f"Remit changes some settings for its own reads. Without that, {'; '.join(usual)}."
+            return with_notes(result, [note])
+        return result
+
+    async def explain_write(self, explain: Explain) -> Result:
+        """Plan a write, which only the writer may do."""
+        sql = await screened_write(self.database, explain.statement)
+        async with self.database.writing(self.settings.read_timeout_s) as session:
+            await session.defer("SET TRANSACTION READ ONLY")
+            return await listed_result(await writers_plan(session, explain, sql), self.settings)
+
+    async def query(self, session: Session, sql: str, explain: Explain | None, *, is_masked: bool = False) -> Result:
+        """Run or explain a query, and say if values may be hidden. If that succeeds, it ends the transaction."""
+        async with naming_failed_policies(session, sql):
+            if explain is None or explain.runs_statement:
+                await session.defer(f"DECLARE checked NO SCROLL CURSOR FOR {sql}")
+            if explain:
+                await require_screened(session, sql)
+                found, narrowed, restricted = await session.finish([explain.of(sql), NARROWED, RESTRICTED_VIEWS])
+            else:
+                columns = await _screened_columns(session, sql)
+                bounded = _bounded_query(sql, len(columns), self.settings.read_rows_max + 1)
+                await session.defer(f"DECLARE bounded NO SCROLL CURSOR FOR {bounded}")
+                found, narrowed, restricted = await session.finish(
+                    ["FETCH ALL FROM bounded", NARROWED, RESTRICTED_VIEWS]
+                )
+                found = replace(found, columns=columns)
+        notes = [*row_security_notes(narrowed), *statistics_notes(restricted)]
+        return with_notes(await listed_result(found, self.settings), notes)
+
+
+async def _screened_columns(session: Session, sql: str) -> tuple[str, ...]:
+    """Return the column names of the cursor `checked`, without running its query. Raises Rejected."""
+    described, *planned = await session.run_all(["FETCH 0 FROM checked", *planning(sql)])
+    refuse_secrets(await secrets_in_plan(session, sql, planned))
+    if not described.columns:
+        raise Rejected(ErrorCode.INVALID_SQL, "The query returns no columns.")
+    return described.columns
+
+
+def _bounded_query(sql: str, column_count: int, rows_max: int) -> str:
+    """Return a query that cuts long values, and returns only a little more than a result can hold."""
+    names = [f"c{position}" for position in range(column_count)]
+    listed = ", ".join(names)
+    # format() uses each type's output function, where a cast would spell some values differently.
+    values = (
+        f"CASE num_nulls({name}) WHEN 0 THEN left(format('%s', {name}), {VALUE_CHARS_MAX + 1}) END COLLATE \"C\""
+        for name in names
+    )
+    source = f"(SELECT * FROM (\n{_without_semicolon(sql)}\n) AS query OFFSET 0) AS query ({listed})"
+    texts = f"(SELECT {', '.join(values)} FROM {source} LIMIT {rows_max}) AS texts ({listed})"
+    # A first row of any size is cut to fit, and the row that no longer fits shows that there are more.
+    size = f"least(length(array_to_string(ARRAY[{listed}], '')), {RESULT_BYTES_MAX})"
+    sized = f"SELECT {listed}, sum({size}) OVER (ROWS UNBOUNDED PRECEDING) AS total FROM {texts}"
+    return f"SELECT {listed} FROM ({sized}) AS sized WHERE total <= {3 * RESULT_BYTES_MAX}"
+
+
+def _without_semicolon(sql: str) -> str:
+    """PostgreSQL has accepted the text as one statement, so only comments can follow its first semicolon."""
+    if ";" in sql:
+        with suppress(SqlglotError):
+            tokens = Dialect.get_or_raise("postgres").tokenize(sql)
+            return next((sql[: token.start] for token in tokens if token.token_type is TokenType.SEMICOLON), sql)
+    return sql.rstrip("; \t\r\n")

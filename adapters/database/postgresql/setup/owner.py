@@ -1,0 +1,61 @@
+"""The connections with which setup acts as the database's owner."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+import psycopg
+
+import remit
+from adapters.database.postgresql.login import CONNECTION_DEFAULTS
+from adapters.database.postgresql.setup import logins
+from adapters.database.postgresql.setup.supabase import pooler_advice
+from adapters.database.setup.plan import Request, SetupError
+
+
+class OwnerLogin:
+    """Gives each step a new connection, because a server may close one while the operator reads the plan."""
+
+    def __init__(self, target: Mapping[str, str], request: Request) -> None:
+        self._target = dict(target)
+        self._request = request
+        self._connection: psycopg.Connection[Any] | None = None
+
+    def connect(self) -> psycopg.Connection[Any]:
+        """Replace the previous step's connection. Raises SetupError."""
+        self.close()
+        self._connection = _connect(self._target, self._request)
+        if password := self._connection.info.password:  # the operator types it only once
+            self._target["password"] = password
+        return self._connection
+
+    def close(self) -> None:
+        """Close the latest connection."""
+        if self._connection is not None:
+            self._connection.close()
+
+
+def _connect(target: Mapping[str, str], request: Request) -> psycopg.Connection[Any]:
+    """libpq itself looks for a password in PGPASSWORD and ~/.pgpass."""
+    parameters: dict[str, Any] = {
+        **CONNECTION_DEFAULTS,
+        **remit.libpq_parameters(target.items()),
+        "client_encoding": "UTF8",
+    }
+    parameters.pop("search_path", None)
+    try:
+        return psycopg.connect(autocommit=True, prepare_threshold=None, **parameters)
+    except psycopg.Error as error:
+        needs_password = "no password supplied" in str(error)
+        if needs_password and (password := request.ask_password(target.get("user", "the owner"))):
+            return _connect({**target, "password": password}, request)
+        fix = "Set PGPASSWORD." if needs_password else "Check the URL and the password."
+        if "certificate verify failed" in str(error) or "does not match host name" in str(error):
+            fix = (
+                "Use the host name in the server's certificate, and add sslrootcert=FILE with your provider's "
+                "authority. To encrypt without a check, give sslmode=require as the only TLS parameter."
+            )
+        if "FATAL" not in str(error) and not needs_password and "certificate" not in str(error):  # no server responded
+            fix = pooler_advice(target.get("host", "")) or fix
+        raise SetupError("cannot_connect", f"Cannot connect to PostgreSQL: {logins.reason(error)}.", fix) from None

@@ -1,0 +1,98 @@
+"""Tests new rows against CHECK constraints, and against unique indexes that are partial or on expressions."""
+
+# ruff: noqa: S608 (names are quoted, and the expressions come from the catalog)
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+
+from adapters.database.connection.rounds import both, together
+from adapters.database.preview.row_tests import UntestableRows, as_table, attempt, columns_in, failing_row, with_values
+from adapters.database.rows.catalog import Check, ExpressionIndex, Table
+from adapters.database.rows.changes import Row, RowChange, pick
+from adapters.database.rows.display import row_name
+from adapters.database.rows.source import RowSource
+from remit import ErrorCode, Rejected
+
+
+async def failed_check(source: RowSource, table: Table, changes: Sequence[RowChange], certain: Collection[str]) -> str:
+    """Return a clause that names a row and a CHECK constraint on `certain` columns that it fails, if there is one."""
+    rows = [change.row for change in changes]
+    tests = [
+        _check_failure(source, table, rows, check)
+        for check in table.checks
+        if check.is_testable and set(columns_in(source, table, check.condition)) <= set(certain)
+    ]
+    return next(filter(None, await together(source.session, tests)), "")
+
+
+async def _check_failure(source: RowSource, table: Table, rows: Sequence[Row], check: Check) -> str:
+    with suppress(UntestableRows):
+        if (row := await failing_row(source, table, rows, f"NOT ({check.condition})")) is not None:
+            constraint = " ".join(filter(None, ["the constraint", check.name, f"CHECK ({check.condition})"]))
+            return f"{row_name(source.dialect, table, row)} would violate {constraint}"
+    return ""
+
+
+async def require_unique_expression(
+    source: RowSource, table: Table, index: ExpressionIndex, changes: Sequence[RowChange], certain: Collection[str]
+) -> None:
+    """Raises Rejected if two rows would have the same entry in the index. The overlay must have the changes."""
+    columns = columns_in(source, table, " ".join((*index.keys, index.condition)))
+    if not set(columns) <= set(certain):
+        return
+    rows = with_values([change.row for change in changes if change.alters(columns)], columns)
+    if not rows:
+        return
+    planned = _repeats_planned_row(source, table, index, columns)
+    stored = _repeats_stored_row(source, table, index, columns, rows)
+    if any(await both(source.session, planned, stored)):
+        where = "" if index.condition == "true" else f" where {index.condition}"
+        raise Rejected(
+            ErrorCode.CONSTRAINT_VIOLATED,
+            f"Two rows of {table.label} would have the same {', '.join(index.keys)}{where}, "
+            f"which the unique index {index.name} forbids.",
+        )
+
+
+def _entries(index: ExpressionIndex, relation: str, others: Sequence[str] = ()) -> str:
+    items = [f"{key} AS remit_key{position}" for position, key in enumerate(index.keys)]
+    items += [f"{item} AS remit_{position}" for position, item in enumerate(others)]
+    return f"(SELECT {', '.join(items)} FROM {relation} WHERE {index.condition})"
+
+
+def _key_names(index: ExpressionIndex) -> list[str]:
+    return [f"remit_key{position}" for position in range(len(index.keys))]
+
+
+async def _repeats_planned_row(source: RowSource, table: Table, index: ExpressionIndex, columns: Sequence[str]) -> bool:
+    rows = with_values(source.overlay.rows[table.root].values(), columns)
+    if len(rows) < 2:
+        return False
+    keys = _key_names(index)
+    result = await attempt(
+        source,
+        f"SELECT 1 FROM {_entries(index, as_table(source, table, rows, columns))} AS planned "
+        f"WHERE {' AND '.join(f'{key} IS NOT NULL' for key in keys)} "
+        f"GROUP BY {', '.join(keys)} HAVING count(*) > 1 LIMIT 1",
+    )
+    return not isinstance(result, Rejected) and bool(result)
+
+
+async def _repeats_stored_row(
+    source: RowSource, table: Table, index: ExpressionIndex, columns: Sequence[str], rows: Sequence[Row]
+) -> bool:
+    key = source.key(table)
+    removed = source.overlay.removed[table.root]
+    stored = _entries(index, f"{'ONLY ' if table.is_inherited else ''}{table.sql}", source.select_list(table, key))
+    selected = ", ".join([*(f"existing.remit_{position}" for position in range(len(key))), "1"])
+    is_same = " AND ".join(f"existing.{name} = planned.{name}" for name in _key_names(index))
+    result = await attempt(
+        source,
+        f"SELECT {selected} FROM {_entries(index, as_table(source, table, rows, columns))} AS planned "
+        f"JOIN {stored} AS existing ON {is_same} LIMIT {len(removed) + 1}",
+    )
+    if isinstance(result, Rejected):
+        return False
+    return any(pick(source.decode(key, found), key) not in removed for found in result)

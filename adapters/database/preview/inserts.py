@@ -1,0 +1,333 @@
+"""Derives the rows of an INSERT, also with ON CONFLICT."""
+
+# ruff: noqa: S608 (the agent's own SQL is put into queries that the database keeps from writing)
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Any, ClassVar, Final
+
+from adapters.database.connection.rounds import together
+from adapters.database.parts import Part
+from adapters.database.preview.derivation import Cell, Collect, Derivation, SearchDerivation, Underivable
+from adapters.database.preview.screening import Screened, require_assignable, writable_column
+from adapters.database.rows.catalog import Column
+from adapters.database.rows.changes import LISTED_ROWS_MAX, Budget, Row, RowChange, Unknown, Value, known, pick
+from adapters.database.rows.dialect import SEQUENCE_FUNCTIONS
+from adapters.database.rows.source import RowSource
+from adapters.database.settings import quoted
+from adapters.database.statement.clauses import Malformed, OnConflict
+from adapters.database.statement.text import Fragment, tokenize
+
+_EXCLUDED: Final = "excluded."
+_RENAMED: Final = re.compile(r'excluded\."excluded\.((?:[^"]|"")+)"')
+_AFTER_SELECT_LIST: Final = ("from", "where", "group", "order", "limit")
+
+
+class InsertDerivation(Derivation):
+    """An INSERT, as if no row conflicted."""
+
+    def __init__(self, source: RowSource, screened: Screened) -> None:
+        super().__init__(source, screened)
+        self._rows = self.statement.value_rows()
+        self._columns: list[Column] = []
+        self._stamped = self.table.stamped(self.table.fired_by("insert"))
+
+    async def name_columns(self) -> None:
+        """Find the columns that get values. Without a list, they are the table's first ones."""
+        names = self.statement.columns
+        if names is None:
+            width = await self._width()
+            names = tuple(self.dialect.name(name) for name in self._unnamed_columns()[:width])
+        self._columns = [writable_column(self.source, self.table, name) for name in names]
+        self.written = tuple(column.name for column in self._columns)
+        if len(set(self.written)) < len(names) or any(len(row) != len(names) for row in self._rows or ()):
+            raise Malformed("VALUES")
+        for position, column in enumerate(self._columns):
+            for row in self._rows or [self._select_items()]:
+                require_assignable(self.table, column, row[position] if row else None, is_update=False)
+
+    async def check(self) -> None:
+        if self._rows is None:
+            await self.probe(f"SELECT * FROM ({self.statement.source}) AS s")
+            return
+        expressions = {
+            self.dialect.read(self._typed(str(text), column), column)
+            for row in self._rows
+            for column, text in zip(self._columns, row, strict=True)
+            if not text.is_constant and str(text).lower() != "default"
+        }
+        if expressions:
+            await self.probe(f"SELECT * FROM (VALUES {', '.join(f'({each})' for each in expressions)}) AS v")
+
+    async def _width(self) -> int:
+        """Return the number of values in each row."""
+        if self._rows:
+            return len(self._rows[0])
+        return await self.probe(f"SELECT * FROM ({self.statement.source}) AS s")
+
+    def _unnamed_columns(self) -> list[str]:
+        """Return the columns that get the values of an INSERT without a column list."""
+        return list(self.table.columns)
+
+    def _typed(self, sql: str, column: Column) -> str:
+        """Return an expression as an item of a VALUES list, which has one type for each column."""
+        return self.dialect.assigned(sql, column)
+
+    def _asks_for_number(self, value: Value) -> bool:
+        """Whether the database replaces this value in a column that it numbers."""
+        return False
+
+    async def count(self) -> int:
+        if self._rows is not None:
+            return len(self._rows)
+        return await self.count_of(self._over_source(self._select_cells()[0], "1 AS one"))
+
+    async def scan(self, collect: Collect, limit: int, *, is_slim: bool = False) -> None:
+        self.require_no_sequences(self.statement.ctes)
+        defaults = await self._defaults()
+        if self._rows is None:
+            select, cells = self._select_cells()
+            items = [item for cell in cells if cell.sql for item in self.items(cell.column, cell.sql)]
+            named = ", ".join(f"{item} AS remit_{index}" for index, item in enumerate([*items, "0"]))
+            queries = [self._over_source(select, named)]
+            rows = [cells]
+        else:
+            has_unknown_source = self.passes_on_unknowns(self.statement.ctes)
+            rows = [self._value_cells(row, defaults, has_unknown_source) for row in self._rows]
+            queries = list(map(self.query, self._values_bodies(rows)))
+
+        def consume(result: Sequence[Any]) -> None:
+            after = self._row(rows[int(result[-1])], defaults, iter(result))
+            collect(RowChange(self.table, () if is_slim else (object(),), None, after, self.written))
+
+        await together(self.source.session, [self.read(f"{query} LIMIT {limit}", consume) for query in queries])
+
+    async def cells(self) -> list[Cell]:
+        """Return how each column of an INSERT with a query gets its value. Raises Underivable."""
+        return self._select_cells()[1]
+
+    def select_items(self, items: Sequence[str]) -> str:
+        """Return a query of expressions over the SQL of `cells`. Its columns are remit_0, remit_1 and so on."""
+        named = ", ".join(f"{item} AS remit_{index}" for index, item in enumerate(items))
+        return self._over_source(self._select_cells()[0], named)
+
+    def _source_cte(self, select: str) -> str:
+        names = ", ".join(f"c{index}" for index in range(len(self._columns)))
+        return f"remit_source({names}) AS ({select})"
+
+    def _over_source(self, select: str, items: str) -> str:
+        """Return a query of the INSERT's query, whose columns are called c0, c1 and so on."""
+        return self.query(f"SELECT * FROM (WITH {self._source_cte(select)} SELECT {items} FROM remit_source) AS s")
+
+    async def _defaults(self) -> Row:
+        defaults = await self.source.defaults([self.table.columns[name] for name in self.table.visible])
+        for trigger in self.table.fired_by("insert"):
+            for name, value in defaults.items():
+                if name not in self.written and not isinstance(value, Unknown) and trigger.may_set(name):
+                    default = self.table.columns[name].default or "NULL"
+                    defaults[name] = Unknown(f"{default}, unless a trigger sets it")
+        return {name: defaults[name] for name in self.table.visible}
+
+    def _insert_cell(self, column: Column, text: Fragment, sql: str, has_unknown_source: bool) -> Cell:
+        is_unknown = not text.is_constant and (has_unknown_source or bool(text.names & self.unknown_names))
+        cell = self.cell(column, text, sql, is_unknown=is_unknown)
+        return self.stamped_cell(cell, text, self._stamped)
+
+    def _value_cells(self, row: Sequence[Fragment], defaults: Row, has_unknown_source: bool) -> list[Cell]:
+        return [
+            Cell(column, value=defaults[column.name])
+            if len(text) == 1 and text.at(0) == "default"
+            else self._insert_cell(column, text, str(text), has_unknown_source)
+            for column, text in zip(self._columns, row, strict=True)
+        ]
+
+    def _values_bodies(self, rows: Sequence[Sequence[Cell]]) -> list[str]:
+        """Return queries of the rows. Every row has items for every column, and `_row` skips those without SQL."""
+        listed = []
+        for index, cells in enumerate(rows):
+            items = [item for cell in cells for item in self._items_or_nulls(cell)]
+            listed.append(f"({', '.join([*items, str(index)])})")
+        return [f"SELECT * FROM (VALUES {', '.join(listed)}) AS v"]
+
+    def _items_or_nulls(self, cell: Cell) -> list[str]:
+        return self.items(cell.column, cell.sql) if cell.sql else ["NULL"] * (1 + self.dialect.is_cut(cell.column))
+
+    def _select_list(self) -> tuple[int, int]:
+        """Return where the select list of the INSERT's query starts and ends."""
+        select = self.statement.source
+        return 2 if select.at(1) in ("distinct", "all") else 1, select.find(*_AFTER_SELECT_LIST)
+
+    def _select_items(self) -> list[Fragment]:
+        """Return the query's expression for each column, or nothing if it is not a plain SELECT of them."""
+        select = self.statement.source
+        items = select[slice(*self._select_list())].split()
+        is_plain = select.at(0) == "select" and select.find("union", "except", "intersect") == len(select)
+        if not is_plain or len(items) != len(self._columns) or any(item.at(len(item) - 1) == "*" for item in items):
+            return []
+        return items
+
+    def _select_cells(self) -> tuple[str, list[Cell]]:
+        """Return the INSERT's query without its calls of sequences, and how each column gets its value."""
+        select = self.statement.source
+        start, end = self._select_list()
+        items = self._select_items()
+        if not items:
+            has_unknowns = self.varies(select) or self.passes_on_unknowns(self.statement.ctes) or self.unknown_names
+            if has_unknowns or self.indirect.in_value(select):
+                raise Underivable("its query has values that are computed at the time of the write")
+            cells = [Cell(column, f"c{index}") for index, column in enumerate(self._columns)]
+            return str(select), [self.stamped_cell(cell, "the query's value", self._stamped) for cell in cells]
+        rest = select[end:]
+        self.require_no_sequences(rest)
+        has_unknown_source = self.passes_on_unknowns(self.statement.ctes, rest[: rest.find("where")])
+        cells = [
+            self._insert_cell(column, item, f"c{index}", has_unknown_source or self.indirect.in_choice(item, rest))
+            for index, (column, item) in enumerate(zip(self._columns, items, strict=True))
+        ]
+        kept = ", ".join("NULL" if item.calls & SEQUENCE_FUNCTIONS else str(item) for item in items)
+        return f"{select[:start]} {kept} {rest}", cells
+
+    def _row(self, cells: Sequence[Cell], defaults: Row, values: Iterator[Any]) -> Row:
+        row: dict[str, Value] = dict(defaults)
+        for cell in cells:
+            column = cell.column
+            value = self.take(column, values) if cell.sql or self._rows is not None else None
+            row[column.name] = value if cell.sql else cell.value
+            if column.is_serial and self._asks_for_number(row[column.name]):
+                row[column.name] = Unknown("generated")
+        for name in self.table.visible_key:  # each row's unknown key is a different one
+            if isinstance(value := row[name], Unknown):
+                row[name] = Unknown(value.description)
+        return row
+
+
+class UpsertDerivation(InsertDerivation):
+    """An INSERT with ON CONFLICT. Its conflicting rows are derived as an UPDATE that joins the proposed ones."""
+
+    @property
+    def _conflict(self) -> OnConflict:
+        assert self.statement.conflict is not None
+        return self.statement.conflict
+
+    def update(self, proposed: str, columns: Sequence[str] = ()) -> SearchDerivation:
+        """Return DO UPDATE as an UPDATE. The proposed columns are renamed, so that plain names mean the table's."""
+        renamed = {
+            ("excluded", self.dialect.name(name)): f"excluded.{quoted(_EXCLUDED + name)}" for name in self.table.visible
+        }
+
+        def rewritten(text: Fragment) -> Fragment:
+            return tokenize(text.replacing(renamed), self.dialect.kind) if text else text
+
+        update = Derivations.of(self.dialect.kind).search(self.source, self.screened)
+        update.assign([replace(each, value=rewritten(each.value)) for each in self._conflict.assignments])
+        update.joined = f"({proposed}) AS excluded"
+        conditions = [f"{update.alias}.{quoted(name)} = excluded.{quoted(_EXCLUDED + name)}" for name in columns]
+        update.where = " AND ".join([*conditions, f"({rewritten(self._conflict.where) or 'true'})"])
+        return update
+
+    async def check(self) -> None:
+        await super().check()
+        if self._conflict.assignments:
+            # With constants as the proposed row, the planner could drop a subquery before it checks the grants.
+            columns = ", ".join(f"{quoted(name)} AS {quoted(_EXCLUDED + name)}" for name in self.table.visible)
+            await self.update(f"SELECT {columns} FROM {self.table.sql} LIMIT 1").check()
+
+    async def count(self) -> int:
+        found: list[RowChange] = []
+        await self.scan(found.append, LISTED_ROWS_MAX + 1)
+        return len(found)
+
+    def _conflict_keys(self) -> list[tuple[str, ...]]:
+        target = self._conflict.target
+        keys = list(self.table.uniques.values())
+        if target.at(0) == "on":
+            keys = [columns for name, columns in self.table.uniques.items() if name == target.tokens[-1].text]
+        elif target:
+            names = {
+                str(item) if len(item) > 1 else item.tokens[0].text for item in (target.inside() or target).split()
+            }
+            keys = [columns for columns in keys if set(map(self.dialect.name, columns)) == names][:1]
+        if not (keys and self.table.visible_key) or any(not set(key) <= set(self.table.visible) for key in keys):
+            raise Underivable("Remit cannot tell which of them conflict")
+        return keys
+
+    async def scan(self, collect: Collect, limit: int, *, is_slim: bool = False) -> None:
+        keys = self._conflict_keys()
+        self.require_no_sequences(self._conflict.where)
+        proposed = await self._proposed(is_slim)
+        taken = {}
+        for key in keys:
+            searched = (values for change in proposed if (values := known(pick(change.row, key))))
+            taken[key] = {match.values for match in await self.source.matching(self.table, key, searched)}
+        conflicting = []
+        for change in proposed:
+            unique = {key: each for key in keys if (each := known(pick(change.row, key)))}
+            if any(each in taken[key] for key, each in unique.items()):
+                conflicting.append(change.row)
+                continue
+            collect(change)
+            for key, each in unique.items():
+                taken[key].add(each)
+        if conflicting and self._conflict.assignments:
+            await self._scan_updates(conflicting, keys[0], collect, limit)
+
+    async def _proposed(self, is_slim: bool) -> list[RowChange]:
+        """Return the rows that would be inserted if none conflicted."""
+        budget = Budget()
+        proposed: list[RowChange] = []
+        await super().scan(lambda each: proposed.append(each) if budget.take(each.after) else None, budget.rows + 1)
+        if is_slim or budget.rows < 0 or budget.chars < 0:
+            raise Underivable("there are too many to find their conflicts")
+        return proposed
+
+    async def _scan_updates(self, conflicting: Sequence[Row], key: Sequence[str], collect: Collect, limit: int) -> None:
+        """Pass on the updates of the rows with which these proposed ones conflict in a key."""
+        update = self.update(self.source.listed(self.table, conflicting, _EXCLUDED), key)
+        update.unknown_names |= {
+            self.dialect.name(_EXCLUDED + name)
+            for row in conflicting
+            for name, value in row.items()
+            if isinstance(value, Unknown)
+        }
+        await update.scan(lambda change: collect(_with_proposed_values(change, conflicting)), limit)
+
+
+def _with_proposed_values(change: RowChange, proposed: Sequence[Row]) -> RowChange:
+    """Describe an unknown value as the statement has it, without the names that `update` gives to proposed columns."""
+
+    def original(found: re.Match[str]) -> str:
+        name = found[1].replace('""', '"')
+        values = {value.description if isinstance(value := row.get(name), Unknown) else None for row in proposed}
+        description = values.pop() if len(values) == 1 else None
+        if description is None:
+            return f"excluded.{name}"
+        return description if found[0] == found.string else f"({description})"
+
+    renamed = {
+        name: replace(value, expression=_RENAMED.sub(original, value.description))
+        for name in change.written
+        if isinstance(value := change.row[name], Unknown) and _RENAMED.search(value.description)
+    }
+    return change.with_rows(change.before, {**change.row, **renamed}) if renamed else change
+
+
+class Derivations(Part):
+    """A database's derivation for each kind of statement."""
+
+    search: ClassVar[type[SearchDerivation]] = SearchDerivation
+    insert: ClassVar[type[InsertDerivation]] = InsertDerivation
+    upsert: ClassVar[type[InsertDerivation]] = UpsertDerivation
+
+
+async def derive(source: RowSource, screened: Screened) -> Derivation:
+    """Return the derivation for a statement's kind."""
+    statement = screened.statement
+    kinds = Derivations.of(source.dialect.kind)
+    if statement.action != "insert":
+        return kinds.search(source, screened)
+    derivation = (kinds.insert if statement.conflict is None else kinds.upsert)(source, screened)
+    await derivation.name_columns()
+    return derivation

@@ -1,0 +1,159 @@
+"""Finds the tables behind a statement's names, through views and functions."""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import ClassVar, Final
+
+from adapters.database.connection.session import Row
+from adapters.database.parts import Part
+from adapters.database.privacy.column_types import TableName
+from adapters.database.privacy.column_values import SampledColumn
+from adapters.database.privacy.query_rounds import QueryRounds
+from adapters.database.privacy.samples import undecided_columns
+from adapters.database.privacy.secret_names import can_hold_documents, is_unreviewed_secret
+from adapters.database.privacy.settings_tables import name_columns
+from adapters.database.privacy.statement_reach import Reach
+from adapters.database.settings import Settings
+from adapters.database.verdicts import Verdicts
+
+_VIEW_DEPTH_MAX: Final = 8
+
+
+class SecretSources(Part):
+    """What the search for secrets needs from a database.
+
+    Attributes:
+        as_text: The expression for a value of any type as text.
+        checksum: The aggregate that changes with any of a column's texts, if the database has a fast one.
+        reset: The statements that release the locks of a query, and make the transaction usable if it has failed.
+    """
+
+    as_text: ClassVar[str] = "CAST({} AS text)"
+    checksum: ClassVar[str | None] = None
+    reset: ClassVar[tuple[str, ...]] = ()
+
+    @abstractmethod
+    def relations(self, settings: Settings, names: Collection[str] | None) -> str:
+        """Return the query that describes whatever has one of these names, or else all tables.
+
+        Its rows are like those of `SampleSql.columns`. A row without a column has the code of a view or a function in
+        place of the type, or NULL if that cannot be read.
+        """
+
+
+@dataclass
+class StoredTable:
+    """The catalog's rows for the readable columns of one table."""
+
+    settings: Settings
+    name: TableName
+    rows: list[Row]
+
+    @cached_property
+    def types(self) -> dict[str, str]:
+        """The type of each column."""
+        return {row[2]: row[3] for row in self.rows}
+
+    @cached_property
+    def texts(self) -> list[str]:
+        """The columns in which settings and documents are searched."""
+        names = ((*self.name, column) for column, type_name in self.types.items() if can_hold_documents(type_name))
+        readable = (name for name in names if not self.settings.hides(*name))
+        sampled = {column.name for column in self.undecided}
+        return [
+            name[2] for name in readable if name in sampled or not is_unreviewed_secret(self.settings, name, self.types)
+        ]
+
+    @cached_property
+    def undecided(self) -> list[SampledColumn]:
+        """The columns whose values decide whether they are secret. An inherited one is judged in its parent."""
+        return undecided_columns(self.settings, [row for row in self.rows if row[4] != "inherited"], is_complete=False)
+
+    def name_columns(self, verdicts: Verdicts) -> dict[str, str]:
+        """Return its columns that hold the values of settings, each with the one for the names."""
+        return self._name_columns | verdicts.name_columns.get(self.name, {})
+
+    @cached_property
+    def _name_columns(self) -> dict[str, str]:
+        return name_columns(self.texts)
+
+
+@dataclass(frozen=True)
+class Reached:
+    """A statement with the code that it uses, the tables that those name, and the others that it may reach."""
+
+    reach: Reach
+    named: list[StoredTable]
+    others: list[StoredTable]
+
+
+class Relations:
+    """Remembers the catalog, so that the queries on tables can travel with the one that confirms their columns."""
+
+    def __init__(self, settings: Settings, sources: SecretSources) -> None:
+        self._settings = settings
+        self._sources = sources
+        self._described: dict[str, list[Row]] = {}
+        self._all_tables: list[Row] = []
+        self._tables: dict[TableName, StoredTable] = {}
+
+    def remembered(self) -> dict[str, list[Row]]:
+        """Return a copy of what is known by each lower-case name, which other statements cannot change."""
+        return dict(self._described)
+
+    def reached(self, rounds: QueryRounds, sql: str, described: dict[str, list[Row]]) -> Reached:
+        """Return the best estimate so far, and update `described`. It is certain once no query is waiting."""
+        reach = self._follow(sql, described)
+        for _ in range(_VIEW_DEPTH_MAX):
+            rows = rounds.rows(self._sources.relations(self._settings, sorted(reach.names)), is_required=True)
+            if rows is None or not self._update(described, reach.names, rows):
+                break
+            reach = self._follow(sql, described)
+        named = self._stored(row for name in set(map(str.lower, reach.names)) for row in described.get(name, ()))
+        if not reach.is_unknown:
+            return Reached(reach, named, [])
+        if (rows := rounds.rows(self._sources.relations(self._settings, None), is_required=True)) is not None:
+            self._all_tables = rows
+        names = {table.name for table in named}
+        return Reached(reach, named, self._stored(row for row in self._all_tables if row[:2] not in names))
+
+    def tables(self, rounds: QueryRounds, names: Collection[str]) -> list[StoredTable] | None:
+        """Return the tables with these names, or None until the next round."""
+        rows = rounds.rows(self._sources.relations(self._settings, sorted(names)), is_required=True)
+        return None if rows is None else self._stored(rows)
+
+    def _follow(self, sql: str, described: Mapping[str, list[Row]]) -> Reach:
+        reach = Reach(self._settings.kind, sql)
+        followed: set[str] = set()
+        for _ in range(_VIEW_DEPTH_MAX):
+            names = set(map(str.lower, reach.names)) - followed
+            followed |= names
+            for code in {row[3] for name in names for row in described.get(name, ()) if not row[2]}:
+                reach.include(code)
+        return reach
+
+    def _update(self, described: dict[str, list[Row]], names: Collection[str], rows: Iterable[Row]) -> bool:
+        """Return whether anything differs from what was remembered."""
+        current: dict[str, list[Row]] = {name.lower(): [] for name in names}
+        for row in sorted(rows, key=str):
+            current.setdefault(row[1].lower(), []).append(row)
+        changed = {name: each for name, each in current.items() if described.get(name, []) != each}
+        described.update(changed)
+        self._described.update(changed)
+        return bool(changed)
+
+    def _stored(self, rows: Iterable[Row]) -> list[StoredTable]:
+        grouped = defaultdict(list)
+        listed = list(rows)
+        views = {row[:2] for row in listed if row[3] is None}  # MySQL lists their columns too
+        for row in sorted(row for row in listed if row[2] and row[:2] not in views):
+            grouped[row[0], row[1]].append(row)
+        for name, columns in grouped.items():
+            if name not in self._tables or self._tables[name].rows != columns:
+                self._tables[name] = StoredTable(self._settings, name, columns)
+        return [self._tables[name] for name in grouped]

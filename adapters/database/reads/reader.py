@@ -1,0 +1,45 @@
+"""What the read tool needs from a database."""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from typing import Final
+
+from adapters.database.connection.client import Database
+from adapters.database.connection.session import Session
+from adapters.database.parts import Part
+from adapters.database.reads.diagnostics import Explain
+from adapters.database.reads.results import Result
+
+ONLY_QUERIES: Final = "This tool runs one SELECT, EXPLAIN or SHOW. To change rows, use the propose tool."
+
+
+class Reader(Part):
+    """Runs an agent's SELECT, EXPLAIN or SHOW. The methods raise Rejected or Unavailable."""
+
+    def __init__(self, database: Database) -> None:
+        self.database = database
+        self.settings = database.settings
+
+    def normalized(self, sql: str) -> str:
+        """Return the agent's text as the session must get it."""
+        return sql
+
+    @abstractmethod
+    def parse_explain(self, sql: str) -> Explain | None:
+        """Return None for other statements. Refuse an EXPLAIN that would run a write."""
+
+    @abstractmethod
+    async def show(self, sql: str) -> Result:
+        """Run a SHOW."""
+
+    @abstractmethod
+    async def explain_write(self, explain: Explain) -> Result:
+        """Return the plan of a write that uses no left-out column."""
+
+    @abstractmethod
+    async def query(self, session: Session, sql: str, explain: Explain | None, *, is_masked: bool = False) -> Result:
+        """Run or explain a query. `is_masked` says that it has been given pseudonyms after a first attempt.
+
+        After it has succeeded, the session cannot be used again.
+        """

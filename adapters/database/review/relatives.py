@@ -1,0 +1,157 @@
+"""Reads what a page needs beyond a change's own rows to let a person recognize them. Agents get none of it."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Hashable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from adapters.database.connection.client import Database
+from adapters.database.connection.rounds import both, together
+from adapters.database.review.labels import Labels, labels_in, usable_keys
+from adapters.database.review.probable_keys import probable_keys
+from adapters.database.rows.catalog import Catalog, ForeignKey, Table
+from adapters.database.rows.changes import Row, RowChange, by_table, known, pick
+from adapters.database.rows.source import RowSource
+from remit import Rejected
+
+_TABLES_MAX: Final = 10
+_SEARCHED_MAX: Final = 2_000
+"""For each key. Further rows stay unnamed."""
+_Values = tuple[str, ...]
+_Rows = Mapping[Table, Sequence[Row]]
+Estimates = dict[Hashable, str | None]
+
+
+def estimate_key(change: RowChange, name: str) -> Hashable:
+    """Identify a new value that is not known. A row of a sample has no ID."""
+    before = change.before or {}
+    identity = change.id or tuple(map(before.get, change.table.visible_key or change.table.visible))
+    return change.table, identity, name, before.get(name), change.row[name]
+
+
+class Relative(NamedTuple):
+    """A row that another refers to."""
+
+    table: Table
+    row: Row
+
+
+@dataclass
+class Relatives:
+    """The parents and grandparents of a change's own rows.
+
+    They are kept apart from `labels`, whose names agents get and History stores.
+
+    Attributes:
+        probable: The references without a foreign key.
+        whole_rows: By table and key, the rows of a sample that was read with only some columns.
+        estimates: What the values that depend on the clock would be at the preview, by `estimate_key`.
+    """
+
+    labels: Labels
+    probable: dict[Table, list[ForeignKey]] = field(default_factory=dict)
+    parents: dict[tuple[ForeignKey, _Values], Relative] = field(default_factory=dict)
+    whole_rows: dict[tuple[Table, _Values | None], Row] = field(default_factory=dict)
+    estimates: Estimates = field(default_factory=dict)
+
+    def keys(self, table: Table) -> list[ForeignKey]:
+        """Return the declared and the probable keys that the reader can follow, in the order of their columns."""
+        keys = [*usable_keys(table), *self.probable.get(table, ())]
+        return sorted(keys, key=lambda key: table.visible.index(key.columns[0]))
+
+    def is_probable(self, table: Table, key: ForeignKey) -> bool:
+        """Whether no foreign key confirms this reference."""
+        return key in self.probable.get(table, ())
+
+    def parent(self, key: ForeignKey, row: Row) -> Relative | None:
+        """Return the row that a key of this row refers to, if it was found."""
+        values = known(map(row.get, key.columns))
+        return self.parents.get((key, values)) if values else None
+
+    def row(self, change: RowChange) -> Row:
+        """Return a row as it is before the change, or as it is inserted."""
+        row = change.before or change.row
+        if not self.whole_rows or change.before is None:
+            return row
+        return {**self.whole_rows.get((change.table, known(map(row.get, change.table.visible_key))), {}), **row}
+
+
+async def read_relatives(database: Database, catalog: Catalog, changes: Sequence[RowChange]) -> Relatives:
+    """Like `relatives_in`, in a transaction of its own."""
+    async with database.reading() as session:
+        return await relatives_in(RowSource(session, catalog), changes)
+
+
+async def relatives_in(source: RowSource, changes: Sequence[RowChange]) -> Relatives:
+    """Read the labels and the relatives. The source must be the reader's, without these changes."""
+    own = dict(list(by_table(change for change in changes if not change.cause).items())[:_TABLES_MAX])
+    found = Relatives(Labels(source.dialect))
+    extras = [_complete_rows(source, table, group, found) for table, group in own.items()]
+    extras += [_add_probable_keys(source, table, found) for table in own]
+    reads = both(source.session, labels_in(source, changes), together(source.session, extras, is_isolated=True))
+    found.labels, _ = await reads
+    found.parents = {reference: Relative(*each) for reference, each in found.labels.parents.items()}
+    rows = {
+        table: [*map(found.row, group), *(each.row for each in group if each.action == "update")]
+        for table, group in own.items()
+    }
+    inserted = by_table(change for change in changes if change.before is None)
+    parents = await _read_parents(source, rows, inserted, found)
+    await together(source.session, [_add_probable_keys(source, table, found) for table in parents], is_isolated=True)
+    await _read_parents(source, parents, inserted, found)
+    return found
+
+
+async def _add_probable_keys(source: RowSource, table: Table, found: Relatives) -> None:
+    if table not in found.probable:
+        found.probable[table] = await probable_keys(source, table)
+
+
+async def _complete_rows(source: RowSource, table: Table, changes: Sequence[RowChange], found: Relatives) -> None:
+    partial = [each.before for each in changes if each.before and not each.before.keys() >= set(table.visible)]
+    if not (partial and table.visible_key):
+        return
+    with suppress(Rejected):
+        for row in (await source.by_key(table, partial[:_SEARCHED_MAX])).values():
+            found.whole_rows[table, known(pick(row, table.visible_key))] = row
+
+
+async def _read_parents(
+    source: RowSource, children: _Rows, inserted: Mapping[Table, Sequence[RowChange]], found: Relatives
+) -> _Rows:
+    """Read the parents that `found` lacks, and return all parents of these children."""
+    parents: defaultdict[Table, list[Row]] = defaultdict(list)
+
+    async def read(key: ForeignKey, rows: Sequence[Row]) -> None:
+        distinct = dict.fromkeys(tuple(map(row.get, key.columns)) for row in rows)
+        wanted = [values for values in map(known, distinct) if values][:_SEARCHED_MAX]
+        if missing := [values for values in wanted if (key, values) not in found.parents]:
+            with suppress(Rejected):  # a policy may fail for a table that the statement does not use
+                await _read_missing(source, key, missing, inserted, found)
+        for values in wanted:
+            if parent := found.parents.get((key, values)):
+                parents[parent.table].append(parent.row)
+
+    reads = [read(key, rows) for table, rows in children.items() for key in found.keys(table)]
+    await together(source.session, reads, is_isolated=True)
+    return parents
+
+
+async def _read_missing(
+    source: RowSource,
+    key: ForeignKey,
+    missing: Sequence[_Values],
+    inserted: Mapping[Table, Sequence[RowChange]],
+    found: Relatives,
+) -> None:
+    parent = await source.table(key.parent)
+    if not set(key.parent_columns) <= set(parent.visible):
+        return
+    for match in await source.matching(parent, key.parent_columns, missing):
+        found.parents[key, match.values] = Relative(parent, match.row)
+    for change in inserted.get(parent, ()):
+        if values := known(map(change.row.get, key.parent_columns)):
+            found.parents[key, values] = Relative(parent, change.row)

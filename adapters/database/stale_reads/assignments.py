@@ -1,0 +1,119 @@
+"""Finds the columns to which a statement gives a value that its agent has supplied."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final
+
+from sqlglot import ErrorLevel
+from sqlglot.errors import SqlglotError
+
+from adapters.database.preview.bookkeeping import bookkeeping_columns
+from adapters.database.preview.clock import reads_clock
+from adapters.database.privacy.value_flow import parser_dialect
+from adapters.database.rows.catalog import Table
+from adapters.database.rows.dialect import Dialect
+from adapters.database.stale_reads import spelling
+from adapters.database.stale_reads.conditions import equalities, selecting_columns
+from adapters.database.stale_reads.member_edits import Edits, MemberEdits
+from adapters.database.stale_reads.syntax import Node
+from adapters.database.statement.clauses import Assignment, OnConflict, Statement
+from adapters.database.statement.text import Fragment, tokenize
+from remit import Rejected
+
+_QUERY_WORDS: Final = frozenset({"select", "table"})
+
+
+def checked_columns(dialect: Dialect, statement: Statement, table: Table) -> set[str]:
+    """Return those that it sets to constants, or for a DELETE all of them.
+
+    That leaves out bookkeeping times, and columns whose present value the statement itself tests.
+    """
+    conflict = statement.conflict or OnConflict()
+    if statement.action == "delete":
+        names = {name for name in table.visible if not table.columns[name].is_generated}
+    else:
+        assignments = (*statement.assignments, *conflict.assignments)
+        supplied = (each for each in assignments if _is_supplied(dialect, statement, table, each))
+        names = {column.name for each in supplied if (column := dialect.column(table, each.column))}
+    own = ("", statement.alias, statement.table)
+    tested = (each for each in (*equalities(statement.where), *equalities(conflict.where)) if each.qualifier in own)
+    names -= {column.name for each in tested if (column := dialect.column(table, each.column))}
+    return names - set(bookkeeping_columns(dialect, statement, table))
+
+
+def checked_members(dialect: Dialect, statement: Statement, table: Table) -> dict[str, Edits]:
+    """Return, by column, the members of JSON documents that it sets to constants or removes."""
+    conflict = statement.conflict or OnConflict()
+    found: dict[str, Edits] = {}
+    for assignment in (*statement.assignments, *conflict.assignments):
+        column = dialect.column(table, assignment.column)
+        builds_on_column = bool(assignment.part) or assignment.column in assignment.value.names
+        if column is None or not builds_on_column:
+            continue
+        # SQLite stores a document in a column of any type.
+        if spelling.is_number(column) and not any(name.startswith("json") for name in assignment.value.calls):
+            continue
+        is_supplied = partial(_is_supplied_member, dialect, statement, table, assignment.column)
+        reader = MemberEdits(dialect.kind, assignment.column, ("", statement.alias, statement.table), is_supplied)
+        found.setdefault(column.name, {}).update(reader.of(assignment, [statement.where, conflict.where]))
+    return found
+
+
+def selecting_key(dialect: Dialect, statement: Statement, table: Table) -> tuple[str, ...]:
+    """Return the columns by whose values alone the statement chooses its rows, if it does.
+
+    It then has every row with such values, so they identify a row that shares them with none of the others.
+    """
+    has_join = statement.joined or statement.tables.find(",", "join") < len(statement.tables)
+    if has_join or statement.limit is not None:
+        return ()
+    columns = [dialect.column(table, each.column) for each in selecting_columns(statement.where)]
+    return tuple(dict.fromkeys(each.name for each in columns if each)) if all(columns) else ()
+
+
+def _is_supplied_member(dialect: Dialect, statement: Statement, table: Table, column: str, node: Node) -> bool:
+    """The current time is bookkeeping in a document too."""
+    try:
+        value = tokenize(node.sql(parser_dialect(dialect.kind), unsupported_level=ErrorLevel.IGNORE), dialect.kind)
+    except (SqlglotError, ValueError, Rejected):
+        return False
+    return not reads_clock(value) and _is_supplied(dialect, statement, table, Assignment(column, value))
+
+
+def _is_supplied(dialect: Dialect, statement: Statement, table: Table, assignment: Assignment) -> bool:
+    """A key only chooses among constants, as in `CASE id WHEN 1 THEN 5 END`."""
+    value = _without_fallback(assignment)
+    if assignment.part or value.words & _QUERY_WORDS:
+        return False
+    if value.is_literal:
+        return True
+    if _reads_other_rows(statement):
+        return False
+    keys = {name for key in (table.key, *table.uniques.values()) for name in key}
+    assigned = dialect.column(table, assignment.column)
+    for qualifier, name in value.qualified_names():
+        is_own = qualifier in ("", statement.alias, statement.table) and name not in value.calls
+        column = dialect.column(table, name) if is_own else None
+        if column is not None and (column is assigned or column.name not in keys):
+            return False
+    return True
+
+
+def _without_fallback(assignment: Assignment) -> Fragment:
+    """`ELSE stock END` leaves the other rows alone, and does not make the listed ones relative."""
+    value = assignment.value
+    end = len(value)
+    is_case = value.at(0) == "case" and (value.at(end - 3), value.at(end - 1)) == ("else", "end")
+    return value[: end - 3] if is_case and value.tokens[end - 2].text == assignment.column else value
+
+
+def _reads_other_rows(statement: Statement) -> bool:
+    """A list of VALUES in a join or a WITH is as constant as a literal."""
+    if "from" in statement.source.words or "from" in statement.ctes.words:
+        return True
+    has_join = statement.tables.find(",", "join") < len(statement.tables)
+    joined = statement.tables if has_join else statement.joined
+    if not joined:
+        return False
+    return "from" in joined.words or not (statement.ctes or joined.words & {"values", "select"})

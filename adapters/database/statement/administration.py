@@ -1,0 +1,46 @@
+"""The advice for statements that neither tool runs, because they change no rows that Remit could show or restore."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from adapters.database.statement.text import Fragment
+
+GIVE_SQL_TO_PERSON: Final = "Give the SQL to a person who can run it."
+"""A status recognizes these words, and does not tell the agent to correct its call."""
+_SCHEMA_CHANGES: Final = ("create", "alter", "drop", "rename", "comment", "grant", "revoke", "reassign", "security")
+_MAINTENANCE: Final = (
+    *("vacuum", "analyze", "analyse", "reindex", "cluster", "refresh", "checkpoint"),
+    *("optimize", "repair", "flush", "kill", "purge", "install", "uninstall"),
+    *("check", "checksum", "pragma", "reset", "stop", "shutdown", "restart", "xa"),
+)
+_MAINTENANCE_PHRASES: Final = {
+    "set": ("global", "persist", "persist_only"),
+    "commit": ("prepared",),
+    "rollback": ("prepared",),
+    "start": ("replica", "slave"),
+    "change": ("replication", "master"),
+}
+"""The second words after which a statement concerns the server, and not its own session."""
+_NO_MAINTENANCE: Final = f"Remit does not run maintenance statements. {GIVE_SQL_TO_PERSON}"
+ADMINISTRATION: Final = {
+    **dict.fromkeys(
+        _SCHEMA_CHANGES,
+        f"Remit does not change schemas or privileges. {GIVE_SQL_TO_PERSON} It may belong in the application's "
+        "migration tool.",
+    ),
+    **dict.fromkeys(_MAINTENANCE, _NO_MAINTENANCE),
+}
+"""By a statement's first word."""
+
+
+def about_administration(text: Fragment) -> str:
+    """Return the advice for such a statement, or an empty string for any other."""
+    if text.at(1) in _MAINTENANCE_PHRASES.get(text.at(0), ()):
+        return _NO_MAINTENANCE
+    return ADMINISTRATION.get(text.at(0), "")
+
+
+def about_effects(function: str) -> str:
+    """Return the advice for a SELECT that is meant to change something, such as a sequence or a session."""
+    return f"Remit does not call a function such as {function} for its effects. {GIVE_SQL_TO_PERSON}"

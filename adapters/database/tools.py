@@ -1,0 +1,136 @@
+"""Declares the connector's tools. Every process of a home imports this, so it must not import what runs them."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final, Literal, Self
+
+from pydantic import BaseModel, ConfigDict, Field, model_validator
+
+from adapters.database.loading import deferred, load
+from remit import Read, Undo, Write
+
+Action = Literal["insert", "update", "delete"]
+_QUERY_CHARS_MAX: Final = 100_000
+_IGNORED_COLUMNS_MAX: Final = 100
+STATEMENTS_MAX: Final = 100
+SQL_CHARS_MAX: Final = 2_000_000
+LISTED_ROWS_MAX: Final = 20_000
+ATTEMPT_S: Final = 270.0
+"""The engine's deadline for a write that needs no extra time. It covers predicting the rows, and then writing them."""
+
+
+class SchemaQuery(BaseModel):
+    """The arguments of a look at the schema."""
+
+    tables: str = Field(
+        "", max_length=2000, description="Names or parts of names, with commas between them. Omit it for all tables."
+    )
+
+
+class Query(BaseModel):
+    """The arguments of a read."""
+
+    sql: str = Field(
+        min_length=1, max_length=_QUERY_CHARS_MAX, description="One SELECT, EXPLAIN or SHOW, with literal values."
+    )
+
+
+class SqlStatement(BaseModel):
+    """One statement."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    sql: str = Field(min_length=1, max_length=SQL_CHARS_MAX, description="One INSERT, UPDATE or DELETE.")
+    rows: int = Field(ge=0, lt=2**53, description="How many rows you expect it to change, not counting cascades.")
+
+
+class SqlWrite(BaseModel):
+    """Statements that run in order, in one transaction."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    title: str = Field(min_length=1, max_length=200, description="What the change is for, in a few words.")
+    statements: list[SqlStatement] = Field(min_length=1, max_length=STATEMENTS_MAX)
+
+
+class SqlArguments(SqlWrite):
+    """Statements that run in one transaction, or one that runs in batches."""
+
+    in_batches: bool = Field(
+        default=False,
+        description="Run one statement in many short transactions. `rows` may then be 1% off. Not in a plan.",
+    )
+    ignore_changes_in: list[Annotated[str, Field(min_length=1, max_length=300)]] = Field(
+        default=[],
+        max_length=_IGNORED_COLUMNS_MAX,
+        description="For a DELETE in batches, which skips edited rows: columns whose edits do not count.",
+    )
+
+    @model_validator(mode="after")
+    def _require_batches(self) -> Self:
+        if self.ignore_changes_in and not self.in_batches:
+            raise ValueError("`ignore_changes_in` needs `in_batches: true`")
+        return self
+
+
+class SqlFacts(BaseModel):
+    """What rules can test."""
+
+    tables: list[str]
+    statements: list[Action]
+    columns: list[str]
+    rows: int
+
+
+SCHEMA_READ: Final = Read(
+    "schema",
+    deferred("read_schema"),
+    summary="List the database's tables with their columns, keys, indexes and comments. It needs no approval.",
+    arguments=SchemaQuery,
+)
+SQL_READ: Final = Read(
+    "sql",
+    deferred("run_query"),
+    summary=(
+        "Run one SELECT, EXPLAIN or SHOW. It needs no approval and cannot change anything. Every value is exact text, "
+        "or null. A long result is cut, and then has `truncated`."
+    ),
+    arguments=Query,
+)
+SQL_UNDO: Final = Undo(
+    preview=deferred("SQL_TOOL.undo.preview"),
+    apply=deferred("SQL_TOOL.undo.apply"),
+    lookup=deferred("SQL_TOOL.undo.lookup"),
+    written_values=deferred("SQL_TOOL.undo.written_values"),
+    timeout_s=ATTEMPT_S,
+    max_run_s=0,
+)
+_BATCHES_ADVICE: Final = (
+    f"Above {LISTED_ROWS_MAX:,} rows, one transaction cannot be undone: set `in_batches` instead of splitting the "
+    "work. That takes one approval, and can be undone."
+)
+SQL_CHANGE: Final = Write(
+    "sql",
+    summary=(
+        "Change rows with INSERT, UPDATE and DELETE statements, which run in order in one transaction. Give each the "
+        "number of rows that you expect; another number is refused. The approver sees the rows before and after. "
+        "Put all the statements of one task in one call. A later statement can find a new row with a subquery. "
+    )
+    + _BATCHES_ADVICE,
+    arguments=SqlArguments,
+    title=lambda args, _: args.title,
+    preview=deferred("SQL_TOOL.preview"),
+    dry_run=deferred("SQL_TOOL.dry_run"),
+    save=lambda call: load("SQL_TOOL.save")(call),
+    apply=deferred("SQL_TOOL.apply"),
+    lookup=deferred("SQL_TOOL.lookup"),
+    undo=SQL_UNDO,
+    timeout_s=ATTEMPT_S,
+    max_run_s=0,
+    labels=("title",),
+    is_idempotent=lambda args: load("SQL_TOOL.is_idempotent")(args),
+    still_shows=deferred("SQL_TOOL.still_shows"),
+    normal_form=lambda args, settings: load("normal_form")(args.statements, settings.kind),
+    facts=SqlFacts,
+    similar=("tables", "statements", "columns", "rows"),
+)

@@ -1,0 +1,223 @@
+"""Previews and runs the undo of a write. Both run as the writer, which alone can read the marker."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from adapters.database.connection.client import Database
+from adapters.database.connection.rounds import both
+from adapters.database.connection.session import Session
+from adapters.database.markers import Marker, Record, claimed
+from adapters.database.preview.findings import Findings
+from adapters.database.preview.footprint import undo_footprint
+from adapters.database.preview.masked_values import page_salt
+from adapters.database.preview.overwritten_columns import as_stored, overwrite_notes
+from adapters.database.preview.reversibility import REVERSE
+from adapters.database.preview.trigger_guard import UNDO_GUARD, undo_scope
+from adapters.database.preview.undo_triggers import events_of
+from adapters.database.privacy.secret_sources import finder_of
+from adapters.database.review.listing import Part, list_changes
+from adapters.database.review.relatives import Relatives, relatives_in
+from adapters.database.rows import display
+from adapters.database.rows.catalog import Catalog
+from adapters.database.rows.changes import CHANGED_SINCE, SCHEMA_CHANGED, Overlay, RowChange, by_table
+from adapters.database.rows.dialect import Dialect
+from adapters.database.rows.hidden_errors import without_hidden_values
+from adapters.database.rows.masking import remember_secrets
+from adapters.database.rows.source import RowSource, open_catalog
+from adapters.database.side_effects import attribution, leftovers, report
+from adapters.database.side_effects.attribution import Attribution
+from adapters.database.side_effects.counters import RowCounter
+from adapters.database.side_effects.model import Counts
+from adapters.database.side_effects.observer import Observer
+from adapters.database.undo.edited_values import EditedRow, report_edited_row
+from adapters.database.undo.restoring import restore
+from adapters.database.undo.reversal import plan_reversal
+from adapters.database.undo.saved_rows import Saved, load
+from adapters.database.undo.unseen_rows import unseen_rows_warning
+from remit import Call, ChangeList, Preview, Rejected, Result, RiskKind
+
+_ALREADY_UNDONE: Final = "The database shows that the change has already been undone, so there is nothing to write."
+
+
+async def preview(call: Call[Any, Database]) -> Preview:
+    """Return the changes that restore the rows. Raises Rejected if someone has changed them."""
+    catalog = await open_catalog(call.client)
+    edits: list[EditedRow] = []
+    try:
+        return await _preview(call, catalog, edits)
+    except Rejected:
+        if edits and call.plan_id:
+            await _report_edits(call.client, catalog, edits)
+        raise
+
+
+async def _report_edits(database: Database, catalog: Catalog, edits: Sequence[EditedRow]) -> None:
+    changes = [change for each in edits for change in (each.write, each.edit)]
+    # This also learns the secrets of other rows, which the masks need.
+    dialect = (await page_relatives(database, catalog, changes)).labels.dialect
+    _remember_secrets(dialect, changes)
+    for each in edits:
+        report_edited_row(dialect, each)
+
+
+async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[EditedRow]) -> Preview:
+    overlay = call.planned.get("undone", Overlay()).copy()
+    planned_effects = call.planned.get("side_effects", ())
+    async with call.client.writing() as session:
+        original = original_marker(session, call)
+        catalog.queries.read_ahead(call.client, session, original.key)
+        record, document = await both(session, require_record(original), original.document())
+        if record.is_undone:
+            return Preview(ChangeList(notes=(_ALREADY_UNDONE,)), state=original.key, facts=display.facts((), (), 0))
+        source = RowSource(session, catalog, overlay, sees_hidden=True)
+        saved = await _load(source, document)
+        reversal = await plan_reversal(source, saved, Attribution(original, planned_effects), edits)
+        salt = await page_salt(session, reversal.changes)
+        scope = await undo_scope(source, events_of(reversal.changes))
+        UNDO_GUARD.require_approved(scope, call.memo)
+        unseen_warning = await unseen_rows_warning(source, reversal.changes)
+    effects = saved.side_effects or ()
+    call.planned["undone"] = overlay
+    call.planned["side_effects"] = [*planned_effects, saved.side_effects]
+    changes = reversal.changes
+    _remember_secrets(source.dialect, changes)
+    relatives = await page_relatives(call.client, catalog, changes)
+    parts = [Part(as_stored(source.dialect, each.changes.values())) for each in reversal.cascades]
+    listed = list_changes(parts, relatives, is_proposal=False)
+    unrestored = scope.unrestored_note(source.dialect, ((each.table, REVERSE[each.action]) for each in changes))
+    notes = tuple(display.trigger_notes(scope.others, is_undo=True))
+    notes += tuple(report.undo_notes(source.dialect, report.in_other_rows(effects, changes)))
+    notes += tuple(overwrite_notes(source.dialect, (change.table for change in changes if change.before is None)))
+    notes += tuple(filter(None, (*saved.migration.renamed, reversal.newer.notice)))
+    findings = Findings()
+    findings.add(RiskKind.WARNING, saved.migration.warning)
+    findings.add(RiskKind.MAY_FAIL, unseen_warning)
+    findings.add(RiskKind.DETAIL, *listed.notes)
+    return Preview(
+        scope.applied_to(replace(listed, notes=(*notes, *listed.notes)), unrestored),
+        state=original.key + salt + saved.migration.state_suffix,  # the marker fixes the rows and their values
+        findings=tuple(findings),
+        facts=display.facts(
+            {(change.table.label, change.action) for change in changes},
+            {f"{each.table.label}.{name}" for each in changes for name in each.written if name in each.table.visible},
+            len(changes),
+        ),
+        is_provisional=reversal.is_provisional,
+        memo=UNDO_GUARD.memo(scope),
+        footprint=undo_footprint(changes),
+    )
+
+
+async def page_relatives(database: Database, catalog: Catalog, changes: Sequence[RowChange]) -> Relatives:
+    """Read what names an undo's rows, and the secrets in other rows of which a restored value may be a copy."""
+    async with database.reading() as session:
+        if database.settings.mask_credentials:
+            reads = "\n".join(f"TABLE {table.sql}" for table in by_table(changes))
+            await finder_of(database).learn(session, reads, catalog.secrets)
+            catalog.secrets.origins.is_undo = True
+        return await relatives_in(RowSource(session, catalog), changes)
+
+
+def _remember_secrets(dialect: Dialect, changes: Sequence[RowChange]) -> None:
+    """The database no longer has the earlier secrets, but triggers may have copied them."""
+    remember_secrets(dialect, ((each, row) for each in changes for row in (each.before, each.after)))
+
+
+async def apply(call: Call[Any, Database]) -> Result:
+    """Restore the rows in one transaction, once."""
+    catalog = await open_catalog(call.client)
+    async with claimed(call) as (marker, earlier):
+        if result := await _earlier_result(call, marker, earlier):
+            return result
+        original = original_marker(marker.session, call)
+        record = await require_record(original, locks=True)
+        if record.is_undone:
+            return Result(call.key, data={"rows": 0}, notice=_ALREADY_UNDONE)
+        document = await _restore(RowSource(marker.session, catalog, sees_hidden=True, locks=True), call, marker)
+        await original.mark_undone(record)
+        return await _with_secret(marker, call).commit(Record(document.pop("counts"), call.command_id), document)
+
+
+async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker) -> dict[str, Any]:
+    """Write the rows without committing, and return the document for the undo's marker."""
+    original = original_marker(source.session, call)
+    source.catalog.queries.read_ahead(call.client, source.session, original.key)
+    saved = await _load(source, await original.document())
+    if not saved.migration.is_covered_by(str(call.approved)):
+        raise Rejected(SCHEMA_CHANGED, "Columns were changed or dropped after the approval. Ask for the undo again.")
+    known_steps = Attribution(original)
+    reversal = await plan_reversal(source, saved, known_steps)
+    UNDO_GUARD.require_approved(await undo_scope(source, events_of(reversal.changes)), call.memo)
+    _remember_secrets(source.dialect, reversal.changes)
+    source = replace(source, overlay=Overlay())
+    tables = {change.table for change in reversal.changes}
+    observer, counter = await both(
+        source.session, Observer.start(source, call.client, tables), RowCounter.start(source)
+    )
+    with without_hidden_values(tables, source.session.settings.kind):
+        await restore(source, reversal.steps)
+    unseen = [(*each.guarded, *(link.child for link in each.blind)) for each in reversal.cascades]
+    if reached := await counter.unexplained(reversal.cascades, only={each.root for some in unseen for each in some}):
+        raise Rejected(CHANGED_SINCE, f"The undo would also change rows in {reached[0]} that Remit cannot see.")
+    document: dict[str, Any] = {"counts": {"rows": len(reversal.changes)}}
+    effects = await observer.side_effects(reversal.own_changes, Counts())
+    if effects:
+        document["output"] = {"by_triggers": report.output(source.dialect, effects)}
+    if saved.side_effects is None:
+        if fields := (await leftovers.compare(source, (), effects)).unrestored_fields(reversal.own_changes):
+            document["data"] = {"stored_differently": fields[: display.PARTS_MAX]}
+        notice = f"Triggers also {report.summary(effects)}." if effects else ""
+        return document | {"notice": f"{saved.migration.loss} {notice}".strip()}
+    await leftovers.require_only_own_deletions(saved.side_effects, effects, known_steps)
+    left = await leftovers.compare(source, saved.side_effects, effects)
+    await attribution.record(marker, attribution.steps_of(left.causes))
+    if left.rows:
+        document.setdefault("output", {})["still_different"] = report.first_rows(source.dialect, left.rows)
+    if fields := left.wrong_fields(source.dialect, reversal.own_changes):
+        document["data"] = {"stored_differently": fields[: display.PARTS_MAX]}
+    return document | {"notice": " ".join(filter(None, [saved.migration.loss, reversal.newer.notice, left.notice]))}
+
+
+def _with_secret(marker: Marker, call: Call[Any, Database]) -> Marker:
+    """An undo's document is encrypted with the key of its write, so erasing that command makes both unreadable."""
+    assert call.original is not None
+    return replace(marker, secret=call.original.saved)
+
+
+async def lookup(call: Call[Any, Database]) -> Result | None:
+    """Return the result if this undo has committed. Claiming the marker waits for a commit that is under way."""
+    async with claimed(call) as (marker, earlier):
+        return await _earlier_result(call, marker, earlier)
+
+
+async def _earlier_result(call: Call[Any, Database], marker: Marker, earlier: Record | None) -> Result | None:
+    """Return the result of an earlier attempt. The marker may instead be that of a lost command's undo."""
+    if earlier is None or not earlier.belongs_to(call):
+        return None
+    original = await original_marker(marker.session, call).record()
+    if original is not None and not original.is_undone:
+        return None
+    return await _with_secret(marker, call).result(earlier)
+
+
+def original_marker(session: Session, call: Call[Any, Database]) -> Marker:
+    """Return the marker of the write that an undo reverses."""
+    assert call.original is not None
+    return Marker(session, call.original.key, call.original.saved, call.undo_key)
+
+
+async def require_record(original: Marker, *, locks: bool = False) -> Record:
+    """Return the record of that marker. Raises Rejected if it is missing."""
+    record = await original.record(locks=locks)
+    if record is None:
+        raise Rejected("marker_missing", "The database has no marker of this write. It may have been restored since.")
+    return record
+
+
+async def _load(source: RowSource, document: dict[str, Any] | None) -> Saved:
+    if document is None or "steps" not in document:
+        raise Rejected("rows_not_kept", "The database no longer has a readable copy of the earlier rows.")
+    return await load(source, document)

@@ -1,0 +1,30 @@
+"""Sends independent reads at the same time."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from typing import TypeVar
+
+from adapters.kubernetes.connection.client import PARALLEL_READS_MAX
+
+_Item = TypeVar("_Item")
+_Result = TypeVar("_Result")
+
+
+async def in_parallel(read: Callable[[_Item], Awaitable[_Result]], items: Sequence[_Item]) -> list[_Result]:
+    """Read each item, a few at a time. The first error cancels the other reads, and is raised."""
+    waiting = enumerate(items)
+    results: dict[int, _Result] = {}
+
+    async def read_waiting() -> None:
+        for index, item in waiting:
+            results[index] = await read(item)
+
+    try:
+        async with asyncio.TaskGroup() as readers:
+            for _ in items[:PARALLEL_READS_MAX]:
+                readers.create_task(read_waiting())
+    except ExceptionGroup as errors:
+        raise errors.exceptions[0] from None
+    return [results[index] for index in range(len(items))]

@@ -1,0 +1,1 @@
+"""Reads public pages, downloads pictures, purges caches and pings monitors."""

@@ -1,0 +1,1 @@
+"""Publishing, editing and withdrawing articles, with their ports, text and status."""

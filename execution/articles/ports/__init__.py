@@ -1,0 +1,1 @@
+"""What the sagas of articles need from a site."""

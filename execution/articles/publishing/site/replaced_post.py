@@ -1,0 +1,39 @@
+"""Saves the post that a whole article overwrites. An edit needs no such copy, because it keeps its read."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from _remit.error_codes import ErrorCode
+from execution.articles.ports.post_fields import TEXTS, VISIBILITY
+from execution.core.calls.readings import CURRENT, Reading, from_document, to_document
+from execution.core.outcomes import CannotTell, FailureClass, Unprepared
+from execution.core.request import Prepared, WrappedRequest
+from execution.ports import Article, WordPress
+from execution.store.commands.saved_values import load_saved_values
+from execution.store.connection import Connection
+
+_ALWAYS_SAVED: Final = (*TEXTS, *VISIBILITY, "categories", "tags", "featured_media", "meta_description")
+
+
+async def with_replaced_post(request: Prepared, site: WordPress, post_id: str, article: Article) -> Prepared:
+    """Add the present values of the fields that the request writes. The engine stores them with the attempt."""
+    values = await site.field_values(post_id=post_id)
+    if isinstance(values, CannotTell):
+        if values.code == ErrorCode.GONE:
+            return request  # the lookup that follows reports it
+        await request.close()
+        raise Unprepared(FailureClass.TRANSIENT, values.code, values.retry_after_s)
+    names = [*_ALWAYS_SAVED, *article.fields]
+    if article.publish_now:
+        names.append("date_gmt")
+    saving = WrappedRequest(request)
+    saving.before = to_document({CURRENT: Reading.of({name: values.get(name) for name in names})})
+    return saving
+
+
+def load_replaced_post(conn: Connection, command_id: str) -> Mapping[str, Any] | None:
+    """Return the saved fields, or None if they were never saved or have been erased."""
+    readings = from_document(load_saved_values(conn, command_id).before)
+    return readings[CURRENT].value if readings else None

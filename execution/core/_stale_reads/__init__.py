@@ -1,1 +1,0 @@
-"""Decides whether a write replaces a value that has changed since its agent read it. `engine._stale_reads` runs it."""

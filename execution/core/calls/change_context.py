@@ -1,0 +1,114 @@
+"""Stores what helps an approver to recognize the objects of a call, and adds it to the signed list again.
+
+It has its own field of the check's result, so it is signed and erased with the rest. Nothing compares that field,
+because a value that a call does not change must not stop its write.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+from execution.core.calls.changes import CONTEXT_ATTRIBUTES, Change, ChangeAction, ChangeList
+from execution.core.calls.list_summary import Item, is_irregularity, recognizable, summarize_items
+
+_HIGHLIGHTS_MAX: Final = 10
+_VALUES_MAX: Final = 20
+_STORED_CHARS_MAX: Final = 40_000
+
+
+def context_json(changes: ChangeList, listed_max: int, mask: Callable[[str], str]) -> str | None:
+    """Return the text to store for the first `listed_max` changes. None if there is nothing to store."""
+    found = list(_summaries(changes))
+    sentences = [*filter(is_irregularity, found), *changes.highlights, *found]
+    highlights = [mask(text) for text in list(dict.fromkeys(sentences))[:_HIGHLIGHTS_MAX]]
+    entries = []
+    room = _STORED_CHARS_MAX
+    for change in changes.changes[:listed_max]:
+        entry = _entry(change, mask)
+        room -= len(json.dumps(entry))
+        if room < 0:
+            break
+        entries.append(entry)
+    if not (highlights or any(entries)):
+        return None
+    return json.dumps({"highlights": highlights, "changes": entries}, separators=(",", ":"))
+
+
+def _entry(change: Change, mask: Callable[[str], str]) -> dict[str, Any]:
+    entry = {
+        "full_name": mask(change.full_name),
+        "context": _masked(change.context, mask),
+        "value_notes": _masked(change.value_notes, mask),
+        "minor_fields": list(map(mask, change.minor_fields)),
+        "opaque_fields": list(map(mask, change.opaque_fields)),
+    }
+    return {name: value for name, value in entry.items() if value}
+
+
+def _masked(texts: Mapping[str, str], mask: Callable[[str], str]) -> dict[str, str]:
+    return {mask(name): mask(str(text)) for name, text in list(texts.items())[:_VALUES_MAX]}
+
+
+def with_context(listed: ChangeList, text: str | None) -> ChangeList:
+    """Return a stored list with the result of `context_json`."""
+    if text is None:
+        return listed
+    try:
+        document = json.loads(text)
+    except ValueError:  # a mask that was applied to the whole result has cut through the JSON
+        return listed
+    changes = list(listed.changes)
+    for index, entry in enumerate(document["changes"][: len(changes)]):
+        known = {name: entry[name] for name in CONTEXT_ATTRIBUTES if name in entry}
+        values: dict[str, Any] = {
+            name: tuple(value) if isinstance(value, list) else value for name, value in known.items()
+        }
+        if values:
+            changes[index] = replace(changes[index], **values)
+    return replace(listed, changes=tuple(changes), highlights=tuple(document["highlights"]))
+
+
+def _summaries(changes: ChangeList) -> Iterator[str]:
+    """Sum up each set of changes that have the same fields. A sample would give wrong totals."""
+    if not changes.all_changes and any(change.count > 1 for change in changes.changes):
+        return
+    skipped: dict[tuple[object, ...], set[str]] = defaultdict(set)
+    for change in changes.changes:
+        skipped[_shape(change)].update(change.opaque_fields)
+    full_names = {change.key: change.full_name for change in changes.changes if change.key}
+    groups = defaultdict(list)
+    for change in changes.all_changes or changes.changes:
+        groups[_shape(change)].append(change)
+    for shape, group in groups.items():
+        # Only the changes that are shown say which fields may be quoted.
+        if shape in skipped and not skipped[shape].issuperset(_fields(group[0])):
+            items = recognizable([_item(change, _name(change, full_names)) for change in group], skipped[shape])
+            is_deletion = group[0].action is ChangeAction.DELETE
+            yield from summarize_items(items, f"{group[0].kind}s", skipped[shape], finds_duplicates=not is_deletion)
+
+
+def _fields(change: Change) -> Mapping[str, Any]:
+    values = change.before if change.action is ChangeAction.DELETE else change.after
+    return values if isinstance(values, Mapping) else {}
+
+
+def _shape(change: Change) -> tuple[object, ...]:
+    return change.kind, change.action, frozenset(_fields(change))
+
+
+def _item(change: Change, name: str) -> Item:
+    if change.action is ChangeAction.CREATE and len(_fields(change)) > 2:  # copies differ in their new IDs
+        return Item(name, {field: value for field, value in _fields(change).items() if field != "id"})
+    earlier = change.before if change.action is ChangeAction.CHANGE and isinstance(change.before, Mapping) else None
+    return Item(name, _fields(change), earlier, key=change.key or change.name)
+
+
+def _name(change: Change, full_names: Mapping[str, str]) -> str:
+    """`Change.name` may quote an opaque field, so it is used only without a key. A new object may have none yet."""
+    if change.action is ChangeAction.CREATE:
+        return f"one {change.kind}"
+    return full_names.get(change.key) or change.key or change.name

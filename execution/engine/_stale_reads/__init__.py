@@ -1,1 +1,0 @@
-"""Compares the values that a write replaces with what its agent has read. `core._stale_reads` has the decisions."""

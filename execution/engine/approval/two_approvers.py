@@ -1,0 +1,83 @@
+"""Applies this worker's size limits when an approval is requested, and again before the write."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from typing import Any, Final
+
+from execution.core.calls.attachments import full_subject, unsealed_plan
+from execution.core.calls.undo import undoes
+from execution.core.command import Approval
+from execution.core.decisions.apply import gate_of
+from execution.core.outcomes import Receipt
+from execution.core.plans.groups import (
+    Reversibility,
+    is_group,
+    link_of,
+)
+from execution.core.states import ApprovalState
+from execution.engine.leased_saga import LeasedSaga
+from execution.policy.people import is_built_in, system_of
+from execution.policy.size_limits import CallSize, measure_call, why_two_approvers
+from execution.store.errors import FenceRefusalReason, FenceRefused
+
+_LOG: Final = logging.getLogger("remit.approvers")
+
+
+async def reason_for_two(drive: LeasedSaga, subject: Mapping[str, Any] | None) -> str | None:
+    """Return why the command with this subject needs two approvers, or None. A call needs two if its plan does."""
+    root = drive.saga.root
+    limits = drive.env.size_limits()
+    composite = drive.env.hooks.composite
+    link = link_of(root)
+    if not limits or is_built_in(root.command_type) or (link is not None and link.rollback):
+        return None
+    if is_group(root):
+        calls = await composite.measure(drive, subject or {})
+        return why_two_approvers(limits, calls, is_plan=True)
+    own = why_two_approvers(limits, [_measure_command(drive, subject)], is_plan=False)
+    if own or link is None:
+        return own
+    calls = await composite.measure_running(drive.env, link.group_id)
+    return why_two_approvers(limits, calls, is_plan=True)
+
+
+async def lacks_second_approver(drive: LeasedSaga, approval: Approval) -> bool:
+    """Whether one person or a rule gave an approval that needs two people. `approval_problem` verifies who signed."""
+    if len(approval.given) >= 2 or not drive.env.size_limits():
+        return False
+    try:
+        subject = full_subject(drive.saga, approval)
+    except ValueError:  # it was altered in the journal, so nothing is known about its size
+        subject = None
+    return bool(await reason_for_two(drive, subject))
+
+
+async def check_second_approver(drive: LeasedSaga, command_id: str) -> None:
+    """Raise FenceRefused if the step's approval needs two people, whatever number its signed text asks for."""
+    row = drive.saga.member(command_id)
+    given = next((each for each in reversed(drive.saga.approvals) if each.state is ApprovalState.APPROVED), None)
+    if given is None or row.compensates is not None or gate_of(drive.definition, row.command_type) is None:
+        return
+    if await lacks_second_approver(drive, given):
+        _LOG.warning("approval %s of %s is invalid: too_few", given.approval_id, given.root_id)
+        raise FenceRefused(FenceRefusalReason.APPROVAL_INVALID, ("too_few",))
+
+
+def _measure_command(drive: LeasedSaga, subject: Mapping[str, Any] | None) -> CallSize:
+    root = drive.saga.root
+    system = system_of(root.command_type, root.site)
+    if subject is None:
+        return unmeasured(system)
+    results = subject.get("facts", {})
+    receipts = {gate: Receipt(resource_id="", data=result["data"]) for gate, result in results.items()}
+    is_undo, support = bool(undoes(root)), drive.env.catalog.intents[drive.definition.intent].undo
+    outlook = None if is_undo or support is None else support.outlook(unsealed_plan(drive.saga), receipts)
+    is_final = outlook is None or outlook.kind == Reversibility.FINAL
+    return measure_call(system, results, is_final=is_final, is_undo=is_undo)
+
+
+def unmeasured(system: str) -> CallSize:
+    """A call whose preview is missing exceeds every limit."""
+    return CallSize(system=system, is_uncounted=True, may_delete=True, is_final=True)

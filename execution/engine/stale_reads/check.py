@@ -1,0 +1,246 @@
+"""Refuses a previewed write that would replace what has changed since its agent read it, or adds a warning.
+
+    The write                                      stale_writes = "refuse"    "warn"
+    sets a value that has changed                  Refused                    Warning
+    deletes one, or may have missed one            A person decides           Warning
+    does either, and is `based_on` a read          Refused                    Refused
+    acts on an object that has changed             Note                       Note
+
+A preview that a person has asked for is never refused. That person gets the warning instead.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from execution.catalog import CatalogEntry
+from execution.core.calls.attachments import opened_receipt, seal_receipt
+from execution.core.calls.check_fields import PreviewData
+from execution.core.calls.refusals import BASED_ON_UNUSABLE, CHANGED_SINCE_READ, READ_AGAIN, based_on
+from execution.core.calls.undo import UNDOES
+from execution.core.command import Command, StepContext
+from execution.core.definition import CheckFinding, CheckGate
+from execution.core.follow_up import step_link_of
+from execution.core.outcomes import CannotTell, Receipt
+from execution.core.plans.groups import is_call_under_rules, link_of
+from execution.core.principals import PERSON
+from execution.core.stale_reads.own_writes import pack_changes
+from execution.core.stale_reads.planned_writes import PlannedWrites
+from execution.core.stale_reads.replacements import ReplacedValue, Replacements, collecting_replacements
+from execution.engine.stale_reads.search import Findings, ReadSearch
+from execution.ports import Ports
+from execution.store.commands import registry
+from execution.store.reads.agent_reads import KeptRead, Reader, named_reads
+from execution.store.reads.reads import CONTENT_KEPT_MS
+
+if TYPE_CHECKING:
+    from execution.engine.leased_saga import WorkerContext
+
+_NAMED_MAX: Final = 5
+_CUT_SHORT: Final = (
+    "The agent has made too many calls for Remit to tell whether a value has changed since the agent read it."
+)
+_UNKNOWN_VERSION: Final = (
+    "The call was made from an earlier version of the object. Remit has no read of that version, so it cannot tell "
+    "whether someone has changed these values since the agent read them: {names}."
+)
+_NOT_COMPARED: Final = (
+    "Remit could not interpret one of the agent's reads, so a value may have changed since the agent read it."
+)
+_RAISED: Final = "check_adapter_error"
+_EXPIRED: Final = "The reads in `based_on` have expired, so a value may have changed since the agent read it."
+CheckResult = tuple[CheckFinding, ...] | Receipt | CannotTell
+
+
+@dataclass(frozen=True, slots=True)
+class _Objection:
+    """`code` is set if the write can be refused for it. Only the agent gets `advice`."""
+
+    text: str
+    code: str = ""
+    advice: str = ""
+
+
+class ReadCheck:
+    """Checks the preview of one command, or those of a plan's calls in their order.
+
+    is_repeated: the command was previewed before. is_requested: a person has asked for this preview.
+    """
+
+    def __init__(
+        self, env: WorkerContext, root: Command, *, is_repeated: bool = False, is_requested: bool = False
+    ) -> None:
+        self._env = env
+        self._root = root
+        self._is_repeated = is_repeated
+        self._is_requested = is_requested or root.capability_id.startswith(PERSON)
+        self._based_on = based_on(root)
+        # A read that began after the proposal cannot have shaped it.
+        self._reader = Reader(root.tenant, root.principal, root.created_at_ms - CONTENT_KEPT_MS, root.created_at_ms)
+        self._written: set[tuple[str, str, str]] = set()
+        self._planned: dict[tuple[str, str], PlannedWrites] = {}
+
+    async def run(self, intent: CatalogEntry, gate: CheckGate[Ports], context: StepContext) -> CheckResult:
+        """Run a check, and `apply` this one to its result."""
+        with collecting_replacements() as reported:
+            result = await self._env.performer.check(gate, context)
+        return await self.apply(intent, context, result, reported)
+
+    async def apply(
+        self, intent: CatalogEntry, context: StepContext, result: CheckResult, reported: Sequence[Replacements]
+    ) -> CheckResult:
+        """Return the result of a check with its warning and the digests of its values, or the refusal."""
+        if not (isinstance(result, Receipt) and reported) or UNDOES in context.params:
+            return result
+        if intent.grant not in self._env.catalog.servers:  # agents cannot read a custom intent's system
+            return result
+        replacements = reported[-1]
+        objection = await self._env.performer.read(self._objection(intent.grant, context.site, replacements), context)
+        if isinstance(objection, CannotTell) and objection.code == _RAISED:  # a retry would meet the same read
+            objection = _Objection(_NOT_COMPARED, BASED_ON_UNUSABLE if self._based_on else "")
+        if isinstance(objection, CannotTell):
+            return objection
+        is_refusing = bool(self._based_on) or intent.places[context.site].refuses_stale_writes
+        if objection is not None and objection.code and is_refusing and not self._is_requested:
+            finding = CheckFinding(
+                code=objection.code,
+                where=context.params["object_id"],
+                detail=READ_AGAIN[objection.code],
+                message=f"{objection.text} {objection.advice}".strip(),
+                is_final=True,
+            )
+            return (finding,)
+
+        note = await self._env.performer.read(self._note(intent.grant, context.site, replacements), context)
+        opened = opened_receipt(result)
+        data = replace(
+            PreviewData.of(opened.data),
+            packed_values=pack_changes(replacements.values),
+            is_based_on_reads=await self._is_based_on_reads(intent, replacements) or None,
+            stale_warning=objection.text if objection else None,
+            stale_note=note if isinstance(note, str) else None,
+            is_held_as_stale=(objection is not None and is_refusing) or None,
+        )
+        updated = replace(opened, data=data.stored())
+        return seal_receipt(updated, context.params) if result.sealed else updated
+
+    async def _is_based_on_reads(self, intent: CatalogEntry, replacements: Replacements) -> bool:
+        """Only the writes of wrapped servers can follow their agent's earlier ones without a new preview."""
+        if self._env.catalog.servers[intent.grant].targets or all(each.how == "edits" for each in replacements.values):
+            return False
+        link = link_of(self._root)
+        if link is None:
+            return bool(self._based_on)
+        plan = await self._env.store.read(lambda conn: registry.find(conn, link.group_id))
+        return plan is not None and bool(based_on(plan))
+
+    async def _objection(self, system: str, place: str, replacements: Replacements) -> _Objection | None:
+        if not self._is_proposed_by_agent:
+            return None
+        comparisons = self._planned.setdefault((system, place), PlannedWrites()).add(replacements)
+        named = await self._named_reads()
+        if named is not None and (problem := self._problem_with_named_reads(named, replacements)):
+            return problem
+        warning = None
+        for comparison in comparisons:
+            search = self._search(system, place, comparison.replacements, named)
+            objection = self._judge(await search.run(comparison.values), comparison.values, comparison.replacements)
+            if objection is not None and objection.code:
+                return objection
+            warning = warning or objection
+        return warning
+
+    async def _note(self, system: str, place: str, replacements: Replacements) -> str | None:
+        """An object that an earlier call of the plan changes is no longer as it is stored."""
+        noted = [each for each in replacements.noted if (system, place, each.object) not in self._written]
+        self._written.update((system, place, each.object) for each in replacements.values)
+        if not noted or not self._is_proposed_by_agent:
+            return None
+        found = await self._search(system, place, replacements, await self._named_reads()).run(noted)
+        return (
+            f"Changed since the agent read it: {_names(list(found.changed), replacements)}." if found.changed else None
+        )
+
+    @property
+    def _is_proposed_by_agent(self) -> bool:
+        """A signed plan's calls were checked with the plan, and no agent proposes an added step."""
+        if is_call_under_rules(self._root):
+            return True
+        return link_of(self._root) is None and step_link_of(self._root) is None
+
+    async def _named_reads(self) -> Sequence[KeptRead] | None:
+        if not self._based_on:
+            return None
+        return await self._env.store.read(partial(named_reads, reader=self._reader, command_ids=self._based_on))
+
+    def _search(
+        self, system: str, place: str, replacements: Replacements, named: Sequence[KeptRead] | None
+    ) -> ReadSearch:
+        return ReadSearch(
+            store=self._env.store,
+            catalog=self._env.catalog,
+            root=self._root,
+            reader=self._reader,
+            system=system,
+            place=place,
+            replacements=replacements,
+            named=named,
+        )
+
+    def _problem_with_named_reads(self, named: Sequence[KeptRead], replacements: Replacements) -> _Objection | None:
+        usable = {read.command_id for read in named}
+        missing = [each for each in self._based_on if each not in usable]
+        if missing and self._is_repeated:  # they were checked at the first preview
+            return _Objection(_EXPIRED)
+        if missing:
+            # The message is the same for another agent's read, so that it does not reveal which IDs exist.
+            text = f"`based_on` names {_listed(missing)}, but this agent has no such read from the last hour."
+            return _Objection(text, BASED_ON_UNUSABLE, "Read again, and give that result's command_id.")
+        if not replacements.is_complete:
+            text = "Remit cannot list what this call replaces, so it cannot compare that with the reads in `based_on`."
+            return _Objection(text, BASED_ON_UNUSABLE, replacements.advice)
+        return None
+
+    def _judge(self, found: Findings, values: Sequence[ReplacedValue], replacements: Replacements) -> _Objection | None:
+        replaced = [each for each in found.changed if each.how == "sets"]
+        advice = f"Nothing was written. {replacements.advice}".strip()
+        if replaced:
+            text = f"Changed since the agent read it: {_names(replaced, replacements)}. This call would overwrite that."
+            return _Objection(text, CHANGED_SINCE_READ, advice)
+        if found.changed:
+            names = _names(list(found.changed), replacements)
+            text = f"Changed since the agent read it: {names}. That change may be lost."
+            return _Objection(text, CHANGED_SINCE_READ if self._based_on else "", advice)
+        if self._based_on and (unshown := _unshown(found, values)):
+            text = f"The reads in `based_on` do not show all of what this replaces: {_names(unshown, replacements)}."
+            return _Objection(text, BASED_ON_UNUSABLE, advice)
+        if found.is_cut_short:
+            return _Objection(_CUT_SHORT)
+        altered = [each for each in found.unseen if each.before != each.after]
+        if replacements.claims_read and altered:
+            return _Objection(_UNKNOWN_VERSION.format(names=_names(altered, replacements)))
+        return None
+
+
+def _unshown(found: Findings, values: Sequence[ReplacedValue]) -> list[ReplacedValue]:
+    """A deletion needs a read of its object, but not of every field."""
+    seen_objects = {each.object for each in values if each not in found.unseen}
+    unseen = (each for each in found.unseen if not (each.is_new or each.part_of))
+    return [each for each in unseen if each.how == "sets" or each.object not in seen_objects]
+
+
+def _names(values: Sequence[ReplacedValue], replacements: Replacements) -> str:
+    """The parts of a value that is named itself are left out, and several parts may have one name."""
+    wholes = {(each.object, each.field) for each in values if not each.part_of}
+    named = [each for each in values if not (each.part_of and (each.object, each.part_of) in wholes)]
+    first = named[:_NAMED_MAX]
+    names = list(dict.fromkeys(map(replacements.name, first)))
+    return _listed(names, len(named) if len(named) > len(first) else 0)
+
+
+def _listed(names: Sequence[str], count: int = 0) -> str:
+    more = max(count, len(names)) - _NAMED_MAX
+    return ", ".join(names[:_NAMED_MAX]) + (f" and {more:,} more" if more > 0 else "")

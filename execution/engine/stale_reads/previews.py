@@ -1,0 +1,50 @@
+"""Runs the comparison with an agent's reads for a command that a worker has leased."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from execution.core.command import StepContext
+from execution.core.decisions.stale_approvals import OUTDATED, WAIVED
+from execution.core.definition import CheckGate
+from execution.core.follow_up import step_link_of
+from execution.core.outcomes import Receipt
+from execution.ports import Ports
+
+if TYPE_CHECKING:
+    from execution.core.stale_reads.replacements import Replacements
+    from execution.engine.leased_saga import LeasedSaga
+    from execution.engine.stale_reads.check import CheckResult, ReadCheck
+
+
+def read_check_of(leased: LeasedSaga) -> ReadCheck | None:
+    """Return the check for the command's next preview, or None if the home has no system that agents read."""
+    if not leased.env.catalog.servers:
+        return None
+    from execution.engine.stale_reads.check import ReadCheck  # only workers of such homes load this
+
+    approvals = leased.saga.approvals
+    is_requested = bool(approvals) and approvals[-1].reason in (OUTDATED, WAIVED)
+    return ReadCheck(leased.env, leased.saga.root, is_repeated=bool(approvals), is_requested=is_requested)
+
+
+async def check_with_reads(leased: LeasedSaga, gate: CheckGate[Ports], context: StepContext) -> CheckResult:
+    """Run a check, and compare what its write replaces with the agent's reads, or with its article's page."""
+    if step_link_of(leased.saga.root) is not None:
+        return await leased.env.hooks.follow_ups.check(leased, gate, context)
+    check = read_check_of(leased)
+    intent = leased.env.catalog.intents.get(leased.definition.intent)
+    if check is None or intent is None:
+        return await leased.env.performer.check(gate, context)
+    return await check.run(intent, gate, context)
+
+
+async def compare_with_reads(
+    leased: LeasedSaga, context: StepContext, result: Receipt, reported: Sequence[Replacements]
+) -> CheckResult:
+    """Make that comparison for a check that has run already."""
+    check = read_check_of(leased)
+    if check is None:
+        return result
+    return await check.apply(leased.env.catalog.intents[leased.definition.intent], context, result, reported)

@@ -1,0 +1,49 @@
+"""Carries the memo of a connector's preview to the previews that repeat it, and to its write."""
+
+from __future__ import annotations
+
+import base64
+import json
+import zlib
+from collections.abc import Collection, Mapping
+from typing import Any
+
+from execution.core.calls.check_fields import PreviewData
+from execution.core.command import parse_params, receipt_from_json
+from execution.core.events import canonical
+from execution.core.outcomes import Receipt
+from execution.core.plans.groups import link_of, progress_of
+from execution.intents.redaction import mask_secrets
+from execution.store.commands import registry
+from execution.store.commands.groups import load_document
+from execution.store.connection import Connection
+from execution.store.errors import CommandNotFound
+
+
+def pack_memo(memo: Mapping[str, str], secrets: Collection[str]) -> str:
+    """Return the text that is stored in the check's result."""
+    masked = {name: mask_secrets(text, secrets) for name, text in memo.items()}
+    return base64.b64encode(zlib.compress(canonical(masked).encode())).decode()
+
+
+def memo_of(data: Mapping[str, Any]) -> dict[str, str]:
+    """Return the memo in a check's result. It is empty if the preview left none."""
+    packed = PreviewData.of(data).packed_memo
+    if packed is None:
+        return {}
+    return dict(json.loads(zlib.decompress(base64.b64decode(packed))))
+
+
+def result_in_plan(root_id: str, gate: str, conn: Connection) -> Receipt | None:
+    """Return what a check found in the approved preview of the command's plan. None if there is no such preview."""
+    root = registry.find(conn, root_id)
+    link = link_of(root) if root else None
+    if link is None or link.rollback:
+        return None
+    try:
+        group = registry.load_saga(conn, link.group_id)
+        approval = {each.approval_id: each for each in group.approvals}[progress_of(group).approval_id]
+        document = load_document(conn, parse_params(approval.subject)["steps"][link.position - 1]["preview"]) or {}
+        return receipt_from_json(document["preview"]["results"][gate])
+    except (CommandNotFound, LookupError):  # the plan's approval then does not cover the call either
+        return None

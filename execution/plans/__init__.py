@@ -1,0 +1,1 @@
+"""Runs plans: several calls under one approval. `core.plans` has the decisions. The journal calls a plan a group."""

@@ -1,0 +1,1 @@
+"""Compares texts by line and by word."""

@@ -1,0 +1,17 @@
+"""What a person is told before or after stopping a plan that approval rules started."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from execution.core.command import SagaState
+from execution.core.plans.groups import is_call_under_rules, is_group, is_under_rules
+
+KEEPS_FINISHED_CALLS: Final = (
+    "The plan starts no further call. Approval rules started it, so its finished calls stay until you undo them."
+)
+
+
+def keeps_finished_calls(saga: SagaState) -> bool:
+    """Whether the command is such a plan, or one of its calls."""
+    return is_under_rules(saga) if is_group(saga.root) else is_call_under_rules(saga.root)

@@ -1,0 +1,104 @@
+"""What a status and an approval screen say about other commands on the same object."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from execution.core.agent_withdrawal import has_begun
+from execution.core.calls.objects import is_title_hash, objects_of
+from execution.core.command import Command, SagaState
+from execution.core.plans.groups import is_group, progress_of
+from execution.proposal import CommandView
+from execution.store.commands import registry
+from execution.store.connection import Connection
+from execution.store.objects.same_object import Unfinished, overwritten_among, unfinished_on_same_object
+from execution.text.phrases import Quotation, join_phrases
+from execution.text.plurals import and_more
+from execution.views.titles import command_title
+
+_NAMED_MAX: Final = 3
+
+
+def with_later_write(conn: Connection, view: CommandView, saga: SagaState) -> CommandView:
+    """A write is no longer `live` once a command with another key has changed its object."""
+    if not (view.live and view.done and overwritten_among(conn, [saga.root])):
+        return view
+    view = view.with_outcome("was carried out", "A later command has changed the same object.")
+    return replace(view, live=False, verified_at_ms=None, external_version=None)
+
+
+def warnings_for_agent(conn: Connection, command_id: str) -> list[str]:
+    """Name the unfinished commands on the same object. Those of other agents are mentioned without their IDs."""
+    root = registry.find(conn, command_id)
+    others = unfinished_on_same_object(conn, root) if root else []
+    if root is None or not others:
+        return []
+    warnings = []
+    waiting = others
+    for saga in _load(conn, others[:_NAMED_MAX]):  # the oldest are the first to be sent
+        if progress := _progress(saga):
+            other = saga.root
+            name = other.command_id if other.principal == root.principal else "A proposal of another agent"
+            warnings.append(f"{name}, proposed {_relation(root, [other])}, {progress}.")
+            waiting = [each for each in waiting if each.command_id != other.command_id]
+    if own := [each for each in waiting if each.principal == root.principal]:
+        names = ", ".join(each.command_id for each in own[-_NAMED_MAX:]) + and_more(len(own) - _NAMED_MAX)
+        advice = "If the user no longer wants one of them, withdraw it by undoing its command_id."
+        if _share_only_title(root, own):
+            advice = "Separate jobs need no action. If this one replaces another, undo that one's command_id."
+        warnings.append(f"Also waiting {_relation(root, own)}: {names}. Each runs if it is approved. {advice}")
+    if foreign := [each for each in waiting if each.principal != root.principal]:
+        warnings.append(f"A proposal of another agent is also waiting {_relation(root, foreign)}.")
+    return warnings
+
+
+def notes_for_approver(conn: Connection, root: Command, unfinished: Unfinished | None = None) -> list[str]:
+    """Name the unfinished commands on the same object, and say whether they were proposed earlier or later."""
+    others = unfinished_on_same_object(conn, root, unfinished)
+    notes = [_note_for_approver(root, saga) for saga in _load(conn, others[-_NAMED_MAX:])]
+    if len(others) > _NAMED_MAX:
+        notes.append(f"In all, {len(others)} other proposals {_relation(root, others)} are unfinished.")
+    return notes
+
+
+def _note_for_approver(root: Command, saga: SagaState) -> str:
+    other = saga.root
+    is_later = (other.created_at_ms, other.command_id) > (root.created_at_ms, root.command_id)
+    kind = f"{'A later' if is_later else 'An earlier'} {'plan' if is_group(other) else 'proposal'}"
+    relation = _relation(root, [other])
+    opening = f"{kind} is also waiting {relation}:"
+    advice = "If only one of them is wanted, reject the other."
+    if _share_only_title(root, [other]):
+        advice = "They may be separate jobs, or one may replace the other."
+    if progress := _progress(saga):
+        opening = f"{kind} {relation} {progress}:"
+        advice = "Check its outcome before you approve this one."
+    return join_phrases((opening, Quotation(f"“{command_title(saga)}”"), f"({other.command_id}).", advice))
+
+
+def _load(conn: Connection, roots: Sequence[Command]) -> list[SagaState]:
+    from execution.store.batches.lockstep import read_each  # few statuses need it
+
+    return list(read_each(conn, [root.command_id for root in roots], registry.load_saga))
+
+
+def _progress(saga: SagaState) -> str:
+    """Say how far a command has come, if it is too late to reject it."""
+    if is_group(saga.root):
+        return "has already started" if progress_of(saga).calls else ""
+    if not has_begun(saga):
+        return ""
+    if any(review.closed_at_ms is None for review in saga.reviews):
+        return "has already been sent, and its outcome is under review"
+    return "has already been sent, and has not finished"
+
+
+def _relation(root: Command, others: Sequence[Command]) -> str:
+    return "under the same title" if _share_only_title(root, others) else "to change the same object"
+
+
+def _share_only_title(root: Command, others: Sequence[Command]) -> bool:
+    named = {each for each in objects_of(root) if not is_title_hash(each)}
+    return all(named.isdisjoint(objects_of(other)) for other in others)

@@ -1,1 +1,0 @@
-"""The simulated worlds that need the server's intents and connectors. `execution.simulation` runs them."""

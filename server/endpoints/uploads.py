@@ -1,0 +1,141 @@
+"""`POST /uploads`: an agent hands over a picture, and gets a reference for its proposals.
+
+The picture is only stored in the journal. It reaches a site with a proposal that names it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection
+from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass
+from typing import Final
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from capabilities.details import GrantAction, grant_action_named
+from capabilities.scope import find_detail
+from capabilities.token import Capability, Claims
+from execution.admission.uploads import MIB, Uploader, accept_upload, check_before_body
+from execution.ports import Clock
+from execution.proposal import IntakeRefused
+from execution.store.commands import uploads
+from execution.store.writer import Store
+from execution.text.images import IMAGE_BYTES_MAX, image_type, is_complete_image
+from server.configuration.settings import Settings
+from server.endpoints.http_guard import HttpRefused, json_response
+from server.gateway.errors import GatewayRefused, Refusal, intake_refusal
+from server.gateway.gateway import Gateway
+from server.gateway.results import format_time
+
+UPLOAD_S: Final = 55.0
+"""Just below the time limit of any request."""
+_ACTION: Final = "upload"
+_STATUSES: Final = {
+    "payload_too_large": 413,
+    "content_type_not_supported": 415,
+    "not_an_image": 415,
+    "damaged_image": 422,
+    "quota_content": 429,
+}
+_SEND_RAW: Final = "Send the file itself as the body, as `curl --data-binary @FILE` does."
+
+ReadBody = Callable[[Request, int, float], AbstractAsyncContextManager[bytes]]
+"""Reads a request's body, within a number of bytes and of seconds."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PictureUploads:
+    """`settings` returns the current settings, so that a new quota needs no restart."""
+
+    gateway: Gateway
+    store: Store
+    clock: Clock
+    settings: Callable[[], Settings]
+    grants: Collection[str] = ()
+    """The intents, besides publishing, that take a picture."""
+
+    async def respond(self, request: Request, capability: Capability, read_body: ReadBody) -> Response:
+        """Store the picture of an authenticated request. Raises HttpRefused."""
+        try:
+            return await self._store_picture(request, capability, read_body)
+        except IntakeRefused as error:
+            recorded = await self.gateway.refuse(intake_refusal(error), capability, _ACTION, "")
+            raise _as_http_error(recorded.refusal) from None
+        except GatewayRefused as error:
+            raise _as_http_error(error.refusal) from None
+
+    async def _store_picture(self, request: Request, capability: Capability, read_body: ReadBody) -> Response:
+        uploader = self._uploader(capability.claims)
+        size = _declared_size(request, IMAGE_BYTES_MAX)
+        await self.store.read(lambda conn: check_before_body(conn, uploader, size, self.clock.now_ms()))
+        async with read_body(request, IMAGE_BYTES_MAX, UPLOAD_S) as content:
+            media_type = await asyncio.to_thread(_media_type, content)
+            # A client that sends its body slowly must not be able to outlast a revocation.
+            await self.gateway.identify_caller(lambda: capability, _ACTION, "")
+            now_ms = self.clock.now_ms()
+            sha256 = await self.store.transact(
+                lambda conn: accept_upload(conn, uploader, content, media_type, now_ms), locks=uploads.LOCKS
+            )
+        stored = {
+            "reference": uploads.PREFIX + sha256,
+            "sha256": sha256,
+            "media_type": media_type,
+            "bytes": len(content),
+            "expires_at": format_time(now_ms + uploads.KEPT_MS),
+        }
+        return json_response(201, stored)
+
+    def _uploader(self, claims: Claims) -> Uploader:
+        uses = (GrantAction.PUBLISH, *map(grant_action_named, self.grants))
+        if not any(find_detail(claims.details, each) for each in uses):
+            detail = "Only a token that may publish, or use a tool that takes a picture, can upload pictures."
+            raise IntakeRefused("upload_not_granted", detail=detail)
+        settings = self.settings()
+        own_mib, setting = _own_quota(settings, claims.client_id)
+        return Uploader(
+            principal=claims.sub,
+            decision_id=claims.dec,
+            own_mib=own_mib,
+            shared_mib=settings.limits.content_mib_per_day,
+            setting=setting,
+        )
+
+
+def _own_quota(settings: Settings, client_id: str) -> tuple[int, str]:
+    """Return a client's quota in MiB, and how to change it."""
+    kind, _, name = client_id.partition(":")
+    client = settings.client.get(name) if kind == "client" else None
+    if client is None:
+        return settings.limits.upload_mib_per_day, "[limits] upload_mib_per_day in remit.toml"
+    if client.owner:
+        return client.upload_mib, f"`remit bot set {name} --upload-mib N`"
+    return client.upload_mib, f"[client.{name}] upload_mib in remit.toml"
+
+
+def _declared_size(request: Request, bytes_max: int) -> int:
+    """Check the headers, and return the body's length. It is 0 if the client did not declare one."""
+    is_form = request.headers.get("content-type", "").lower().startswith("multipart/")
+    if is_form or request.headers.get("content-encoding", "identity") != "identity":
+        detail = f"Forms and compressed bodies are not accepted. {_SEND_RAW}"
+        raise IntakeRefused("content_type_not_supported", detail=detail)
+    size = int(request.headers.get("content-length", 0))
+    if size > bytes_max:
+        detail = f"A picture may have at most {bytes_max // MIB} MiB. Scale it down, or save it as JPEG or WebP."
+        raise IntakeRefused("payload_too_large", detail=detail, limit=bytes_max, actual=size)
+    return size
+
+
+def _media_type(content: bytes) -> str:
+    media_type = image_type(content)
+    if media_type is None:
+        raise IntakeRefused("not_an_image", detail=f"The body is not a PNG, JPEG, GIF or WebP file. {_SEND_RAW}")
+    if not is_complete_image(content, media_type):
+        raise IntakeRefused("damaged_image", detail=f"The picture is damaged or truncated. {_SEND_RAW}")
+    return media_type
+
+
+def _as_http_error(refusal: Refusal) -> HttpRefused:
+    headers = {"Retry-After": f"{refusal.retry_after_s:.0f}"} if refusal.retry_after_s else {}
+    return HttpRefused(_STATUSES.get(refusal.code, 403), refusal, headers)

@@ -1,0 +1,1 @@
+"""Runs Remit's processes, under `remit up` or as an isolated service."""

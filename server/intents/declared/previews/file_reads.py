@@ -1,0 +1,91 @@
+"""Tells what an agent's earlier read of the reference filesystem server has shown of one file."""
+
+from __future__ import annotations
+
+import posixpath
+import unicodedata
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+from adapters.upstream.responses import CallResponse, parse_json
+from execution.core.calls.refusals import MASKS
+from execution.core.stale_reads.replacements import AgentRead
+from server.intents.declared.objects.filesystem import WHOLE_FILE_READS, files_in_read
+from server.intents.declared.previews.earlier_reads import responses_of
+
+_LISTINGS: Final = ("list_directory", "list_directory_with_sizes")
+_TREE: Final = "directory_tree"
+_INFO: Final = "get_file_info"
+FILE_READS: Final = (*WHOLE_FILE_READS, *_LISTINGS, _TREE, _INFO)
+_ABSENT: Final = CallResponse(text="ENOENT: no such file or directory", body=None, is_error=True)
+
+
+def responses_for_file(tool: str, read: AgentRead, path: str, present: Any) -> list[CallResponse]:
+    """Return what reading the whole file may have given at the time of the read, or nothing if that is unknown."""
+    path = _normal_path(path)
+    if tool not in WHOLE_FILE_READS:
+        return [_ABSENT] if _shows_absence(tool, read, path) else []
+    if posixpath.basename(path) not in _normal_path(str(read.arguments)):
+        return []
+    response = responses_of(read.result)[0]
+    if read.arguments.get("head") or read.arguments.get("tail"):
+        is_same_file = _normal_path(str(read.arguments.get("path"))) == path
+        return _whole_of_lines(read.arguments, response, present) if is_same_file else []
+    return [each for name, each in files_in_read(read.arguments, response).items() if _normal_path(name) == path]
+
+
+def _whole_of_lines(arguments: Mapping[str, Any], response: CallResponse, present: Any) -> list[CallResponse]:
+    """Fewer lines than were asked for are all. `head` drops the last line feed, and `tail` turns CRLF into LF."""
+    if response.is_error:
+        return [response]
+    text = response.text
+    asked = arguments.get("head") or arguments.get("tail")
+    # A mask may stand for several lines.
+    if not isinstance(asked, int | float) or text.count("\n") + 1 >= asked or any(each in text for each in MASKS):
+        return []
+    if arguments.get("head"):
+        texts = [f"{text}\n", text]
+    elif isinstance(present, str) and present.replace("\r\n", "\n") == text:
+        texts = [present]
+    else:
+        texts = [text, text.replace("\n", "\r\n")]
+    return [replace(response, text=each) for each in texts]
+
+
+def _shows_absence(tool: str, read: AgentRead, path: str) -> bool:
+    """Only a listing of the file's own folder counts. The agent may since have moved a folder that was missing."""
+    asked = _normal_path(str(read.arguments.get("path")))
+    folder = posixpath.dirname(path) or "."
+    if tool == _INFO:
+        return asked == path and responses_of(read.result)[0].text.startswith("ENOENT:")
+    is_above = tool == _TREE and folder.startswith(asked.rstrip("/") + "/")
+    if asked != folder and not is_above:
+        return False
+    response = responses_of(read.result)[0]
+    if response.is_error or any(each in response.text for each in MASKS):
+        return False
+    name = _folded(posixpath.basename(path))
+    if tool in _LISTINGS:
+        text = _folded(response.text) + "\n"
+        return f"] {name}\n" not in text and f"] {name} " not in text
+    if read.arguments.get("excludePatterns"):
+        return False
+    entries = parse_json(response.text)
+    for step in folder.removeprefix(asked).strip("/").split("/") if is_above else ():
+        entries = _by_name(entries).get(_folded(step), {}).get("children")
+    return isinstance(entries, list) and name not in _by_name(entries)
+
+
+def _by_name(entries: Any) -> dict[str, Any]:
+    listed = entries if isinstance(entries, list) else ()
+    return {_folded(str(each.get("name"))): each for each in listed if isinstance(each, dict)}
+
+
+def _folded(name: str) -> str:
+    """Some file systems ignore case."""
+    return unicodedata.normalize("NFC", name).casefold()
+
+
+def _normal_path(path: str) -> str:
+    return unicodedata.normalize("NFC", posixpath.normpath(path))

@@ -1,0 +1,1 @@
+"""Decides what people must be told, and delivers the alerts."""

@@ -1,0 +1,1 @@
+"""The background jobs that maintain the journal."""

@@ -1,0 +1,83 @@
+"""Lets connectors follow changes of their systems, and records what agents gained and what needs a person."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+from collections.abc import Mapping
+from typing import Final
+
+from execution.core.decisions.outage import SYSTEM_CHANGED, UNREACHABLE
+from execution.policy.restrictions import ITSELF
+from execution.ports import Ports
+from execution.store.access import changes
+from execution.store.connection import Connection
+from server.jobs.server_checks import is_frozen
+from server.runtime.conditions.findings import with_system_name
+from server.runtime.conditions.reporting import clear_change, report_change
+from server.runtime.installation import Installation
+
+FIRST_AFTER_S: Final = 3.0
+"""Keeps the systems from competing with Remit's own start."""
+EVERY_S: Final = 20.0
+_SOURCE: Final = "schema"
+
+
+class SchemaWatch:
+    """Every worker runs one, because each has its own clients."""
+
+    def __init__(self, installation: Installation, ports: Ports) -> None:
+        self._installation = installation
+        self._ports = ports
+        self._recorded: dict[tuple[str, str], Mapping[str, str]] = {}
+        servers = installation.catalog.servers
+        self._places = [(name, place) for name, server in servers.items() for place in server.targets]
+
+    async def run(self) -> None:
+        """Follow until cancelled."""
+        await asyncio.sleep(FIRST_AFTER_S)
+        while True:
+            await self.check()
+            await asyncio.sleep(EVERY_S)
+
+    async def check(self) -> None:
+        """Follow each system once. Raises StoreError."""
+        checks = (self._check_place(system, place) for system, place in self._places)
+        for result in await asyncio.gather(*checks, return_exceptions=True):
+            if isinstance(result, BaseException):
+                raise result
+
+    async def _check_place(self, system: str, place: str) -> None:
+        installation = self._installation
+        if await is_frozen(installation, system, place):
+            return
+        followed = await self._ports.intents[f"propose_{system}"].follow(place)
+        if followed is None:
+            return
+        if followed.changes and followed.changes != self._recorded.get((system, place)):
+            await installation.store.transact(
+                lambda conn: self._record(conn, system, followed.changes), locks=changes.LOCKS
+            )
+            self._recorded[system, place] = followed.changes
+        if followed.obstacle:
+            fix = with_system_name(followed.fix, system)
+            code = UNREACHABLE if followed.is_outage else SYSTEM_CHANGED
+            await report_change(
+                installation, system, place, source=_SOURCE, cause=followed.obstacle, fix=fix, code=code
+            )
+        else:
+            await clear_change(installation, system, place, source=_SOURCE)
+
+    def _record(self, conn: Connection, system: str, sentences: Mapping[str, str]) -> None:
+        for entry_id, sentence in sentences.items():
+            digest = hashlib.sha256(f"{system} {entry_id}".encode()).hexdigest()
+            change = changes.AccessChange(
+                change_id=f"act_{digest[:26].upper()}",
+                by=ITSELF,
+                action="follow migration",
+                subject=system,
+                details=sentence,
+                at_ms=self._installation.clock.now_ms(),
+            )
+            if not changes.is_recorded(conn, change.change_id):
+                changes.record(conn, change)

@@ -1,0 +1,58 @@
+"""Records a notice when a rule is added, or an agent's token starts to accept rules."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from execution.core.principals import PERSON
+from execution.policy.approval_rules import ApprovalRule
+from execution.store.approvals import loosening_log
+from execution.store.approvals.loosening_log import Loosening
+from execution.store.connection import Connection
+from execution.text.timestamps import format_timestamp
+from server.runtime.installation import Installation
+
+SAME_AGENT_MS: Final = 86_400_000
+"""A script may open a decision for each job, so one agent's tokens get at most one notice in this time."""
+
+
+def record_rule(conn: Connection, rule: ApprovalRule) -> None:
+    """Call this in the transaction that stores the rule."""
+    act = rule.act
+    terms = rule.terms
+    signed_with = "a passkey" if act.signature.startswith("passkey.") else "the key file"
+    agents = ", ".join(agent.removeprefix("agent:") for agent in terms.agents) or "any agent"
+    covered = "new drafts" if terms.drafts else act.subject
+    text = (
+        f'The rule "{terms.name}" was added with {signed_with} of {act.by.removeprefix(PERSON)}. It approves '
+        f"{covered} for {agents} until {format_timestamp(terms.until_ms)}."
+    )
+    advice = f"To end it, run `remit rule revoke {terms.name}`."
+    loosening_log.add(conn, Loosening(kind="rule", subject=act.act_id, at_ms=act.at_ms, text=text, advice=advice))
+
+
+async def record_token(at: Installation, agent: str, decision_id: str, by: str) -> None:
+    """Record a token that accepts all rules. Renewals under the same decision get no further notice."""
+    now_ms = at.clock.now_ms()
+    notice = Loosening(
+        kind="token",
+        subject=agent,
+        decision_id=decision_id,
+        at_ms=now_ms,
+        text=(
+            f"The agent {agent.removeprefix('agent:')} got a token from {by.removeprefix(PERSON)} under which "
+            "rules can approve its proposals (--allow-rules)."
+        ),
+        advice=f"To end that, run `remit access close {decision_id}`.",
+    )
+
+    def is_reported(conn: Connection) -> bool:
+        earlier = (each for each in loosening_log.load(conn) if (each.kind, each.subject) == ("token", agent))
+        return any(each.decision_id == decision_id or 0 <= now_ms - each.at_ms < SAME_AGENT_MS for each in earlier)
+
+    def record(conn: Connection) -> None:
+        if not is_reported(conn):
+            loosening_log.add(conn, notice)
+
+    if not await at.store.read(is_reported):
+        await at.store.transact(record, locks=loosening_log.LOCKS)

@@ -1,0 +1,95 @@
+"""Explains what, apart from approval, keeps a command from running, and how to clear it."""
+
+from typing import Final
+
+from execution.core.command import Command, SagaState
+from execution.core.decisions.schedules import long_schedule_of, signed_renewal_ms
+from execution.core.person import responsible_person
+from execution.core.plans.groups import is_group
+from execution.engine.approval.renewals import offered_renewal_ms
+from execution.policy.fence import command_scopes
+from execution.policy.signed_undos import find_signed_undo, without_agents_access
+from execution.store.access import authority
+from execution.store.batches.jobs import PrefetchingWork
+from execution.store.commands.units import FREEZING
+from execution.store.connection import Connection
+from execution.store.incarnation import expiry_clock_ms
+from execution.views.deadline import unused_reauthorizations
+from server.operations.access import freezes
+from server.permissions.operators import known_operators
+from server.runtime.installation import Installation
+
+_ACCESS_EXPIRED: Final = "The agent's access has expired."
+
+
+async def blockers_of(at: Installation, saga: SagaState) -> tuple[str, ...]:
+    """Describe each freeze, hold or authorization problem that an operator must clear."""
+    found = tuple(map(freezes.describe_freeze, await freezes.restrictions_blocking(at, saga)))
+    problem = await authorization_problem(at, saga)
+    return (*found, problem) if problem else found
+
+
+def ended_access_problem(at: Installation, saga: SagaState) -> str | None:
+    """Explain that the command's person has reached their end date, which `remit reauthorize` cannot change."""
+    name = responsible_person(saga.root)
+    person = at.config.settings.operator.get(name)
+    if person is None or not person.limits.has_ended(at.clock.now_ms() // 1000):
+        return None
+    return (
+        f"The access of {name} has ended, so this change cannot run. Run `remit cancel {saga.root.command_id}`, "
+        f"or first extend their access with `remit people set {name} --until WHEN`."
+    )
+
+
+async def authorization_problem(at: Installation, saga: SagaState) -> str | None:
+    """Explain why the command is not authorized before its pivot, and what helps, or return None."""
+    return await at.store.read(
+        PrefetchingWork(lambda conn: read_authorization_problem(at, conn, saga), reads_more=True)
+    )
+
+
+def read_authorization_problem(at: Installation, conn: Connection, saga: SagaState) -> str | None:
+    """Like `authorization_problem`, in a snapshot that is already open."""
+    if ended := ended_access_problem(at, saga):
+        return ended
+    problem = _grant_problem(at, conn, saga)
+    if problem is None:
+        return None
+    renew = "renew that access or " if problem == _ACCESS_EXPIRED else ""
+    return f"{problem} It will not continue until you {renew}run `remit reauthorize {saga.root.command_id}`."
+
+
+def is_revoked(at: Installation, conn: Connection, root: Command) -> bool:
+    """Whether a revocation would stop the command at its fence."""
+    restricted = authority.restricted_scopes(conn, command_scopes(root, None))
+    revocations = [scope for scope in restricted if not scope.startswith(FREEZING)]
+    if not revocations:
+        return False
+    request = find_signed_undo(conn, root)
+    if request is not None and request.is_valid(known_operators(at.config.settings)):
+        return bool(without_agents_access(revocations))
+    return True
+
+
+def _grant_problem(at: Installation, conn: Connection, saga: SagaState) -> str | None:
+    root = saga.root
+    policy = at.catalog.policy_hash(root)
+    now_ms = expiry_clock_ms(conn, at.clock.now_ms())
+    if any(
+        terms["until_ms"] > now_ms and (terms["policy_hash"] == policy or is_group(root))
+        for terms in unused_reauthorizations(conn, saga)
+    ):
+        return None
+    if is_revoked(at, conn, root):
+        return "This command's authorization was revoked (see `remit freeze ls`)."
+    grant = authority.find_grant(conn, root.command_id)
+    schedule = long_schedule_of(root)
+    approval = saga.approval_pending_or_given()
+    renewed_ms = offered_renewal_ms(conn, approval) if approval else 0
+    if grant is None or max(schedule.until_ms if schedule else grant.grant_until_ms, renewed_ms) <= now_ms:
+        if approval and signed_renewal_ms(approval) > now_ms:
+            return _ACCESS_EXPIRED if renewed_ms else "The agent's access was ended."
+        return "This command's authorization has expired."
+    if grant.policy_hash not in ("", policy):
+        return "The configuration changed after this command was accepted."
+    return None

@@ -1,0 +1,108 @@
+"""What an approver is told about the earlier commands of the same request, and those with the same values."""
+
+from __future__ import annotations
+
+import json
+from typing import Final
+
+from execution.core.calls.attachments import full_params
+from execution.core.calls.requests import CORRECTS, SAME_REQUEST, SAME_VALUES_AS, request_id_of
+from execution.core.calls.tools import wrapped_tool_name
+from execution.core.command import SagaState, parse_params
+from execution.core.plans.groups import Outcome, is_group, link_of, outcome_of
+from execution.core.saga_outcome import Extent, command_outcome
+from execution.store.commands import registry
+from execution.store.connection import Connection
+from execution.store.objects.same_values import unknown_with_same_values
+from execution.store.objects.undone import undone_by
+from execution.text.phrases import Quotation, join_phrases, phrase
+from execution.views.titles import command_title
+
+_ARGUMENT_CHARS_MAX: Final = 600
+_OUTCOMES: Final = {
+    Outcome.OPEN: "may run too",
+    Outcome.DONE: "has run",
+    Outcome.FAILED: "ended without an effect",
+    Outcome.UNCERTAIN: "may have had an effect",
+}
+
+
+def same_values_caution(conn: Connection, saga: SagaState) -> str:
+    """Name the other request with the same values, or return an empty string if there is none."""
+    other_id = parse_params(saga.root.params).get(SAME_VALUES_AS)
+    if other_id is None:
+        return ""
+    other = registry.load_saga(conn, other_id)
+    return (
+        f"{_name_of(conn, other, saga)} {_likeness(other, saga)} and {_outcome_in_words(conn, other)} ({other_id}). "
+        "Approve this one only if it is a separate job, and not a retry."
+    )
+
+
+def request_notes(conn: Connection, saga: SagaState, now_ms: int) -> list[str]:
+    """Name the request's earlier commands, and say whether this must wait for the outcome of the same call."""
+    notes = []
+    for earlier_id in parse_params(saga.root.params).get(SAME_REQUEST, ()):
+        notes.append(_same_request_note(conn, registry.load_saga(conn, earlier_id)))
+    if corrected_id := parse_params(saga.root.params).get(CORRECTS):
+        notes.append(_correction_note(registry.load_saga(conn, corrected_id)))
+    if unknown_id := unknown_with_same_values(conn, saga.root, now_ms):
+        notes.append(f"{unknown_id} made the same call. This cannot be approved until its outcome is known.")
+    return notes
+
+
+def _same_request_note(conn: Connection, earlier: SagaState) -> str:
+    root = earlier.root
+    kind = "plan" if is_group(root) else "proposal"
+    note = _naming(f"An earlier {kind} with the same request ID {_outcome_in_words(conn, earlier)}", earlier)
+    if outcome_of(earlier) is Outcome.FAILED:
+        return note
+    return join_phrases((note, "Check that this does not do the same work again."))
+
+
+def _naming(opening: str, saga: SagaState) -> str:
+    title = Quotation(command_title(saga))
+    return phrase("{opening}: “{title}” ({id}).", opening=opening, title=title, id=saga.root.command_id)
+
+
+def _likeness(other: SagaState, own: SagaState) -> str:
+    if other.root.request_fingerprint == own.root.request_fingerprint:
+        return "has the same values"
+    if is_group(other.root):
+        return "is a plan with the same call,"
+    return "makes the same call, apart from its spelling or options,"
+
+
+def _name_of(conn: Connection, other: SagaState, own: SagaState) -> str:
+    if other.root.principal != own.root.principal:
+        # People who may not see that agent's commands can read this page.
+        return "A proposal of another agent"
+    link = link_of(other.root)
+    request_id = request_id_of(registry.load_saga(conn, link.group_id) if link else other)
+    return f"Request “{request_id}”" if request_id else "An earlier proposal"
+
+
+def _outcome_in_words(conn: Connection, saga: SagaState) -> str:
+    if undo_id := undone_by(conn, saga.root):
+        is_partial = command_outcome(registry.load_saga(conn, undo_id)).incomplete_steps
+        return "was partly undone" if is_partial else "was undone"
+    outcome = outcome_of(saga)
+    if outcome is Outcome.FAILED and saga.root.ending == "rejected":
+        return "was rejected"
+    if outcome is Outcome.DONE and command_outcome(saga).extent is Extent.PARTIAL:
+        return "has run in part"
+    return _OUTCOMES[outcome]
+
+
+def _correction_note(corrected: SagaState) -> str:
+    root = corrected.root
+    note = _naming("This corrects an earlier proposal for the same request", corrected)
+    arguments = full_params(corrected)["plan"].get("arguments")
+    if not arguments or is_group(root) or root.ending == "rejected":  # a rejected one has a comparison of its own
+        return note
+    if wrapped_tool_name(root.command_type):
+        arguments = arguments.get("arguments", arguments)
+    values = json.dumps(arguments, ensure_ascii=False)
+    if len(values) > _ARGUMENT_CHARS_MAX:
+        values = f"{values[:_ARGUMENT_CHARS_MAX]}…"
+    return join_phrases((note, "Its arguments were:", Quotation(values)))

@@ -1,0 +1,290 @@
+"""The proposals, approvals and writes of an export."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import AsyncIterator, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Final
+
+from execution.core.calls.attachments import AGENT_REASON, full_params
+from execution.core.calls.batches import runs_in_batches, shortfall_of
+from execution.core.calls.requests import request_id_of
+from execution.core.command import SagaState
+from execution.core.events import EventType, FactType, JournalEvent
+from execution.core.plans.groups import (
+    PARTLY_DONE,
+    calls_to_run,
+    is_group,
+    link_of,
+    progress_of,
+)
+from execution.core.principals import PERSON
+from execution.core.run_time import split_run_time
+from execution.core.states import ApprovalState
+from execution.policy.emergency import emergency_note
+from execution.policy.write_limits import TABLES_PARAMETER
+from execution.proposal import CommandView
+from execution.store.commands import journal, registry
+from execution.store.commands.registry import PageCursor
+from execution.store.connection import Connection
+from execution.store.objects import name_index
+from execution.store.objects.name_index import RootRow
+from execution.store.objects.search import with_plain_i
+from execution.text.timestamps import format_timestamp
+from execution.views.history.changed_objects import (
+    ChangedObject,
+    changed_objects,
+    indexed_names,
+    names_of,
+    names_to_look_up,
+    normalize,
+)
+from execution.views.results.batches import describe_count
+from execution.views.results.read_back import is_only_accepted, notices_of, was_merged, was_stored_differently
+from server.jobs.journal.archive import load_saga_events
+from server.operations.history.audit.entry import Entry, Match, system_name
+from server.operations.history.audit.query import AuditQuery
+from server.operations.history.audit.values import value_entries
+from server.operations.history.change_search import person_behind
+from server.operations.history.lookup import find_status
+from server.permissions.viewer import Viewer
+from server.runtime.installation import Installation
+
+_PAGE_COMMANDS: Final = 500
+_INDEXED_MAX: Final = 1_000_000
+_DECISION_EVENTS: Final[dict[EventType, str]] = {
+    FactType.APPROVAL_SIGNED: "approved",
+    FactType.APPROVED: "approved",
+    FactType.REJECTED: "rejected",
+    FactType.APPROVAL_WITHDRAWN: "approval withdrawn",
+    FactType.APPROVAL_VOIDED: "approval withdrawn",
+}
+_UNLISTED: Final = "It has no list of objects, but its request names the table, kind or file."
+_COUNTED: Final = "It counted some objects of this kind without listing them."
+_RESTORED: Final = (
+    "It was unfinished in a restored backup. If it ran before the restore, this time is too late, and its approval "
+    "may be missing."
+)
+_ABOUT_PROPOSER: Final = frozenset({TABLES_PARAMETER, "authority", "chain", "person"})
+"""The parameters that say who asked and what they may change, and not what they asked for."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Relevance:
+    """How a command concerns the object that was asked for, and which of its objects do."""
+
+    match: Match
+    objects: Sequence[ChangedObject] = ()
+    remark: str = ""
+
+
+@dataclass
+class CommandEntries:
+    """Collects the entries. `unsearched` counts the commands that wrote something which can no longer be named."""
+
+    at: Installation
+    query: AuditQuery
+    viewer: Viewer
+    restores_ms: Sequence[int] = ()
+    entries: list[Entry] = field(default_factory=list)
+    unsearched: int = 0
+    _indexed: set[str] = field(default_factory=set)
+
+    async def collect(self) -> None:
+        """Read every command of the period, because the index of names omits the proposals that never ran."""
+        if self.query.name:
+            find = partial(name_index.find, tenant=self.at.tenant, name=self.query.name, before=name_index.NEWEST)
+            self._indexed = {each.command_id for each in await self.at.store.read(partial(find, limit=_INDEXED_MAX))}
+        async for row in self._roots():
+            saga = await self._load(row.command_id)
+            if not self.viewer.sees(saga.root):
+                continue
+            if relevance := await self._relevance(saga):
+                self.entries += filter(self._is_wanted, await self._entries_of(saga, row, relevance))
+            elif row.written_at_ms is not None and not await asyncio.to_thread(changed_objects, saga):
+                self.unsearched += 1
+
+    async def _roots(self) -> AsyncIterator[RootRow]:
+        after = PageCursor(created_at_ms=0, command_id="")
+        while rows := await self.at.store.read(
+            partial(name_index.roots_after, tenant=self.at.tenant, after=after, limit=_PAGE_COMMANDS)
+        ):
+            for row in rows:
+                if row.created_at_ms >= self.query.until_ms:
+                    return
+                if row.completed_at_ms is None or _last_event_ms(row) >= self.query.since_ms:
+                    yield row
+            after = PageCursor(created_at_ms=rows[-1].created_at_ms, command_id=rows[-1].command_id)
+
+    async def _load(self, command_id: str) -> SagaState:
+        return await self.at.store.read(lambda conn: registry.load_saga(conn, command_id))
+
+    async def _request_id(self, saga: SagaState) -> str:
+        link = link_of(saga.root)
+        return request_id_of(await self._load(link.group_id) if link else saga) or ""
+
+    def _is_wanted(self, entry: Entry) -> bool:
+        return self.query.covers(entry.at_ms) and self.query.asks_about(entry.person, entry.agent)
+
+    async def _relevance(self, saga: SagaState) -> _Relevance | None:
+        objects = await asyncio.to_thread(changed_objects, saga)
+        if not self.query.name or self.query.name == normalize(await self._request_id(saga)):
+            return _Relevance(Match.CERTAIN, objects)
+        if is_group(saga.root):
+            return await self._relevance_of_plan(saga)
+        if objects:
+            return await asyncio.to_thread(_relevance_of_objects, objects, self.query.name)
+        if saga.root.command_id in self._indexed:
+            return _Relevance(Match.CERTAIN, remark="Its details are archived.")
+        return self._relevance_of_text(saga)
+
+    async def _relevance_of_plan(self, plan: SagaState) -> _Relevance | None:
+        calls = progress_of(plan).commands if plan.members else ()
+        found = [each for call in calls if (each := await self._relevance(await self._load(call)))]
+        if any(each.match is Match.CERTAIN for each in found):
+            return _Relevance(Match.CERTAIN)
+        if found:
+            return _Relevance(Match.POSSIBLE, remark=found[0].remark)
+        if len(calls) < len(calls_to_run(plan)):
+            return _Relevance(Match.POSSIBLE, remark="Some calls of this plan have not run, and were not searched.")
+        return None
+
+    def _relevance_of_text(self, saga: SagaState) -> _Relevance | None:
+        params = {key: value for key, value in json.loads(saga.root.params).items() if key not in _ABOUT_PROPOSER}
+        text = " ".join([saga.root.object_id, json.dumps(params, ensure_ascii=False), *saga.sealed.values()])
+        text = text.replace("\\n", " ").replace("\\t", " ").replace("\\", "")  # these are JSON documents
+        return _Relevance(Match.POSSIBLE, remark=_UNLISTED) if self.query.is_mentioned_in(text) else None
+
+    async def _entries_of(self, saga: SagaState, row: RootRow, relevance: _Relevance) -> list[Entry]:
+        root, link = saga.root, link_of(saga.root)
+        view = await find_status(self.at, root.command_id)
+        approval = view.approval
+        if link and not approval.given:
+            approval = (await find_status(self.at, link.group_id)).approval
+        person, _ = await person_behind(self.at, root)
+        proposed = Entry(
+            at_ms=root.created_at_ms,
+            event="proposed",
+            match=relevance.match,
+            person=person,
+            agent=root.principal,
+            system=system_name(root.object_kind, root.site),
+            outcome=_outcome(view),
+            details=view.short_title,
+            remark=relevance.remark,
+            record_id=root.command_id,
+            request_id=await self._request_id(saga),
+        )
+        entries = [] if link else [_with_agent_reason(proposed, saga)]
+        entries += await _decisions(self.at, saga, proposed)
+        if row.written_at_ms is not None:
+            approvers = [f"rule {approval.rule}"] if approval.rule else _marking_emergencies(saga, approval.given)
+            # A change in batches belongs to every period in which it wrote, and not only to that of its last batch.
+            times_ms = (each.fenced_at_ms for each in saga.attempts if self.query.covers(each.fenced_at_ms))
+            at_ms = max(times_ms, default=row.written_at_ms) if runs_in_batches(saga) else row.written_at_ms
+            written = replace(proposed, at_ms=at_ms, event="changed")
+            written = replace(written, approved_by=", ".join(approvers))
+            if any(root.created_at_ms < at_ms <= row.written_at_ms for at_ms in self.restores_ms):
+                written = replace(written, remark=f"{_RESTORED} {written.remark}".strip())
+            if reservation := _reservation(saga, view):
+                written = replace(written, match=Match.POSSIBLE, remark=f"{reservation} {written.remark}".strip())
+            entries += await asyncio.to_thread(lambda: list(value_entries(written, relevance.objects)) or [written])
+        return entries
+
+
+def _with_agent_reason(proposed: Entry, saga: SagaState) -> Entry:
+    if reason := full_params(saga).get(AGENT_REASON):
+        return replace(proposed, remark=f"{proposed.remark} The agent's reason: {reason}".strip())
+    return proposed
+
+
+def _signature_note(signature: str) -> str:
+    run_at_ms, _ = split_run_time(signature)
+    if run_at_ms is not None:
+        return f"Approved to run at {format_timestamp(run_at_ms)}."
+    return emergency_note(signature)
+
+
+def _marking_emergencies(saga: SagaState, approvers: Sequence[str]) -> list[str]:
+    signatures = {name.removeprefix(PERSON): signature for each in saga.approvals for name, signature in each.given}
+    names = (name.removeprefix(PERSON) for name in approvers)
+    return [f"{name} (emergency)" if emergency_note(signatures.get(name, "")) else name for name in names]
+
+
+def _reservation(saga: SagaState, view: CommandView) -> str:
+    """Say why the approved values, which the export lists, may not be what was written."""
+    if view.progress:
+        extent = "It stopped after" if saga.root.is_terminal else "It has not finished, and so far has changed"
+        return f"{extent} {describe_count(view.progress)}. The rows and counts here are those that were approved."
+    if not saga.root.is_terminal:
+        return "It has sent a write and has not finished, so the outcome is not known yet."
+    if not view.has_succeeded:
+        return "It sent a write and did not succeed, so the change may not have been made."
+    if shortfall := shortfall_of(saga):
+        return " ".join([f"It {shortfall.outcome}.", *notices_of(saga)])
+    if was_stored_differently(saga):
+        return " ".join(["After the write, the system did not show all that was approved.", *notices_of(saga)])
+    if is_only_accepted(saga) or was_merged(saga):
+        return " ".join(notices_of(saga))
+    return ""
+
+
+def _last_event_ms(row: RootRow) -> int:
+    return max(row.completed_at_ms or 0, row.written_at_ms or 0)
+
+
+def _relevance_of_objects(objects: Sequence[ChangedObject], name: str) -> _Relevance | None:
+    if matching := [each for each in objects if with_plain_i(name) in names_of(each.change)]:
+        return _Relevance(Match.CERTAIN, matching)
+    if indexed_names(objects).isdisjoint(names_to_look_up(name)):
+        return None
+    return _Relevance(Match.POSSIBLE, remark=_COUNTED)
+
+
+def _outcome(view: CommandView) -> str:
+    cause = (view.error_code or view.ending) if view.ending == "failed" or view.state == PARTLY_DONE else view.ending
+    outcome = view.state if view.state == "SUCCESS" or not cause else f"{view.state}: {cause}"
+    if view.progress:
+        outcome += f", after {describe_count(view.progress)}"
+    return f"{outcome}, {view.undone_label} by {view.undone_by}" if view.undone_by else outcome
+
+
+def _decision_events(saga: SagaState, conn: Connection) -> list[JournalEvent]:
+    gates = dict.fromkeys(approval.command_id for approval in saga.approvals)
+    return [event for gate in gates for event in journal.events_of_types(conn, gate, tuple(_DECISION_EVENTS))]
+
+
+async def _decisions(at: Installation, saga: SagaState, proposed: Entry) -> list[Entry]:
+    """Use the events, because a request keeps only its last state and time."""
+    events = await at.store.read(partial(_decision_events, saga))
+    if not events and saga.approvals:
+        archived = await load_saga_events(at, saga.root.command_id)
+        if archived.absent:
+            return list(_approximate_decisions(saga, proposed))
+        events = [event for event in archived.events if event.type in _DECISION_EVENTS]
+    entries = []
+    for event in events:
+        body = json.loads(event.body)
+        if "by" not in body or "plan_content_hash" in body:  # nobody's decision, or a copy of the plan's
+            continue
+        if "rule_ids" in body:  # a plan's start under rules decides nothing, and each call names its rule
+            continue
+        decision = replace(proposed, at_ms=event.at_ms, event=_DECISION_EVENTS[event.type], person=body["by"], agent="")
+        if "rule_id" in body:
+            decision = replace(decision, person=body["signed_by"], approved_by=body["by"])
+        reason = _signature_note(body.get("signature") or "") or body.get("reason", "")
+        entries.append(replace(decision, remark=f"{proposed.remark} {reason}".strip()))
+    return entries
+
+
+def _approximate_decisions(saga: SagaState, proposed: Entry) -> Iterator[Entry]:
+    remark = f"{proposed.remark} Its archive is missing, so the time is approximate.".strip()
+    for approval in saga.approvals:
+        event = "rejected" if approval.state is ApprovalState.REJECTED else "approved"
+        at_ms = approval.decided_at_ms or approval.requested_at_ms
+        for name, signature in approval.given:
+            remarks = f"{remark} {_signature_note(signature)}".strip()
+            yield replace(proposed, at_ms=at_ms, event=event, person=name, agent="", remark=remarks)

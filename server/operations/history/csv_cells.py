@@ -1,0 +1,65 @@
+"""Writes CSV in which a spreadsheet evaluates nothing, and NULL and numbers differ from text."""
+
+from __future__ import annotations
+
+import csv
+import io
+import json
+import math
+import re
+import unicodedata
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final
+
+from execution.core.calls.changes import Change, DecimalText
+from execution.text.invisible_chars import escape_invisible
+
+_EXACT_DIGITS_MAX: Final = 15
+"""A spreadsheet rounds a longer number, so it is written as text."""
+_NULL: Final = "NULL"
+_ERROR_VALUE: Final = r"#(n/[abd]|nv|getting_data|[\w/¡¿]+[!?])"
+"""Such as `#N/A` and `#DIV/0!`, which a spreadsheet reads as its own errors."""
+_FORMULA_OR_NUMBER: Final = re.compile(rf"[=+\-@']|{_ERROR_VALUE}\Z|[\d.,:/%$() e+-]+\Z|(true|false)\Z", re.IGNORECASE)
+
+
+def as_spreadsheet(rows: Iterable[Iterable[object]]) -> bytes:
+    """Return finished cells as UTF-8 with a byte order mark, which Excel needs to detect the encoding."""
+    text = io.StringIO()
+    csv.writer(text, quoting=csv.QUOTE_ALL).writerows(rows)
+    return text.getvalue().encode("utf-8-sig")
+
+
+def text_cell(value: str) -> str:
+    """Put an apostrophe before text that a spreadsheet would evaluate or convert.
+
+    A spreadsheet that splits at semicolons ignores the quotes, so a formula after one, or on a new line, counts too.
+    """
+    text = re.sub(r'([;\n][ "]*)(?=[=+\-@])', r"\1'", escape_invisible(value, keep="\n"))
+    return f"'{text}" if _FORMULA_OR_NUMBER.match(unicodedata.normalize("NFKC", text).strip()) else text
+
+
+def value_cell(value: object) -> str:
+    """Return a null, a number or a truth value as it is. Text that looks like one gets an apostrophe."""
+    if value is None:
+        return _NULL
+    text = value if isinstance(value, str) else json.dumps(value)
+    if isinstance(value, int | DecimalText):
+        digits = text.partition("e")[0].replace(".", "").strip("-0")
+        return text if len(digits) <= _EXACT_DIGITS_MAX else f"'{text}"
+    if isinstance(value, float) and math.isfinite(value):
+        return text
+    escaped = text_cell(text)
+    return f"'{escaped}" if escaped.strip().upper() == _NULL else escaped
+
+
+def csv_fields(change: Change) -> Iterator[tuple[str, str, str]]:
+    """Yield each field's name and the cells of its values. An empty cell means that the field is not on that side."""
+    before, after = as_fields(change.before), as_fields(change.after)
+    for name in {**before, **after}:
+        old, new = (value_cell(side[name]) if name in side else "" for side in (before, after))
+        yield name, old, new
+
+
+def as_fields(value: str | Mapping[str, Any] | None) -> Mapping[str, Any]:
+    """Return one side of a change by field. A text is the single field `text`."""
+    return {"text": value} if isinstance(value, str) else value or {}

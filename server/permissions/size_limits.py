@@ -1,0 +1,24 @@
+"""Tells workers which changes currently need two approvers."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+
+from execution.policy.size_limits import SizeLimit
+from server.configuration.loader import Config, ConfigError
+from server.permissions.reloading import ReloadedSettings
+
+
+class ConfiguredSizeLimits:
+    """Follows `[team] two_approvers` without a restart."""
+
+    def __init__(self, config: Config) -> None:
+        self._settings = ReloadedSettings(config)
+
+    def current(self) -> Mapping[str, SizeLimit]:
+        """Return the limits by system. While remit.toml is invalid, the last valid ones apply."""
+        with suppress(ConfigError):  # the reloading of the operators reports it
+            self._settings.current()
+        sections = self._settings.last_valid.team.two_approvers
+        return {system: SizeLimit(**section.model_dump()) for system, section in sections.items()}

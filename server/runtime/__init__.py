@@ -1,0 +1,1 @@
+"""What a running installation holds: its connections, child processes and systems' conditions."""

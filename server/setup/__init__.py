@@ -1,0 +1,1 @@
+"""Creates and changes a home: installing, wrapping systems, writing intents, clients and backups."""

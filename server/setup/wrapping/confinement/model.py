@@ -1,0 +1,71 @@
+"""What Remit must know about a client to keep its agent from the home."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final, Protocol
+
+from _remit.files import FileError
+from server.exits import CommandFailed
+from server.setup.clients.config import McpHost
+from server.setup.clients.edits import AddedSetting
+from server.setup.clients.servers import ClientFile
+
+_NO_SPELLING: Final = re.compile(r"[*?\\{}\x00-\x1f\ud800-\udfff]")
+
+
+class Confiner(Protocol):
+    """The settings of one client. All of them go into the user's file, so that they apply in every project."""
+
+    client: McpHost
+    title: str
+    costs: str
+    """What the user gives up with the sandbox."""
+
+    def settings_file(self) -> Path:
+        """Return the user's file."""
+
+    def command_rules(self) -> list[AddedSetting]:
+        """Return the rules that refuse `remit approve` and `remit login`."""
+
+    def path_rules(self, home: Path) -> list[AddedSetting]:
+        """Return the settings for the home that every installation adds."""
+
+    def switches(self) -> list[AddedSetting]:
+        """Return the settings that turn the sandbox on."""
+
+    def sandbox_paths(self, home: Path, databases: Sequence[Path]) -> list[AddedSetting]:
+        """Return the paths that are added only with the sandbox."""
+
+    def sandbox_obstacle(self, file: ClientFile) -> str | None:
+        """Say why the sandbox must not be turned on, and what to do about it."""
+
+    def shared_switches(self, file: ClientFile, removed: Sequence[AddedSetting]) -> list[AddedSetting]:
+        """Return the switches without which the rest of the file would be invalid."""
+
+    def why_ignored(self, file: ClientFile) -> str | None:
+        """Say why the client does not load a file that Remit can read."""
+
+    def overrides(self, home: Path, projects: Sequence[Path], *, has_sandbox: bool) -> Iterator[tuple[Path, str]]:
+        """Yield each file and key that weakens Remit's settings."""
+
+
+def why_no_path(path: Path) -> str | None:
+    """Say why no rule can name this path. A wrong spelling would protect nothing, without any error."""
+    if found := _NO_SPELLING.search(str(path.absolute()) + str(path.resolve())):
+        return f"its path contains {found[0]!r}, which the client's rules cannot match reliably"
+    return None
+
+
+def escape_brackets(path: Path) -> str:
+    return re.sub(r"[\[\]]", r"\\\g<0>", str(path))
+
+
+def documents(paths: Iterable[Path], client: McpHost) -> Iterator[tuple[Path, dict[str, Any]]]:
+    """Yield each file with its settings. One that cannot be read gives the client no settings either."""
+    for path in dict.fromkeys(paths):
+        with suppress(CommandFailed, FileError, OSError):
+            yield path, ClientFile(path, client).document

@@ -1,0 +1,1 @@
+"""The demo, the sandbox's fake servers, and the simulations that test the engine."""

@@ -1,0 +1,81 @@
+"""What an approver learns before and after approving several proposals, of which one is out of date."""
+
+import sqlite3
+from contextlib import closing
+from unittest.mock import Mock
+
+import pytest
+
+from server.operations.approvals import recheck
+from tests.server.console.visitor import text
+from tests.server.operations.people.conftest import rename
+
+
+@pytest.fixture(autouse=True)
+def wait_for_every_comparison(monkeypatch):
+    """The worker in this process sends no heartbeats, so it is listed here."""
+    monkeypatch.setattr("execution.store.fleet.workers.live_workers", lambda *_: [Mock(started_at_ms=0)])
+    monkeypatch.setattr(recheck, "_SELECTION_WAIT_S", 120)
+
+
+def edit_second_row(team):
+    with closing(sqlite3.connect(team.desk.home.parent / "shop.db", isolation_level=None, timeout=60)) as db:
+        db.execute("UPDATE customer SET name = 'edited' WHERE id = 2")
+
+
+async def test_a_selection_stops_at_a_proposal_that_is_out_of_date(team):
+    agent, ben = await team.agent("ann.codex"), await team.console("ben")
+    first, stale, last = [await agent.propose("shop_sql", rename(name, row)) for row, name in enumerate("xyz", 1)]
+    selection = await ben.selection(first, stale, last)
+    edit_second_row(team)
+    await ben.post("/queue", selection)
+    inbox = await ben.get("/")
+    assert "Approved 1 of 3. “Rename to y” was skipped: it is out of date" in text(inbox)
+    assert f"reject-{stale['command_id']}" in inbox.text
+    await ben.post("/queue", await ben.selection(last))
+    for each in (first, last):
+        await agent.ended(each)
+    assert team.names() == ["x", "edited", "z"]
+
+
+async def test_the_command_line_leaves_out_a_proposal_that_is_out_of_date(team):
+    agent = await team.agent("ann.codex")
+    calls = [await agent.propose("shop_sql", rename("x", row)) for row in (1, 2, 3)]
+    edit_second_row(team)
+    items = (await team.run("approve", "--many", "--show")).document["items"]
+    reasons = {each["command_id"]: each["by_itself"] for each in items}
+    assert [reasons[each["command_id"]] for each in calls] == [None, "out_of_date", "follows_outdated_call"]
+
+
+async def test_a_conflict_within_a_selection_is_announced_and_its_results_are_counted(team):
+    agent, ben = await team.agent("ann.codex"), await team.console("ben")
+    calls = [await agent.propose("shop_sql", rename(*each)) for each in (("x", 1), ("y", 1), ("z", 3))]
+    before = text(await ben.get("/"))
+    assert (before.count("changes the same"), "“Rename to x” changes the same" in before) == (1, True)
+    await ben.post("/queue", await ben.selection(*calls))
+    await agent.ended(calls[0])
+    assert [(await agent.settled(each))["state"] for each in calls[1:]] == ["AWAITING_APPROVAL"] * 2
+    assert "Of the 3 that you approved together: 1 done, 2 held." in text(await ben.get("/"))
+    assert team.names() == ["x", "b", "c"]
+
+
+async def test_a_list_keeps_what_a_page_has_found_although_no_worker_responds_in_time(team, monkeypatch):
+    agent = await team.agent("ann.codex")
+    stale = await agent.propose("shop_sql", rename("x", 2))
+    edit_second_row(team)
+    await team.run("approve", "--many", "--show")
+    monkeypatch.setattr(recheck, "_SELECTION_WAIT_S", 2)
+    monkeypatch.setattr("execution.store.reads.reads.claim", lambda *_: [])
+    (item,) = (await team.run("approve", "--many", "--show")).document["items"]
+    assert (item["command_id"], item["by_itself"]) == (stale["command_id"], "out_of_date")
+
+
+async def test_a_list_says_which_diffs_it_had_no_time_to_compare(team, monkeypatch):
+    agent = await team.agent("ann.codex")
+    await agent.propose("shop_sql", rename("x", 2))
+    (compared,) = (await team.run("approve", "--many", "--show")).document["items"]
+    edit_second_row(team)
+    monkeypatch.setattr(recheck, "_SELECTION_WAIT_S", 0)
+    (skipped,) = (await team.run("approve", "--many", "--show")).document["items"]
+    assert compared["notes"] == []
+    assert "may be out of date" in " ".join(skipped["notes"])

@@ -1,0 +1,45 @@
+# What the MCP conformance suite wants and Remit has no use for. Every line says why. The suite fails when a line here
+# passes, and tests/system/conformance/test_mcp_conformance.py when anything else fails.
+server:
+  - completion-complete # arguments are not completed for models: they write them themselves
+  - tools-call-image # wants a fixture tool that answers with an image; the tools answer with text and structure
+  - tools-call-audio # wants a fixture tool that answers with audio
+  - tools-call-embedded-resource # wants a fixture tool that answers with a resource
+  - tools-call-mixed-content # wants a fixture tool that answers with several kinds of content
+  - tools-call-with-progress # a call answers at once; progress is asked for with query_command_status
+  - tools-call-with-logging # logs go to stderr, never to an agent
+  - tools-call-sampling # the client's model is never asked: it would be authority from the agent's side
+  - tools-call-elicitation # a person is never asked through the agent's host, which could answer for them
+  - logging-set-level # an agent does not set the server's log level
+  - elicitation-sep1034-defaults # no elicitation, as above
+  - elicitation-sep1330-enums # no elicitation, as above
+  - resources-read-text # there are no resources: content is never given back
+  - resources-read-binary # there are no resources
+  - resources-templates-read # there are no resources
+  - resources-subscribe # there are no resources
+  - resources-unsubscribe # there are no resources
+  - prompts-get-simple # there are no prompts
+  - prompts-get-with-args # there are no prompts
+  - prompts-get-embedded-resource # there are no prompts
+  - prompts-get-with-image # there are no prompts
+  - json-schema-2020-12 # wants a fixture tool; the tools' own schemas are plain on purpose, for old hosts
+  - http-custom-header-server-validation # no tool declares x-mcp-header, so there is nothing to compare
+  - input-required-result-basic-elicitation # the server never asks back: what it would ask, an agent's host could answer
+  - input-required-result-basic-sampling # the server never asks back
+  - input-required-result-basic-list-roots # the server never asks back
+  - input-required-result-request-state # the server never asks back, so it hands out no state
+  - input-required-result-multiple-input-requests # the server never asks back
+  - input-required-result-multi-round # the server never asks back
+  - input-required-result-non-tool-request # the server never asks back
+  - input-required-result-result-type # the server never asks back
+  - input-required-result-tampered-state # wants a state to tamper with; a forged one is refused (tests/system/security)
+  - input-required-result-capability-check # the server never asks back
+  - tasks-lifecycle # wants fixture tools that run as tasks; Remit starts a task only for until="done"
+  - tasks-capability-negotiation # wants those fixture tools
+  - tasks-wire-fields # wants those fixture tools
+  - tasks-request-state-removal # wants those fixture tools
+  - tasks-mrtr-input # wants those fixture tools
+  - tasks-request-headers # wants those fixture tools
+  - tasks-dispatch-and-envelope # wants those fixture tools
+  - tasks-required-task-error # wants those fixture tools
+  - tasks-mrtr-composition # wants those fixture tools

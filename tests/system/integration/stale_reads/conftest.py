@@ -1,0 +1,10 @@
+from tests.adapters.database.conftest import any_db as any_db
+from tests.adapters.database.conftest import lite as lite
+from tests.adapters.database.conftest import my as my
+from tests.adapters.database.conftest import mysql_servers as mysql_servers
+from tests.adapters.database.conftest import new_mysql_bed as new_mysql_bed
+from tests.adapters.database.conftest import pg as pg
+from tests.adapters.database.conftest import steady_notes as steady_notes
+from tests.server.intents.declared.conftest import api as api
+from tests.server.setup.wrapping.conftest import desk as desk
+from tests.support.outcome_events import receiver as receiver
