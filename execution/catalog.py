@@ -99,7 +99,6 @@ class Place:
 
     settings: Any = None
     least: RiskMinimum = NOTHING
-    refuses_stale_writes: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

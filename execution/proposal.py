@@ -51,6 +51,7 @@ class Proposal:
     reason: an operator's reason, recorded in the journal.
     agent_reason: why the agent proposes it. The approver signs it, but a retry may word it differently.
     based_on: the reads that the agent made it from. Like the reason, it is no part of the key.
+    session: the ID of the caller's session, if it has one. It is no part of the key either.
     member_order: the order of the members in its arguments, which the fingerprint does not cover.
     request: the job that the caller says it belongs to (`execution.admission.requests`).
     values_key: for a call without a declared key, the hash of its place and values, filled in by admission.
@@ -89,6 +90,7 @@ class Proposal:
     selected: Selected | None = None
     signed_request: str = ""
     based_on: tuple[str, ...] = ()
+    session: str = ""
     derived: Mapping[str, Any] = field(default_factory=dict)
 
     def may_read(self, grant: str, scope: str) -> bool:

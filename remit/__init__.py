@@ -57,7 +57,7 @@ if TYPE_CHECKING:
     from execution.core.quiescence import Bounds
     from execution.core.request import Prepared
     from execution.core.retry import RetryPolicy
-    from execution.core.stale_reads.replacements import AgentRead, ReplacedValue, Replacements
+    from execution.core.stale_reads.replacements import AgentRead, ReadHistory, ReadVerdict, ReplacedValue, Replacements
     from execution.intents.connectors.definition import (
         Batch,
         Call,
@@ -144,6 +144,8 @@ __all__ = [
     "Progress",
     "Proxy",
     "Read",
+    "ReadHistory",
+    "ReadVerdict",
     "Readiness",
     "ReadinessState",
     "Receipt",

@@ -21,6 +21,7 @@ from execution.core.follow_up import STEP_LINK, StepLink
 from execution.core.identity import BusinessKey, resource_name, workflow_id
 from execution.core.person import PERSON_PARAMETER, SIGNERS_PARAMETER
 from execution.core.plans.groups import LINK, GroupLink
+from execution.core.stale_reads.sessions import SESSION
 from execution.core.states import Blocker, CommandKind, EffectClass, Phase, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
@@ -136,6 +137,8 @@ def _root_command(incoming: PlannedProposal, key: BusinessKey, policy: str, now:
         params[AGENT_REASON] = proposal.agent_reason
     if proposal.based_on:
         params[BASED_ON] = list(proposal.based_on)
+    if proposal.session:
+        params[SESSION] = proposal.session
     params |= _request_params(incoming)
     if proposer.person:
         params[PERSON_PARAMETER] = proposer.person

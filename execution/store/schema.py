@@ -635,11 +635,12 @@ READS: Final = Table(
     _ms("completed_at_ms"),
     *map(_maybe, ("worker", "error_code", "result_sha256")),
     _int("size"),
-    *map(_maybe, ("base_version", "arguments", "result")),
+    *map(_maybe, ("base_version", "arguments", "result", "session", "digests")),
     Index("ix_reads_queued", "deadline_at_ms", **_where("state = 'QUEUED'")),
     Index("ix_reads_principal", "tenant", "principal", "created_at_ms"),
     Index("ix_reads_recent", "created_at_ms"),
     Index("ix_reads_content", "created_at_ms", **_where("arguments IS NOT NULL")),
+    Index("ix_reads_digests", "created_at_ms", **_where("digests IS NOT NULL")),
 )
 """Reads of external systems (`execution.store.reads.reads`). They are outside the hash chains."""
 

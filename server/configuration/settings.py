@@ -449,10 +449,8 @@ class PlaceSection(RateLimitedSection):
 
     risk: RiskClass = RiskClass.MEDIUM
     """Minimum risk class of the intent's proposals."""
-    stale_writes: Literal["refuse", "warn"] = "warn"
-    """What happens to a write that would replace a value which has changed since its agent read it. With `warn`, a
-    rule can still approve it. `remit wrap` sets `refuse` for a new system.
-    """
+    stale_writes: Literal["refuse", "warn"] = "refuse"
+    """Has no effect, because a stale write is always refused. Earlier releases wrote this key."""
 
 
 class IntentSection(PlaceSection):

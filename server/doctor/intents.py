@@ -37,8 +37,6 @@ def check_intents(config: Config) -> Iterator[Symptom]:
         loaded = f"{len(server.tools)} tools of {name}" if server else intents[0].name
         places = ", ".join(config.settings.intent[name].places())
         yield Symptom(code="intent_loaded", detail=f"{loaded} for {places}; not contacted")
-        if server is not None and any(tool.has_diff for tool in server.tools.values()):
-            yield from _check_stale_writes(config, name)
         for place in (place for place, stored in sign_ins if not stored.is_usable()):
             detail, fix = f"the sign-in of {name} for {place} is missing or has ended", f"Run `remit sign-in {name}`."
             yield Symptom(code=SIGN_IN_NEEDED, severity=Severity.PROBLEM, detail=detail, fix=fix)
@@ -60,13 +58,6 @@ def check_intents(config: Config) -> Iterator[Symptom]:
             detail = f"no lookup for {', '.join(unverified)}, so success is accepted but not verified"
             fix = "Add a lookup if the system can report the effect."
             yield Symptom(code="step_unverified", severity=Severity.NOTE, detail=detail, fix=fix)
-
-
-def _check_stale_writes(config: Config, name: str) -> Iterator[Symptom]:
-    if any(place.stale_writes == "warn" for place in config.settings.intent[name].places().values()):
-        detail = f"a write to {name} that overwrites a change since its agent's read gets only a warning"
-        fix = f'To refuse such writes, set stale_writes = "refuse" under [intent.{name}] in remit.toml.'
-        yield Symptom(code="stale_writes_allowed", severity=Severity.NOTE, detail=detail, fix=fix)
 
 
 def _check_programs(config: Config, name: str) -> Iterator[Symptom]:

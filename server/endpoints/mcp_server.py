@@ -68,8 +68,13 @@ Listing = Callable[[], Awaitable[Sequence[mcp_types.Tool]]]
 Calling = Callable[[Context, mcp_types.CallToolRequestParams], Awaitable[mcp_types.CallToolResult | Task]]
 
 
-def build_mcp_server(tools: GatewayTools, version: str, caller_of: Callable[[Context], Caller]) -> Server[Any]:
-    """Build the MCP server for this process's tools. `caller_of` returns the caller of a request."""
+def build_mcp_server(
+    tools: GatewayTools, version: str, caller_of: Callable[[Context], Caller], *, session: str = ""
+) -> Server[Any]:
+    """Build the MCP server for this process's tools. `caller_of` returns the caller of a request.
+
+    `session` is the ID of the session, if the process serves only one client.
+    """
     # Imported here, because `remit connect` uses this module without loading the gateway.
     from server.gateway.tools import IncomingToolCall, ToolResponse, has_outcome
 
@@ -92,6 +97,7 @@ def build_mcp_server(tools: GatewayTools, version: str, caller_of: Callable[[Con
             envelope=context.params or {},
             trace_id=trace_context_to_store(context.meta or {}),
             accepts_task=accepts_tasks(context) and _asks_for_plain_wait(params.name, arguments),
+            process_session=session,
         )
 
         async def send() -> mcp_types.CallToolResult:

@@ -24,13 +24,13 @@ from capabilities.token import Capability
 from execution.bus.signals import PAUSES_S, Signals
 from execution.core.calls.refusals import BASED_ON
 from execution.core.calls.requests import NamedRequest
+from execution.core.principals import BOT_INFIX
 from execution.core.states import ApprovalState, Blocker
 from execution.ports import Clock, IdGenerator
 from execution.proposal import AcceptedProposal, CommandView, IntakeRefused, Proposal, Proposer
 from execution.store.batches.outage_log import OutageLog
 from execution.store.errors import StoreError
 from execution.views.stops.change_requests import NO_REASON
-from execution.views.waits.access_end import BOT_INFIX
 from execution.views.waits.same_object import warnings_for_agent
 from server.configuration.settings import Settings
 from server.gateway.advice.access_notes import AccessNotes
@@ -88,6 +88,7 @@ from server.gateway.results import (
     problem_result,
     status_result,
 )
+from server.gateway.sessions import session_in
 from server.gateway.texts.server_instructions import instructions_left_out, joined_instructions
 from server.gateway.texts.waiting import (
     UNATTENDED_WAIT_S,
@@ -161,6 +162,13 @@ class IncomingToolCall:
     trace_id: str | None = None
     accepts_task: bool = False
     """Whether a wait may raise `ContinueAsTask` instead of holding the call."""
+    process_session: str = ""
+    """The session of a gateway that serves one client over stdio."""
+
+    @property
+    def session(self) -> str:
+        """The ID of the caller's session, or an empty string. Raises GatewayRefused."""
+        return session_in(self.envelope) or self.process_session
 
 
 _WITHDRAWAL_WAIT_S: Final = 10.0
@@ -373,7 +381,7 @@ class GatewayTools:
             return await self._report_withdrawal(authorized, request, call)
 
         proposal = replace(authorized.proposal, correlation_id=self._ids.new("req"), trace_id=call.trace_id)
-        proposal = replace(proposal, based_on=based_on)
+        proposal = replace(proposal, based_on=based_on, session=call.session)
         if request_id:
             # `propose_publish` can undo too, and the undo of a request's edit is no retry of that edit.
             tool = "undo" if isinstance(request, UndoCall) else offer.text.name
@@ -511,7 +519,7 @@ class GatewayTools:
         normalized = normalize_read(query, call.arguments)
         await self._refuse_decoded_tokens(normalized, call)
         place, arguments = query.request(normalized)
-        result = await self.reads.answer(capability, query.grant, place, query.operation, arguments)
+        result = await self.reads.answer(capability, query.grant, place, query.operation, arguments, call.session)
         return await self._access_notes.add_to(result, capability.claims)
 
     async def _handle_status_query(self, call: IncomingToolCall) -> ResultModel:

@@ -83,7 +83,6 @@ def validated_places(config: Config, name: str, model: type[BaseModel] | None) -
         place: Place(
             settings=_validate_settings(config, model, section, values),
             least=risk_minimum_of(config.settings, place, name),
-            refuses_stale_writes=config.settings.intent[name].place(place).stale_writes == "refuse",
         )
         for place, section, values in _place_sections(config, name)
     }

@@ -131,10 +131,9 @@ async def under_rule(desk, system):
 
 
 @contextlib.asynccontextmanager
-async def rows(desk, db, *options, schema=PRODUCTS, setting="refuse"):
+async def rows(desk, db, *options, schema=PRODUCTS):
     db.sql(schema)
     await wrapped(desk, db, *options)
-    desk.rewrite('stale_writes = "refuse"', f'stale_writes = "{setting}"')
     async with under_rule(desk, "shop.sql") as agent:
         yield Rows(agent, db)
 

@@ -41,6 +41,7 @@ class DraftValues:
             hinted_by=self._hinted_by,
             cut_mark=CUT_MARK,
             advice=_ADVICE,
+            present=(self.draft.before, address.kind.label),
             claims_read=bool(self._version),
         )
 

@@ -108,7 +108,7 @@ class RiskKind(StrEnum):
 
     # The warnings of a call's checks
     STALE_HELD = "stale_held", _LOSS, _NONE, _STALE, LOSS_HEADING
-    STALE_ALLOWED = "stale_allowed", _LOSS, _NONE, _APPROVES, LOSS_HEADING  # the operator has chosen only a warning
+    STALE_ALLOWED = "stale_allowed", _LOSS, _NONE, _APPROVES, LOSS_HEADING  # only previews up to 0.13.0 have it
     STALE_NOTE = "stale_note", _NOTE, _ALL, _APPROVES, ""  # the call replaces nothing of what has changed
     POSSIBLE_LOSS = "possible_loss", _LOSS, _NONE, _DESTROYS, LOSS_HEADING
     WARNING = "warning", _UNUSUAL, _NONE, _DESTROYS, WARNING_HEADING

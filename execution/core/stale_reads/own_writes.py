@@ -39,6 +39,7 @@ class OwnWrite:
     arguments: Any
     has_landed: bool
     ended_at_ms: int | None
+    session: str = ""
 
     def ended_before(self, at_ms: int) -> bool:
         return self.ended_at_ms is not None and self.ended_at_ms < at_ms
@@ -108,6 +109,25 @@ def explains_difference(value: ReplacedValue, shown: Any, writes: Sequence[OwnWr
     if True in answers:
         return True
     return None if None in answers else False
+
+
+def has_left(value: ReplacedValue, writes: Sequence[OwnWrite]) -> bool | None:
+    """Whether the newest of these writes that changed the value has left it as it is. None if none changed it."""
+    key = key_of(value.object, value.field)
+    for write in writes:
+        change = write.changes.get(key)
+        if change is None:
+            continue
+        if change.after == _digest(value.before):
+            return True
+        if write.has_landed:
+            return change.after is None
+    return None
+
+
+def supplies_values(packed: str | None) -> bool:
+    """Whether the write of `pack_changes` sets or removes a value, instead of building on all that it finds."""
+    return packed is not None and any(each.is_supplied for each in unpack_changes(packed).values())
 
 
 def has_digest(value: ReplacedValue, digest: str | None) -> bool:

@@ -45,6 +45,8 @@ class PlannedWrites:
                 self._edited.setdefault(value.object, {})[value.field] = (value, replacements)
         if own:
             comparisons.append(Comparison(replacements, own))
+        if replacements.tested:
+            comparisons.append(Comparison(replacements, list(replacements.tested)))
         return comparisons
 
     def _take_replaced_edits(self, replacements: Replacements) -> list[Comparison]:

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
+from dataclasses import field as dataclass_field
 from functools import cached_property
 from json import dumps, loads
-from typing import Any, ClassVar, Final, Literal
+from typing import Any, ClassVar, Final, Literal, Protocol
+
+from execution.core.stale_reads.digests import KnownValues, ResultDigests
 
 
 @dataclass(frozen=True)
@@ -19,13 +22,31 @@ class AgentRead:
         command_id: Its ID.
         tool: The name of its `Read`.
         arguments_json: The arguments as the agent sent them.
-        result_json: The result as the agent got it, with any masks.
+        result_json: The result as the agent got it, with any masks. After an hour only its digests are left. Each
+            number, and each line of a text, is then a placeholder of the same type, unless Remit finds that value
+            among the present ones: in `Replacements.present`, in a `before`, or in the arguments of either call.
+        at_ms: When it ran, in Unix milliseconds.
+        has_placeholders: Whether the result has any.
     """
 
     command_id: str
     tool: str
     arguments_json: str
     result_json: str
+    at_ms: int = 0
+    has_placeholders: bool = False
+    _digests: ResultDigests | None = dataclass_field(default=None, repr=False, compare=False)
+
+    @property
+    def is_erased(self) -> bool:
+        """Whether the result was restored from digests."""
+        return self._digests is not None
+
+    def restored(self, *values: Any) -> AgentRead:
+        """Return the read without the placeholders that stand for a part of these JSON values."""
+        if self._digests is None or not self.has_placeholders:
+            return self
+        return erased_read(self.command_id, self.tool, self.at_ms, self._digests.knowing(KnownValues(*values)))
 
     @cached_property
     def arguments(self) -> dict[str, Any]:
@@ -36,6 +57,12 @@ class AgentRead:
     def result(self) -> dict[str, Any]:
         """The parsed result."""
         return dict(loads(self.result_json))
+
+
+def erased_read(command_id: str, tool: str, at_ms: int, digests: ResultDigests) -> AgentRead:
+    """Return a read whose result is restored as far as the digests know its values."""
+    result_json, has_placeholders = digests.restore()
+    return AgentRead(command_id, tool, digests.arguments_json, result_json, at_ms, has_placeholders, digests)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,8 +87,8 @@ class ReplacedValue:
         before: The value now, or `ReplacedValue.UNKNOWN`.
         after: The value after the write, or `ReplacedValue.UNKNOWN`.
         how: "sets": the agent has supplied the new value, so a stale read refuses the write. "removes": the value is
-            deleted, or may be lost, and a stale read is a warning. "edits": the write builds on the present value or
-            tests it. That is never checked, but explains the value to the agent's later writes.
+            deleted, or may be lost, and a stale read refuses the write too. "edits": the write builds on the present
+            value or tests it. That is never checked, but explains the value to the agent's later writes.
         is_new: There is nothing yet that could be lost, so `based_on` needs no read of it.
         argument: If the system may store the new value in another form, the path of the argument that holds it.
         holds: With `argument`, tells whether `before` is what the system makes of such an argument.
@@ -87,6 +114,52 @@ class ReplacedValue:
         return options[0] if len(options) == 1 else OneOf(tuple(options))
 
 
+class ReadHistory(Protocol):
+    """The reads and writes of one session of the agent on your system, for `Replacements.compare`.
+
+    Attributes:
+        is_named: The reads are those of `based_on`. No write counts as the session's own then.
+    """
+
+    is_named: bool
+
+    def reads(self) -> AsyncIterator[AgentRead]:
+        """Yield the reads of the tools in `Replacements.reads`, newest first. A result can be the system's error."""
+        ...
+
+    async def is_own_change(self, value: ReplacedValue, read: AgentRead, shown: Any = ReplacedValue.UNKNOWN) -> bool:
+        """Whether a write of the session has supplied the present value since the read, or led to it from `shown`."""
+        ...
+
+    async def was_written(self, value: ReplacedValue, read: AgentRead) -> bool:
+        """Whether the session's last write of the value since the read, even a relative one, has left it as it is."""
+        ...
+
+    def is_already_written(self, value: ReplacedValue, read: AgentRead, shown: Any) -> bool:
+        """Whether someone else has made the write's own change since the read, so that nothing can be lost."""
+        ...
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReadVerdict:
+    """What `Replacements.compare` has found in one history. A value that it lists nowhere was not seen there.
+
+    Args:
+        current: The values whose present state the session knows.
+        changed: Those that someone else has changed since the session read them. The write is refused.
+        doubt: A sentence on what no new read can settle. A person then decides, and no rule approves.
+        advice: Replaces `Replacements.advice` in the refusal.
+    """
+
+    current: Collection[ReplacedValue] = ()
+    changed: Collection[ReplacedValue] = ()
+    doubt: str = ""
+    advice: str = ""
+
+
+_Shown = Mapping[ReplacedValue, Any]
+
+
 @dataclass(frozen=True, kw_only=True)
 class Replacements:
     """Lets Remit refuse a write that would replace a value which has changed since its agent read it.
@@ -95,7 +168,7 @@ class Replacements:
         values: What the write changes.
         name: Names a value for the agent and the approver, as in `stock of product 7`. It must not quote the value.
         reads: The names of the reads that `shown_by` understands.
-        shown_by: Returns what a read showed for each of the values that it certainly showed.
+        shown_by: Returns what a read showed for each of the values that it certainly showed. It may be async.
         hinted_by: Takes any read of the system and some values, and returns those whose present state it seems to
             show. That can clear a write, but never stops one.
         read_again: If a read may spell a value differently from `before`, returns what a read shows now for these
@@ -106,12 +179,16 @@ class Replacements:
         claims_read: The call names the version that it was made from, so it gets a warning if no read shows that.
         noted: Values that the write acts on without replacing them, such as a task that it archives. If one has
             changed since it was read, the call gets a note, which stops nothing.
+        tested: Values that the write builds on, such as the lines that it edits. They are checked like those it sets.
+        present: The object as the preview has read it, as JSON. It restores the results that are older than an hour.
+        compare: Judges some values by one history, in place of `shown_by`, `hinted_by` and `read_again`. Remit calls
+            it for the write's session, and then with the unseen values for each session that this one inherits from.
     """
 
     values: Sequence[ReplacedValue] = ()
     name: Callable[[ReplacedValue], str] = lambda value: f"{value.field} of {value.object}".removeprefix(" of ")
     reads: Collection[str] = ()
-    shown_by: Callable[[AgentRead], Mapping[ReplacedValue, Any]] = lambda read: {}
+    shown_by: Callable[[AgentRead], _Shown | Awaitable[_Shown]] = lambda read: {}
     hinted_by: Callable[[AgentRead, Collection[ReplacedValue]], Iterable[ReplacedValue]] = lambda read, values: ()
     read_again: Callable[[Sequence[ReplacedValue]], Awaitable[Mapping[ReplacedValue, Any]]] | None = None
     cut_mark: str = ""
@@ -119,6 +196,9 @@ class Replacements:
     is_complete: bool = True
     claims_read: bool = False
     noted: Sequence[ReplacedValue] = ()
+    tested: Sequence[ReplacedValue] = ()
+    present: Any = dataclass_field(default=None, repr=False)
+    compare: Callable[[ReadHistory, Sequence[ReplacedValue]], Awaitable[ReadVerdict]] | None = None
 
 
 _REPORTED: Final = ContextVar[list[Replacements] | None]("replacements", default=None)

@@ -1,10 +1,9 @@
 """Refuses a previewed write that would replace what has changed since its agent read it, or adds a warning.
 
-    The write                                      stale_writes = "refuse"    "warn"
-    sets a value that has changed                  Refused                    Warning
-    deletes one, or may have missed one            A person decides           Warning
-    does either, and is `based_on` a read          Refused                    Refused
-    acts on an object that has changed             Note                       Note
+    The write
+    sets or deletes a value that has changed       Refused
+    may have missed such a change                  A person decides, or it is refused if it is `based_on` a read
+    acts on an object that has changed             Note
 
 A preview that a person has asked for is never refused. That person gets the warning instead.
 """
@@ -30,9 +29,12 @@ from execution.core.principals import PERSON
 from execution.core.stale_reads.own_writes import pack_changes
 from execution.core.stale_reads.planned_writes import PlannedWrites
 from execution.core.stale_reads.replacements import ReplacedValue, Replacements, collecting_replacements
+from execution.core.stale_reads.sessions import named_session
+from execution.engine.stale_reads.history import AgentHistory
 from execution.engine.stale_reads.search import Findings, ReadSearch
 from execution.ports import Ports
 from execution.store.commands import registry
+from execution.store.objects.own_writes import session_of
 from execution.store.reads.agent_reads import KeptRead, Reader, named_reads
 from execution.store.reads.reads import CONTENT_KEPT_MS
 
@@ -41,7 +43,7 @@ if TYPE_CHECKING:
 
 _NAMED_MAX: Final = 5
 _CUT_SHORT: Final = (
-    "The agent has made too many calls for Remit to tell whether a value has changed since the agent read it."
+    "Remit could not go through all of the agent's calls, so a value may have changed since the agent read it."
 )
 _UNKNOWN_VERSION: Final = (
     "The call was made from an earlier version of the object. Remit has no read of that version, so it cannot tell "
@@ -78,8 +80,6 @@ class ReadCheck:
         self._is_repeated = is_repeated
         self._is_requested = is_requested or root.capability_id.startswith(PERSON)
         self._based_on = based_on(root)
-        # A read that began after the proposal cannot have shaped it.
-        self._reader = Reader(root.tenant, root.principal, root.created_at_ms - CONTENT_KEPT_MS, root.created_at_ms)
         self._written: set[tuple[str, str, str]] = set()
         self._planned: dict[tuple[str, str], PlannedWrites] = {}
 
@@ -98,13 +98,12 @@ class ReadCheck:
         if intent.grant not in self._env.catalog.servers:  # agents cannot read a custom intent's system
             return result
         replacements = reported[-1]
-        objection = await self._env.performer.read(self._objection(intent.grant, context.site, replacements), context)
+        objection = await self._env.performer.read(self._objection(intent.grant, context, replacements), context)
         if isinstance(objection, CannotTell) and objection.code == _RAISED:  # a retry would meet the same read
             objection = _Objection(_NOT_COMPARED, BASED_ON_UNUSABLE if self._based_on else "")
         if isinstance(objection, CannotTell):
             return objection
-        is_refusing = bool(self._based_on) or intent.places[context.site].refuses_stale_writes
-        if objection is not None and objection.code and is_refusing and not self._is_requested:
+        if objection is not None and objection.code and not self._is_requested:
             finding = CheckFinding(
                 code=objection.code,
                 where=context.params["object_id"],
@@ -114,7 +113,7 @@ class ReadCheck:
             )
             return (finding,)
 
-        note = await self._env.performer.read(self._note(intent.grant, context.site, replacements), context)
+        note = await self._env.performer.read(self._note(intent.grant, context, replacements), context)
         opened = opened_receipt(result)
         data = replace(
             PreviewData.of(opened.data),
@@ -122,7 +121,7 @@ class ReadCheck:
             is_based_on_reads=await self._is_based_on_reads(intent, replacements) or None,
             stale_warning=objection.text if objection else None,
             stale_note=note if isinstance(note, str) else None,
-            is_held_as_stale=(objection is not None and is_refusing) or None,
+            is_held_as_stale=(objection is not None) or None,
         )
         updated = replace(opened, data=data.stored())
         return seal_receipt(updated, context.params) if result.sealed else updated
@@ -137,29 +136,31 @@ class ReadCheck:
         plan = await self._env.store.read(lambda conn: registry.find(conn, link.group_id))
         return plan is not None and bool(based_on(plan))
 
-    async def _objection(self, system: str, place: str, replacements: Replacements) -> _Objection | None:
+    async def _objection(self, system: str, context: StepContext, replacements: Replacements) -> _Objection | None:
         if not self._is_proposed_by_agent:
             return None
-        comparisons = self._planned.setdefault((system, place), PlannedWrites()).add(replacements)
+        comparisons = self._planned.setdefault((system, context.site), PlannedWrites()).add(replacements)
         named = await self._named_reads()
         if named is not None and (problem := self._problem_with_named_reads(named, replacements)):
             return problem
         warning = None
         for comparison in comparisons:
-            search = self._search(system, place, comparison.replacements, named)
+            search = await self._search(system, context, comparison.replacements, named)
             objection = self._judge(await search.run(comparison.values), comparison.values, comparison.replacements)
             if objection is not None and objection.code:
                 return objection
             warning = warning or objection
         return warning
 
-    async def _note(self, system: str, place: str, replacements: Replacements) -> str | None:
+    async def _note(self, system: str, context: StepContext, replacements: Replacements) -> str | None:
         """An object that an earlier call of the plan changes is no longer as it is stored."""
+        place = context.site
         noted = [each for each in replacements.noted if (system, place, each.object) not in self._written]
         self._written.update((system, place, each.object) for each in replacements.values)
         if not noted or not self._is_proposed_by_agent:
             return None
-        found = await self._search(system, place, replacements, await self._named_reads()).run(noted)
+        search = await self._search(system, context, replacements, await self._named_reads())
+        found = await search.run(noted)
         return (
             f"Changed since the agent read it: {_names(list(found.changed), replacements)}." if found.changed else None
         )
@@ -174,21 +175,26 @@ class ReadCheck:
     async def _named_reads(self) -> Sequence[KeptRead] | None:
         if not self._based_on:
             return None
-        return await self._env.store.read(partial(named_reads, reader=self._reader, command_ids=self._based_on))
+        root = self._root
+        reader = Reader(root.tenant, root.principal, root.created_at_ms - CONTENT_KEPT_MS, root.created_at_ms)
+        return await self._env.store.read(partial(named_reads, reader=reader, command_ids=self._based_on))
 
-    def _search(
-        self, system: str, place: str, replacements: Replacements, named: Sequence[KeptRead] | None
+    async def _search(
+        self, system: str, context: StepContext, replacements: Replacements, named: Sequence[KeptRead] | None
     ) -> ReadSearch:
-        return ReadSearch(
-            store=self._env.store,
-            catalog=self._env.catalog,
+        session = named_session(self._root)
+        if link_of(self._root) is not None:
+            session = await self._env.store.read(partial(session_of, root=self._root))
+        agent = AgentHistory(
+            env=self._env,
             root=self._root,
-            reader=self._reader,
+            session=session,
             system=system,
-            place=place,
+            place=context.site,
+            arguments=context.params.get("arguments"),
             replacements=replacements,
-            named=named,
         )
+        return ReadSearch(agent, named)
 
     def _problem_with_named_reads(self, named: Sequence[KeptRead], replacements: Replacements) -> _Objection | None:
         usable = {read.command_id for read in named}
@@ -206,14 +212,16 @@ class ReadCheck:
 
     def _judge(self, found: Findings, values: Sequence[ReplacedValue], replacements: Replacements) -> _Objection | None:
         replaced = [each for each in found.changed if each.how == "sets"]
-        advice = f"Nothing was written. {replacements.advice}".strip()
+        advice = f"Nothing was written. {found.advice or replacements.advice}".strip()
         if replaced:
             text = f"Changed since the agent read it: {_names(replaced, replacements)}. This call would overwrite that."
             return _Objection(text, CHANGED_SINCE_READ, advice)
         if found.changed:
             names = _names(list(found.changed), replacements)
             text = f"Changed since the agent read it: {names}. That change may be lost."
-            return _Objection(text, CHANGED_SINCE_READ if self._based_on else "", advice)
+            return _Objection(text, CHANGED_SINCE_READ, advice)
+        if found.doubt:
+            return _Objection(found.doubt, BASED_ON_UNUSABLE if self._based_on else "")
         if self._based_on and (unshown := _unshown(found, values)):
             text = f"The reads in `based_on` do not show all of what this replaces: {_names(unshown, replacements)}."
             return _Objection(text, BASED_ON_UNUSABLE, advice)

@@ -2,184 +2,166 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, AsyncIterator, Collection, Sequence
-from contextlib import aclosing
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
-from execution.catalog import Catalog
-from execution.core.command import Command
-from execution.core.stale_reads.comparison import Likeness, compare_with_read, is_already_written
-from execution.core.stale_reads.own_writes import OwnWrite, explains_difference
-from execution.core.stale_reads.replacements import AgentRead, ReplacedValue, Replacements, options_of
-from execution.store.connection import Connection
-from execution.store.objects.own_writes import load_own_write, writers_since
-from execution.store.reads.agent_reads import PAGE_READS, KeptRead, Reader, page_of_reads
-
-if TYPE_CHECKING:
-    from execution.store.writer import Store
-
-READS_MAX: Final = 50_000
-READ_CHARS_MAX: Final = 512 * 2**20
-"""Both are far above an hour's default quota."""
-OWN_WRITES_MAX: Final = 512
-_OWN_WRITES_AT_ONCE: Final = 32
+from execution.core.stale_reads.comparison import Likeness, compare_with_read
+from execution.core.stale_reads.replacements import AgentRead, ReadVerdict, ReplacedValue, options_of
+from execution.engine.stale_reads.history import AgentHistory, SessionHistory
+from execution.store.reads.agent_reads import KeptRead
 
 
-class Shown(NamedTuple):
+class _Shown(NamedTuple):
     """What a read showed for a value."""
 
     value: Any
-    read: KeptRead
+    read: AgentRead
 
 
 @dataclass
 class Findings:
-    """changed: the values that someone else has changed. unseen: those that no read shows.
+    """changed: the values that someone else has changed. unseen: those that no read of the session shows.
 
-    is_cut_short: a limit ended the search, so there may be more changed ones.
+    is_cut_short: a limit ended the search, so there may be more changed ones. `ReadVerdict` explains the texts.
     """
 
-    changed: dict[ReplacedValue, Shown] = field(default_factory=dict)
+    changed: dict[ReplacedValue, None] = field(default_factory=dict)
     unseen: dict[ReplacedValue, None] = field(default_factory=dict)
     is_cut_short: bool = False
+    doubt: str = ""
+    advice: str = ""
+
+    def add_objections(self, verdict: ReadVerdict) -> None:
+        """Take what stops a write from a verdict."""
+        self.changed |= dict.fromkeys(verdict.changed)
+        self.doubt = self.doubt or verdict.doubt
+        if verdict.changed:
+            self.advice = self.advice or verdict.advice
+        self.forget(verdict.changed)
+
+    def forget(self, values: Collection[ReplacedValue]) -> None:
+        """End the search for these values."""
+        for value in values:
+            self.unseen.pop(value, None)
 
 
-@dataclass(frozen=True, kw_only=True)
 class ReadSearch:
     """One search. `named` has the reads of the proposal's `based_on`, which replace all others."""
 
-    store: Store
-    catalog: Catalog
-    root: Command
-    reader: Reader
-    system: str
-    place: str
-    replacements: Replacements
-    named: Sequence[KeptRead] | None
+    def __init__(self, agent: AgentHistory, named: Sequence[KeptRead] | None) -> None:
+        self._agent = agent
+        self._replacements = agent.replacements
+        self._own = agent.own() if named is None else agent.named(named)
 
     async def run(self, values: Collection[ReplacedValue]) -> Findings:
-        """The steps go from the cheapest to the only one that contacts the system. Raises Unprepared."""
+        """Raises Unprepared."""
         found = Findings(unseen=dict.fromkeys(values))
-        await self._compare_with_exact_reads(found)
-        for value, shown in list(found.changed.items()):
-            if is_already_written(value, shown.value):
-                del found.changed[value]
-        await self._clear_by_vague_reads(found)
-        if self.named is None:  # workers that share a name cannot vouch for each other's writes
-            await self._clear_by_own_writes(found)
-        await self._clear_by_spelling(found)
+        verdict = await self._compare(self._own, list(values))
+        found.add_objections(verdict)
+        found.forget(verdict.current)
+        if not (found.changed or self._own.is_named):
+            # Whoever has read an object and deletes it need not have read every field.
+            read_objects = {each.object for each in verdict.current}
+            unread = [each for each in found.unseen if each.how == "sets" or each.object not in read_objects]
+            await self._add_inherited_objections(found, unread)
+        found.is_cut_short = self._agent.is_cut_short
         return found
 
-    async def _reads(self, found: Findings) -> AsyncGenerator[KeptRead, None]:
-        """Yield the reads that count, newest first."""
-        if self.named is not None:
-            for read in self.named:
-                if (read.system, read.place) == (self.system, self.place):
-                    yield read
-            return
-        last = None
-        count = 0
-        chars = 0
-        while count < READS_MAX and chars < READ_CHARS_MAX:
-            load = partial(page_of_reads, reader=self.reader, system=self.system, place=self.place, after=last)
-            page = await self.store.read(load)
-            for read in page:
-                yield read
-            if len(page) < PAGE_READS:
+    async def _add_inherited_objections(self, found: Findings, values: Sequence[ReplacedValue]) -> None:
+        """Any other session may be the one that the agent remembers, so each can stop a write, and none clears it."""
+        for history in await self._agent.inherited() if values else ():
+            verdict = await self._compare(history, values)
+            if verdict.changed and self._replacements.compare is None:
+                known = await self._hinted(self._own, dict.fromkeys(verdict.changed))
+                verdict = ReadVerdict(changed=[each for each in verdict.changed if each not in known])
+                found.forget(known)
+            found.add_objections(verdict)
+            if self._replacements.claims_read:  # the call itself says which read it was made from
+                found.forget(verdict.current)
+            values = [each for each in values if each in found.unseen]
+            if found.changed or not values:
                 return
-            last = page[-1]
-            count += len(page)
-            chars += sum(len(read.result) for read in page)
-        found.is_cut_short = True
 
-    async def _compare_with_exact_reads(self, found: Findings) -> None:
-        """The newest read that shows a value decides."""
-        replacements = self.replacements
-        async with aclosing(self._reads(found)) as reads:
-            async for read in reads:
-                if self._tool_of(read) not in replacements.reads:
+    async def _compare(self, history: SessionHistory, values: Sequence[ReplacedValue]) -> ReadVerdict:
+        if self._replacements.compare is not None:
+            return await self._replacements.compare(history, values)
+        # The steps go from the cheapest to the one that always contacts the system.
+        unseen = dict.fromkeys(values)
+        changed = await self._compare_with_exact_reads(history, unseen)
+        for value, shown in list(changed.items()):
+            if history.is_already_written(value, shown.read, shown.value):
+                del changed[value]
+        suspects: dict[ReplacedValue, str | None] = {value: shown.read.command_id for value, shown in changed.items()}
+        for value in await self._hinted(history, suspects | unseen if history.is_named else suspects):
+            changed.pop(value, None)
+            unseen.pop(value, None)
+        for value, shown in list(changed.items()):
+            if await history.is_own_change(value, shown.read, shown.value):
+                del changed[value]
+        await self._clear_by_spelling(changed)
+        current = [each for each in values if each not in changed and each not in unseen]
+        return ReadVerdict(current=current, changed=list(changed))
+
+    async def _compare_with_exact_reads(
+        self, history: SessionHistory, unseen: dict[ReplacedValue, None]
+    ) -> dict[ReplacedValue, _Shown]:
+        """The newest read that shows a value decides, and takes it out of `unseen`."""
+        changed = {}
+        async for kept in history.reads():
+            read, shown_values = await self._shown_by(kept, unseen)
+            for value, shown in shown_values.items():
+                likeness = compare_with_read(shown, value.before, self._replacements.cut_mark)
+                if likeness is Likeness.UNCLEAR or (likeness is Likeness.PARTLY_SAME and history.is_named):
                     continue
-                for value, shown in replacements.shown_by(self._as_agent_read(read)).items():
-                    if value in found.unseen:
-                        self._compare(found, value, Shown(shown, read))
-                if not found.unseen:
-                    return
+                del unseen[value]
+                if likeness is Likeness.DIFFERENT:
+                    changed[value] = _Shown(shown, read)
+            if not unseen:
+                break
+        return changed
 
-    def _compare(self, found: Findings, value: ReplacedValue, shown: Shown) -> None:
-        likeness = compare_with_read(shown.value, value.before, self.replacements.cut_mark)
-        if likeness is Likeness.UNCLEAR or (likeness is Likeness.PARTLY_SAME and self.named is not None):
-            return
-        del found.unseen[value]
-        if likeness is Likeness.DIFFERENT:
-            found.changed[value] = shown
+    async def _shown_by(
+        self, read: AgentRead, values: Collection[ReplacedValue]
+    ) -> tuple[AgentRead, dict[ReplacedValue, Any]]:
+        """An erased read of the object is repeated unless the present values have restored all that matters."""
+        shown = await self._ask_shown_by(read)
+        if read.has_placeholders:
+            seems_changed = any(value.before not in options_of(shown[value]) for value in shown if value in values)
+            names_object = any(name and name in read.arguments_json for name in {each.object for each in values})
+            if seems_changed or (names_object and not shown):
+                read = await self._agent.repeated(read)
+                shown = await self._ask_shown_by(read)
+        return read, {value: each for value, each in shown.items() if value in values}
 
-    async def _clear_by_vague_reads(self, found: Findings) -> None:
-        """A newer read that seems to show the present value clears it."""
-        suspects = dict.fromkeys(found.changed)
-        if self.named is not None:
-            suspects |= found.unseen
+    async def _ask_shown_by(self, read: AgentRead) -> Mapping[ReplacedValue, Any]:
+        shown = self._replacements.shown_by(read)
+        return shown if isinstance(shown, Mapping) else await shown
+
+    async def _hinted(
+        self, history: SessionHistory, suspects: Mapping[ReplacedValue, str | None]
+    ) -> set[ReplacedValue]:
+        """Return the values whose present state a read seems to show. It must be newer than the read with their ID."""
+        hinted: set[ReplacedValue] = set()
         if not suspects:
-            return
-        by_read: dict[str, list[ReplacedValue]] = {}
-        for value, shown in found.changed.items():
-            by_read.setdefault(shown.read.command_id, []).append(value)
-        async with aclosing(self._reads(found)) as reads:
-            async for read in reads:
-                for value in by_read.get(read.command_id, ()):
-                    suspects.pop(value, None)
-                if not suspects:
-                    return
-                for value in list(self.replacements.hinted_by(self._as_agent_read(read), suspects)):
-                    suspects.pop(value, None)
-                    found.changed.pop(value, None)
-                    found.unseen.pop(value, None)
-
-    async def _clear_by_own_writes(self, found: Findings) -> None:
-        """The journal is read after the system, so it has every write that the preview has seen."""
-        if not found.changed:
-            return
-        since_ms = min(shown.read.created_at_ms for shown in found.changed.values())
-        find = partial(writers_since, root=self.root, system=self.system, place=self.place, since_ms=since_ms)
-        command_ids = await self.store.read(find)
-        undecided = dict(found.changed)
-        async for writes in self._own_writes(command_ids[:OWN_WRITES_MAX]):
-            for value, shown in list(undecided.items()):
-                later = [each for each in writes if not each.ended_before(shown.read.created_at_ms)]
-                is_explained = explains_difference(value, shown.value, later)
-                if is_explained is not None:
-                    del undecided[value]
-                if is_explained:
-                    del found.changed[value]
+            return hinted
+        undecided = dict.fromkeys(suspects)
+        by_read: dict[str | None, list[ReplacedValue]] = {}
+        for value, command_id in suspects.items():
+            by_read.setdefault(command_id, []).append(value)
+        async for read in history.reads_of(None):
+            for value in by_read.get(read.command_id, ()):
+                undecided.pop(value, None)
             if not undecided:
-                return
-        if len(command_ids) > OWN_WRITES_MAX:
-            found.is_cut_short = True
-            for value in undecided:
-                del found.changed[value]
+                break
+            for value in list(self._replacements.hinted_by(read, undecided)):
+                undecided.pop(value, None)
+                hinted.add(value)
+        return hinted
 
-    async def _own_writes(self, command_ids: Sequence[str]) -> AsyncIterator[list[OwnWrite]]:
-        """Yield a growing list, because the latest few writes usually decide."""
-        writes: list[OwnWrite] = []
-        for start in range(0, len(command_ids), _OWN_WRITES_AT_ONCE):
-            writes += await self.store.read(partial(_load_writes, command_ids[start : start + _OWN_WRITES_AT_ONCE]))
-            yield writes
-
-    async def _clear_by_spelling(self, found: Findings) -> None:
-        if not found.changed or self.replacements.read_again is None:
+    async def _clear_by_spelling(self, changed: dict[ReplacedValue, _Shown]) -> None:
+        if not changed or self._replacements.read_again is None:
             return
-        for value, present in (await self.replacements.read_again(list(found.changed))).items():
-            if present in options_of(found.changed[value].value):
-                del found.changed[value]
-
-    def _tool_of(self, read: KeptRead) -> str:
-        operation = self.catalog.reads.get((self.system, read.operation))
-        return (operation.connector_name if operation else "") or read.operation
-
-    def _as_agent_read(self, read: KeptRead) -> AgentRead:
-        return AgentRead(read.command_id, self._tool_of(read), read.arguments, read.result)
-
-
-def _load_writes(command_ids: Sequence[str], conn: Connection) -> list[OwnWrite]:
-    return list(filter(None, (load_own_write(conn, each) for each in command_ids)))
+        for value, present in (await self._replacements.read_again(list(changed))).items():
+            if present in options_of(changed[value].value):
+                del changed[value]

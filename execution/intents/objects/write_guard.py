@@ -11,6 +11,7 @@ from execution.core.calls.attachments import unsealed_plan
 from execution.core.calls.check_fields import STATE_FIELD, PreviewData
 from execution.core.calls.readings import CURRENT, Reading, Readings
 from execution.core.outcomes import FailureClass, Unprepared
+from execution.core.stale_reads.own_writes import supplies_values
 from execution.core.states import State
 from execution.intents.objects.saved_secrets import decrypted_values
 from execution.intents.previews.compare import edit_digest, require_safe_write
@@ -20,6 +21,7 @@ from execution.ports import Ports
 from execution.store.commands import registry
 from execution.store.commands.saved_values import SavedValues, calls_while_waiting, load_saved_values
 from execution.store.connection import Connection
+from execution.store.objects.own_writes import session_of
 
 _PART_CHARS: Final = 12
 
@@ -53,7 +55,7 @@ async def require_approved_state(watch: Watch, now: Readings, ctx: AnyContext, p
             raise Unprepared(FailureClass.BUSINESS, guard)
         if name == CURRENT and await _has_only_own_additions(ctx, ports, preview, found):
             continue
-        own = await _own_changes(ctx, ports, found.object, approved[state_field(name)])
+        own = await _own_changes(ctx, ports, preview, found.object, approved[state_field(name)])
         if own.digest != found.digest or (name == CURRENT and not _may_follow(watch, ctx, preview, own, found)):
             raise Unprepared(FailureClass.BUSINESS, guard)
 
@@ -72,13 +74,23 @@ async def _has_only_own_additions(ctx: AnyContext, ports: Ports, approved: Previ
         return False
     if found.missing or ports.journal is None or contains_secret(found.value, secrets_of(ctx.settings)):
         return False
-    written = await ports.journal.read(partial(_arguments_while_waiting, ctx.command_id))
+    written = await ports.journal.read(partial(_arguments_while_waiting, ctx.command_id, approved))
     known = {*approved.part_digests.split(), *part_digests(written)}
     return bool(written) and known.issuperset(part_digests(found.value))
 
 
-def _arguments_while_waiting(root_id: str, conn: Connection) -> list[Any]:
-    calls = (registry.load_saga(conn, each) for each in calls_while_waiting(conn, root_id))
+def _calls_to_follow(conn: Connection, root_id: str, approved: PreviewData) -> list[str]:
+    """A write that brings its own values would undo what another session has written, of which it knows nothing."""
+    call_ids = calls_while_waiting(conn, root_id)
+    if not supplies_values(approved.packed_values):
+        return call_ids
+    roots = filter(None, (registry.find(conn, each) for each in (root_id, *call_ids)))
+    sessions = {root.command_id: session_of(conn, root) for root in roots}
+    return [each for each in call_ids if sessions.get(each) == sessions[root_id]]
+
+
+def _arguments_while_waiting(root_id: str, approved: PreviewData, conn: Connection) -> list[Any]:
+    calls = (registry.load_saga(conn, each) for each in _calls_to_follow(conn, root_id, approved))
     return [unsealed_plan(call).get("arguments") for call in calls if call.root.state is State.SUCCESS]
 
 
@@ -106,17 +118,19 @@ def _may_follow(watch: Watch, ctx: AnyContext, approved: PreviewData, own: _OwnC
     return all(isinstance(text, str) for text in (*signed, *now)) and changes_same_place(signed, now)
 
 
-async def _own_changes(ctx: AnyContext, ports: Ports, name: str, digest: str) -> _OwnChanges:
+async def _own_changes(ctx: AnyContext, ports: Ports, approved: PreviewData, name: str, digest: str) -> _OwnChanges:
     if not name or ports.journal is None:
         return _OwnChanges(digest)
-    writes = await ports.journal.read(partial(_writes_of_object, ctx.command_id, name))
+    writes = await ports.journal.read(partial(_writes_of_object, ctx.command_id, approved, name))
     return _follow_writes([decrypted_values(ports, call_id, saved) for call_id, saved in writes], name, digest)
 
 
-def _writes_of_object(root_id: str, name: str, conn: Connection) -> list[tuple[str, SavedValues]]:
+def _writes_of_object(
+    root_id: str, approved: PreviewData, name: str, conn: Connection
+) -> list[tuple[str, SavedValues]]:
     """Return the ID and the readings of each earlier proposal that read the object while this one waited."""
     writes = []
-    for call_id in calls_while_waiting(conn, root_id):
+    for call_id in _calls_to_follow(conn, root_id, approved):
         saved = load_saved_values(conn, call_id)
         if any(each["object"] == name for each in (saved.before or {}).values()):
             writes.append((call_id, saved))

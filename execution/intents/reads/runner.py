@@ -13,7 +13,7 @@ from collections import defaultdict
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from copy import copy
-from functools import partial
+from functools import cached_property, partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
@@ -21,6 +21,7 @@ from execution.admission.reads import check_authority, read_restriction_scopes
 from execution.bus.signals import FAST_POLL_S, NEW_READ
 from execution.core.calls.media import join_media, split_media
 from execution.core.outcomes import CannotTell, FailureClass, Unprepared
+from execution.core.stale_reads.digests import pack_digests
 from execution.engine.context_switches import end_waiting_if_switch
 from execution.engine.leased_saga import WorkerContext
 from execution.engine.scheduling.throttle import SystemPaused
@@ -33,8 +34,9 @@ from execution.ports import Ports
 from execution.ports.reads import BASE_VERSION, RESULT_BYTES_MAX, ReadFailed, ReadOperation, ReadRequest
 from execution.store.batches.idle_poll import IdlePoll
 from execution.store.batches.jobs import PrefetchingWork
+from execution.store.connection import Connection
 from execution.store.errors import StoreError
-from execution.store.reads import reads
+from execution.store.reads import digests, reads
 from execution.store.reads.reads import ReadRecord
 
 RUNNING_MAX: Final = 64
@@ -91,12 +93,38 @@ class ReadRunner:
         contents += await store.read(
             partial(reads.expired_summary_ids, since_ms=self._purged_until_ms, before_ms=kept_since_ms)
         )
-        if not contents and not rows:
+        expired = await store.read(partial(digests.expired_digest_ids, now_ms=now_ms))
+        if not (contents or rows or expired):
             self._purged_until_ms = kept_since_ms
             return False
         summaries = await store.read(partial(reads.summaries_of, command_ids=contents, since_ms=kept_since_ms))
-        await store.transact(lambda conn: reads.purge(conn, contents, rows, summaries), locks=reads.LOCKS)
+        new = await self._digests_of(contents, now_ms)
+
+        def replace_contents(conn: Connection) -> None:
+            digests.replace_digests(conn, new, expired)
+            reads.purge(conn, contents, rows, summaries)
+
+        await store.transact(replace_contents, locks=reads.LOCKS)
         return True
+
+    async def _digests_of(self, command_ids: Collection[str], now_ms: int) -> dict[str, str]:
+        """Return what goes on guarding writes once these reads have lost their content."""
+        systems = list(self._env.catalog.servers)
+        if not (systems and command_ids):
+            return {}
+        cipher = self._ports.cipher
+        load = partial(digests.contents_to_digest, command_ids=command_ids, systems=systems, now_ms=now_ms)
+        found = {}
+        with suppress(Unprepared):  # the cipher logs that it has no key, and the content must still go on time
+            for command_id, arguments, result in await self._env.store.read(load):
+                packed = pack_digests(arguments, result, self._digest_key)
+                found[command_id] = cipher.encrypt(packed, command_id) if cipher else packed
+                await asyncio.sleep(0)  # a batch of large results must not stall the worker
+        return found
+
+    @cached_property
+    def _digest_key(self) -> bytes:
+        return self._env.ids.new("key").encode()
 
     async def _claim_pending_reads(self, *, signalled: bool) -> list[ReadRecord]:
         """A poll usually finds nothing, so it looks first and does not take the write lock."""

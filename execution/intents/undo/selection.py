@@ -22,6 +22,7 @@ from execution.core.command import Command, SagaState
 from execution.core.follow_up import step_link_of
 from execution.core.plans.groups import BYTES_MAX, CALLS_MAX, link_of, progress_of
 from execution.core.plans.selection import AgentWrite, Selected, Selection, Stay, StayReason, is_work_undo
+from execution.core.principals import BOT_INFIX
 from execution.intents.undo.compiler import is_unguarded
 from execution.intents.undo.jobs import Job, jobs_in, overlapping
 from execution.intents.undo.requests import UndoRequest, require_no_running_undo, undo_of_command
@@ -31,7 +32,6 @@ from execution.store.connection import Connection
 from execution.store.objects.agent_writes import unfinished_plans
 from execution.views.plans.groups import CallState, state_of_call
 from execution.views.plans.work_rounds import find_earlier_round
-from execution.views.waits.access_end import BOT_INFIX
 
 STAYS_MAX: Final = 1_000
 """One page lists about this many commands that stay. Older ones are left to the command for the rest."""

@@ -12,7 +12,7 @@ from execution.core.calls.read_back import DIFFERS, READ_BACK, SHOWN_OTHERWISE
 from execution.core.calls.readings import from_document
 from execution.core.calls.undo import undoes
 from execution.core.command import Command, SagaState, parse_receipt
-from execution.core.plans.groups import Outcome, outcome_of
+from execution.core.plans.groups import Outcome, link_of, outcome_of
 from execution.core.principals import PERSON
 from execution.core.stale_reads.own_writes import (
     OwnWrite,
@@ -22,6 +22,7 @@ from execution.core.stale_reads.own_writes import (
     unpack_changes,
     with_unknown_results,
 )
+from execution.core.stale_reads.sessions import named_session
 from execution.core.states import State
 from execution.store.commands import registry
 from execution.store.commands.registry import ROOTS, C
@@ -71,7 +72,15 @@ def load_own_write(conn: Connection, command_id: str) -> OwnWrite | None:
         arguments=unsealed_plan(saga)["arguments"].get("arguments"),
         has_landed=outcome_of(saga) is Outcome.DONE,
         ended_at_ms=saga.root.completed_at_ms,
+        session=session_of(conn, saga.root),
     )
+
+
+def session_of(conn: Connection, root: Command) -> str:
+    """Return the ID of the session that proposed the command, or its plan."""
+    link = link_of(root)
+    plan = None if link is None else registry.find(conn, link.group_id)
+    return named_session(plan or root)
 
 
 def _changes_of(conn: Connection, saga: SagaState) -> dict[str, ValueChange]:

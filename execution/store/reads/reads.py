@@ -51,6 +51,7 @@ class ReadRecord:
     """One read. `arguments` and `result` are JSON, and None once deleted. A failure's `result` holds its advice.
 
     scopes: the scopes that it ran with, separated by spaces. size: the bytes of its arguments and result.
+    session, digests: what `core.stale_reads` needs. The digests replace the arguments and the result after an hour.
     """
 
     command_id: str
@@ -76,6 +77,8 @@ class ReadRecord:
     base_version: str | None = None
     arguments: str | None = None
     result: str | None = None
+    session: str | None = None
+    digests: str | None = None
 
     @property
     def is_open(self) -> bool:

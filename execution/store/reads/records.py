@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
-from sqlalchemy import Connection, case, or_, select, update
+from sqlalchemy import Connection, case, func, or_, select, update
 
 from execution.store.commands import artifacts
 from execution.store.reads import reads
@@ -28,9 +28,10 @@ class ReadFilter:
 
 
 def page_of_reads(conn: Connection, wanted: ReadFilter, after: ReadRecord | None, limit: int) -> list[ReadRecord]:
-    """Return the next reads of the agent and place, newest first, as they are stored but without their results."""
+    """Return the next reads of the agent and place, newest first, without their results and with cut digests."""
     summary = case((_R.arguments.is_(None), _R.result)).label("result")
-    page = select(*(column for column in _R if column is not _R.result), summary)
+    has_digests = func.substr(_R.digests, 1, 1).label("digests")
+    page = select(*(column for column in _R if column.name not in ("result", "digests")), summary, has_digests)
     page = page.where(_R.tenant == wanted.tenant, _R.operation != reads.RECHECK[1])
     for column, value in ((_R.principal, wanted.principal), (_R.place, wanted.place)):
         if value is not None:
@@ -72,7 +73,7 @@ def argument_values(value: object) -> Iterator[str]:
 
 
 def erase(conn: Connection, command_ids: Collection[str]) -> None:
-    """Delete the arguments, results and row counts of these reads. Who read what system, and when, remains."""
+    """Delete the arguments, results, digests and row counts of these reads. Who read what, and when, remains."""
     artifacts._enable_secure_delete(conn)
     erased = update(READS).where(_R.command_id.in_(command_ids))
-    conn.execute(erased.values(arguments=None, result=None, base_version=None))
+    conn.execute(erased.values(arguments=None, result=None, base_version=None, digests=None))

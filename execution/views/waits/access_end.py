@@ -5,13 +5,13 @@ from __future__ import annotations
 import json
 from typing import Final
 
+from execution.core.principals import BOT_INFIX
 from execution.store.access import authority
 from execution.text.timestamps import format_timestamp
 
 DAY_MS: Final = 86_400_000
 WARNING_MS: Final = 7 * DAY_MS
 UP_EVIDENCE: Final = "remit up"
-BOT_INFIX: Final = ".bot."
 
 
 def renewal_reminder(decision: authority.StoredDecision, now_ms: int) -> str:

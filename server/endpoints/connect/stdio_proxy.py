@@ -49,7 +49,9 @@ from server.gateway.arguments import QUERY_TOOL, REQUEST_ID_META_KEYS, UNTIL_DON
 from server.gateway.callers import read_token
 from server.gateway.errors import GatewayRefused, Refusal, credential_refusal, standard_refusal, token_file_refusal
 from server.gateway.results import Problem
+from server.gateway.sessions import SESSION_META_KEY
 from server.gateway.texts.instructions import GENERAL_INSTRUCTIONS, WRAPPED_TOO
+from server.machine import UlidGenerator
 
 CONNECT_S_MAX: Final = 5.0
 LIST_S_MAX: Final = 5.0
@@ -121,10 +123,12 @@ class RemoteGateway:
         self._has_unknown_tool = asyncio.Event()
         self._tasks: dict[str, Task] = {}
         self._is_brief = False
+        self._session: dict[str, str] = {}
         self._changes = InMemorySubscriptionBus()
 
     def as_server(self, *, brief: bool = False) -> Server[Any]:
-        """Return the MCP server that forwards to this gateway."""
+        """Return the MCP server that forwards to this gateway. Its calls form one session."""
+        self._session = {SESSION_META_KEY: UlidGenerator().new("ses")}
         self._is_brief = brief
         server = _new_server(
             self._info["version"],
@@ -283,7 +287,7 @@ class RemoteGateway:
         meta: Mapping[str, Any] = (context.meta if context else None) or {}
         trace = {name: meta[name] for name in _TRACE if isinstance(meta.get(name), str)}
         request = {name: meta[name] for name in REQUEST_ID_META_KEYS if name in meta}
-        wanted = {"name": params.name, "arguments": arguments, "_meta": trace | request}
+        wanted = {"name": params.name, "arguments": arguments, "_meta": trace | request | self._session}
 
         async def send(token: str | None = None) -> mcp_types.CallToolResult | Task:
             seconds = _requested_wait_s(params.name, arguments) + ANSWER_S_MAX

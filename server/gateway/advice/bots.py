@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from _remit.error_codes import ErrorCode
-from execution.views.waits.access_end import BOT_INFIX
+from execution.core.principals import BOT_INFIX
 from server.gateway.errors import Refusal, standard_refusal
 
 _NEW_TOKEN: Final = "Get a new token from the token endpoint, and retry."  # noqa: S105 (advice)

@@ -94,18 +94,18 @@ class ReadService:
         return [place for place in known if read_resource(grant, place, operation.scope) in capability.claims.reads]
 
     async def answer(
-        self, capability: Capability, grant: str, place: str, name: str, arguments: Mapping[str, Any]
+        self, capability: Capability, grant: str, place: str, name: str, arguments: Mapping[str, Any], session: str = ""
     ) -> ReadResult:
         """Run a read and return the first page of its result."""
-        return (await self.run(capability, grant, place, name, arguments)).page()
+        return (await self.run(capability, grant, place, name, arguments, session)).page()
 
     async def run(
-        self, capability: Capability, grant: str, place: str, name: str, arguments: Mapping[str, Any]
+        self, capability: Capability, grant: str, place: str, name: str, arguments: Mapping[str, Any], session: str = ""
     ) -> CompletedRead:
         """Run a read and return its whole result."""
         mark = self.signals.mark()
         try:
-            read = self._new_read(capability, grant, place, name, arguments)
+            read = replace(self._new_read(capability, grant, place, name, arguments), session=session or None)
             admit = partial(admit_read, read=read, operation=self.catalog.reads[grant, name], quotas=self.quotas)
             await self.store.transact(admit, locks=reads.LOCKS)
         except ReadFailed as error:

@@ -64,7 +64,8 @@ def stdio_transport(wire: ProtocolStreams, version: str) -> Front:
                 TOKEN_FILE_VARIABLE,
             )
         caller = at.token_file()
-        await serve(build_mcp_server(tools, version, lambda _: caller), wire, stop, tools.wait_for_admissions)
+        server = build_mcp_server(tools, version, lambda _: caller, session=at.ids.new("ses"))
+        await serve(server, wire, stop, tools.wait_for_admissions)
 
     return serve_transport
 

@@ -38,6 +38,7 @@ class PairedValues:
         return Replacements(
             values=[*self._fields, self._whole],
             noted=self._noted,
+            present=self.state.item,
             name=self._name,
             reads=(self.read.name,),
             shown_by=self._shown_by,

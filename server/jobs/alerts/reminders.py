@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from execution.core.principals import BOT_INFIX
 from execution.store.access import authority
 from execution.store.approvals import pending
 from execution.store.commands import registry
@@ -77,7 +78,7 @@ def _ending_agent(agent: str, decision: authority.StoredDecision, now_ms: int) -
         return None
     is_last_day = decision.valid_until_ms - now_ms < _DAY_MS
     return Reminder(
-        kind=BOT_ENDING if expiry.BOT_INFIX in agent else ACCESS_ENDING,
+        kind=BOT_ENDING if BOT_INFIX in agent else ACCESS_ENDING,
         subject=agent,
         headline=f"The access of agent {agent} {status}.",
         fix=expiry.renewal_advice(agent, decision),

@@ -62,16 +62,27 @@ async def reads_between(
 
 
 async def erasable_read_ids(at: Installation, text: str, *, agent: str | None, place: str | None) -> list[str]:
-    """Return the ended reads that still store matching arguments, even if those have expired and await deletion."""
+    """Return the ended reads that still store matching arguments, even if those have expired and await deletion.
+
+    Arguments that are left only among a read's encrypted digests cannot be searched, so any text but an ID matches.
+    """
     principal = agent and f"agent:{agent.removeprefix('agent:')}"
     wanted = ReadFilter(tenant=at.tenant, principal=principal, place=place, text=text)
-    found = await _matching(at, wanted, sys.maxsize, _reads.ReadRecord.summary)
+
+    def searched(read: _reads.ReadRecord) -> _reads.ReadSummary:
+        summary = read.summary()
+        if read.digests and not summary.arguments and not text.startswith("cmd_"):
+            return _reads.ReadSummary(json.dumps(text))
+        return summary
+
+    found = await _matching(at, wanted, sys.maxsize, searched)
     now_ms = at.clock.now_ms()
-    return [read.command_id for read in found if read.summary().arguments and not read.as_of(now_ms).is_open]
+    stored = (read for read in found if read.summary().arguments or read.digests)
+    return [read.command_id for read in stored if not read.as_of(now_ms).is_open]
 
 
 async def erase_reads(at: Installation, command_ids: Sequence[str]) -> None:
-    """Delete the arguments and results of these reads."""
+    """Delete the arguments, results and digests of these reads."""
     for first in range(0, len(command_ids), _reads.PURGE_BATCH):
         batch = command_ids[first : first + _reads.PURGE_BATCH]
         await at.store.transact(partial(read_records.erase, command_ids=batch), locks=_reads.LOCKS)

@@ -11,7 +11,7 @@ import stat
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 import tomlkit
 
@@ -35,9 +35,6 @@ from server.setup.wrapping.containers import mounted_paths, runs_container
 from server.setup.wrapping.directory import create_directory
 from server.setup.wrapping.known_servers import KUBECONFIG_SECRET
 from server.setup.wrapping.source import ToolSource, secret_key
-
-NEW_SYSTEM_KEYS: Final = {"stale_writes": "refuse"}
-"""Setup writes these only the first time, so that an existing system keeps its behavior."""
 
 
 def wrapped_server_file(config: Config | None, name: str) -> str:
@@ -180,7 +177,7 @@ def _with_section(home: Path, name: str, keys: Mapping[str, Any], removed: Seque
     text = _files.read_text(home / CONFIG_NAME, bytes_max=CONFIG_BYTES_MAX)
     document: Any = tomlkit.parse(text)
     if name not in document.get("intent", ()):
-        return f"{text.rstrip()}\n\n{tomlkit.dumps({'intent': {name: {**keys, **NEW_SYSTEM_KEYS}}})}"
+        return f"{text.rstrip()}\n\n{tomlkit.dumps({'intent': {name: dict(keys)}})}"
     section = document["intent"][name]
     for key in removed:
         section.pop(key, None)

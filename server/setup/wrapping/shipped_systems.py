@@ -32,7 +32,7 @@ from server.intents.places import places_of
 from server.intents.registry import build_catalog
 from server.intents.shipped.setups import Setup, SetupTest, is_edited
 from server.intents.wrapped.compiler import WrappedServer
-from server.setup.wrapping.install import NEW_SYSTEM_KEYS, wrapped_server_file, write_with_undo
+from server.setup.wrapping.install import wrapped_server_file, write_with_undo
 
 SaveSecret = Callable[[Setting, str], str]
 """Takes a secret's setting and its value, and returns the file that the setting must name."""
@@ -89,8 +89,6 @@ def _settings_text(home: Path, setup: Setup, answers: Answers, file: str, save_s
     tables: dict[Setting, dict[str, Any]] = {("intent", name): {} for name in setup.sections}
     if not setup.intents:
         tables["intent", setup.name]["file"] = file
-        if setup.name not in load_config(home).settings.intent:
-            tables["intent", setup.name] |= NEW_SYSTEM_KEYS
     for table, settings in answers.settings.items():
         tables.setdefault(table, {}).update(settings)
     for table, values in answers.secrets.items():

@@ -11,7 +11,7 @@ from tests.support.connectors import connected, message
 
 @pytest.fixture
 async def desk(shop, tmp_path, limited_token):
-    return await asyncio.to_thread(shop.home, tmp_path / "home", limited_token, stale_writes="refuse")
+    return await asyncio.to_thread(shop.home, tmp_path / "home", limited_token)
 
 
 async def get(agent, kind="cm", name="settings"):
@@ -41,7 +41,8 @@ async def test_only_a_change_of_a_replaced_field_stops_a_patch(shop, desk):
                 True,
             )
         deletion = await agent.propose("prod_delete", {"kind": "cm", "name": "settings"})
-        assert "data.level" in deletion["warnings"][0]
+        assert deletion["error_code"] == "changed_since_read"
+        assert "data.level" in message(deletion)
         await get(agent)
         assert runs(await agent.propose("prod_patch", patch(level="mine")))
 

@@ -24,7 +24,7 @@ from execution.engine import after_restore, attempts, turns
 from execution.engine.approval import own_changes as _own_changes
 from execution.engine.approval import rule_approval
 from execution.engine.stale_reads import check as read_check
-from execution.engine.stale_reads import search
+from execution.engine.stale_reads import history
 from execution.intents.connectors import undo as connector_undo
 from execution.intents.undo import compiler as undo_compiler
 from execution.intents.undo import guard as undo_guard
@@ -43,13 +43,11 @@ from server.simulation.engine.intents.added_steps import AddedStepWorld
 from server.simulation.engine.intents.calls import CallWorld
 from server.simulation.engine.intents.direct_edits import DirectEditWorld
 from server.simulation.engine.intents.files import FileWorld
-from server.simulation.engine.intents.identities import SIM
 from server.simulation.engine.intents.jobs import JobWorld
 from server.simulation.engine.intents.nested import NestedWorld
 from server.simulation.engine.intents.orders import OrderWorld
 from server.simulation.engine.intents.outcomes import OutcomeWorld
 from server.simulation.engine.monitors.witness import Invariant
-from server.simulation.worlds.databases import connector_schedule
 from server.simulation.worlds.databases.agent_undo import AgentUndoWorld
 from server.simulation.worlds.databases.stale_reads import StaleReadWorld
 from server.simulation.worlds.databases.turns import TurnWorld
@@ -284,8 +282,8 @@ def takes_a_relative_update_for_a_constant(patch):
 
 
 def lets_the_oldest_read_decide(patch):
-    page = search.page_of_reads
-    patch.setattr(search, "page_of_reads", lambda *given, **named: page(*given, **named)[::-1])
+    page = history.page_of_reads
+    patch.setattr(history, "page_of_reads", lambda *given, **named: page(*given, **named)[::-1])
 
 
 def lets_any_vague_read_clear_a_write(patch):
@@ -293,15 +291,15 @@ def lets_any_vague_read_clear_a_write(patch):
 
 
 def excuses_an_own_write_on_top_of_an_edit(patch):
-    patch.setattr(search, "explains_difference", lambda value, shown, writes: any(True for _ in writes))
+    patch.setattr(history, "explains_difference", lambda value, shown, writes: any(True for _ in writes))
 
 
 def excuses_no_own_write(patch):
-    patch.setattr(search, "explains_difference", lambda *_: False)
+    patch.setattr(history, "explains_difference", lambda *_: False)
 
 
 def exempts_equal_numbers(patch):
-    patch.setattr(search, "is_already_written", lambda value, shown: value.before == value.after)
+    patch.setattr(history, "is_already_written", lambda value, shown: value.before == value.after)
 
 
 def compares_reads_only_before_the_turn(patch):
@@ -313,12 +311,6 @@ def compares_reads_only_before_the_turn(patch):
 
 def keeps_a_refusal_after_a_new_read(patch):
     patch.setattr(repeated_calls, "has_read_again", lambda *_: False)
-
-
-def only_warns_on_a_system_that_refuses(patch):
-    patch.setattr(
-        connector_schedule, "_PLACES", {SIM: replace(connector_schedule._PLACES[SIM], refuses_stale_writes=False)}
-    )
 
 
 def ignores_based_on(patch):
@@ -334,7 +326,6 @@ STALE_READ_MUTANTS = (
     exempts_equal_numbers,
     compares_reads_only_before_the_turn,
     keeps_a_refusal_after_a_new_read,
-    only_warns_on_a_system_that_refuses,
     ignores_based_on,
 )
 INTENT_MUTANTS = [

@@ -1,10 +1,16 @@
-"""Change no table. Each release has a schema of its own, so that processes of earlier releases stop writing."""
+"""Give each read its session, and the digests that outlive its result."""
 
 from __future__ import annotations
+
+import sqlalchemy as sa
+from alembic import op
 
 revision = "0024"
 down_revision = "0023"
 
 
 def upgrade() -> None:
-    """Alembic records the version, which is all that this migration is for."""
+    op.add_column("reads", sa.Column("session", sa.Text(), nullable=True))
+    op.add_column("reads", sa.Column("digests", sa.Text(), nullable=True))
+    where = sa.text("digests IS NOT NULL")
+    op.create_index("ix_reads_digests", "reads", ["created_at_ms"], sqlite_where=where, postgresql_where=where)

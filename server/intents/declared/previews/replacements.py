@@ -77,6 +77,7 @@ class CurrentValue:
             shown_by=self._shown_by,
             hinted_by=self._hinted_by,
             advice=_ADVICE,
+            present=self.reading.value,
         )
 
     @cached_property

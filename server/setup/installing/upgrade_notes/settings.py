@@ -35,7 +35,6 @@ def _expected_in(config: Config) -> Iterator[tuple[str, list[set[str]]]]:
         return tables
 
     server_files = [set(_server_file(config, name)) for name in settings.intent if kinds[name] is System.WRAPPED]
-    yield "stale_writes", places_of(System.DATABASE, System.KUBERNETES, System.WRAPPED)
     yield "mask_credentials", [*places_of(System.DATABASE, System.KUBERNETES), *server_files]
     yield "wait_ready_s", places_of(System.KUBERNETES)
     yield "read_arguments_days", [settings.retention.model_fields_set]

@@ -120,8 +120,8 @@ class Invariant(StrEnum):
     """The refusal of a stale write is no such failure. `READS_HOLD` judges it. Changes in batches or of more than 500
     rows are not followed."""
     READS_HOLD = "a write replaces only a value that its agent knows, and is refused only after another change"
-    """A stale write can run with `stale_writes = "warn"`, or if a person approves it despite the warning. It can also
-    run if the read has no key or has expired, or if workers share a name without `based_on`."""
+    """A stale write can run if a person approves it despite the warning. It can also run if the read has expired, or
+    if workers share a session without `based_on`."""
     RULE_KEEPS_CHANGES = "a rule approves again only an update that builds on what other commands wrote"
     """This concerns the new preview of a command whose first one was outdated."""
     PLAN_IS_SIGNED = "a plan sends only calls that its signature covers"

@@ -27,7 +27,7 @@ from server.simulation.worlds.databases.sqlite import SETTINGS
 
 REPEATING_AGENT: Final = replace(AGENT, may_repeat=True)
 _SYSTEM: Final = "shop"
-_PLACES: Final = {SIM: Place(settings=SETTINGS, refuses_stale_writes=True)}
+_PLACES: Final = {SIM: Place(settings=SETTINGS)}
 
 
 class ConnectorSchedule(WatchedSchedule):

@@ -92,8 +92,8 @@ async def test_a_paired_object(desk, tmp_path, shares_name):
         assert system.store.issue(1)["body"] == str(2 * UPDATES)
 
 
-async def test_based_on_refuses_in_either_setting_and_only_its_reads_count(desk, lite):
-    async with rows(desk, lite, setting="warn") as system:
+async def test_based_on_lets_only_its_reads_count(desk, lite):
+    async with rows(desk, lite) as system:
         first = (await system.read(1))["command_id"]
         assert (await system.write(1, "stock = 11", based_on=first))["state"] == "SUCCESS"
         second = (await system.read(1))["command_id"]

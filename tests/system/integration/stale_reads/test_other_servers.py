@@ -30,7 +30,7 @@ async def test_an_api(desk, api, keys):
     assert (zone.stored["note"], zone.stored["hosts"]) == ("Mine", ["a", "b"])
 
 
-async def test_a_raw_pair_warns_of_any_change_but_the_agent_s_own(desk, raw_office):
+async def test_a_raw_pair_is_refused_after_any_change_but_the_agent_s_own(desk, raw_office):
     def note(content):
         return "office_write_note", {"path": "jam.md", "content": content}
 
@@ -41,6 +41,6 @@ async def test_a_raw_pair_warns_of_any_change_but_the_agent_s_own(desk, raw_offi
         state = raw_office.state()
         state["notes"]["jam.md"]["content"] = "Theirs"
         raw_office.store(state)
-        assert WARNING in str((await agent.propose(*note("Third")))["warnings"])
+        assert (await agent.propose(*note("Third")))["error_code"] == "changed_since_read"
         await agent.read("office_read_note", path="jam.md")
         assert WARNING not in str(await agent.propose(*note("Fourth")))

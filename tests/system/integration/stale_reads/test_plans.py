@@ -38,7 +38,7 @@ async def test_rows(desk, lite):
     expected = {
         ("stock = stock + 1", "stock = 7"): REFUSED_UNTIL_READ,
         ("stock = stock + 1", "stock = stock * 2", "note = 'a'", "stock = 7"): REFUSED_UNTIL_READ,
-        ("stock = stock + 1", "DELETE FROM product WHERE id = {n}"): "warned",
+        ("stock = stock + 1", "DELETE FROM product WHERE id = {n}"): REFUSED_UNTIL_READ,
         ("stock = stock + 1", "stock = stock + 2"): "passed",
         ("stock = stock + 1", "note = 'new'"): "passed",
         ("price = price + 1", "price = 7"): "passed",
@@ -96,6 +96,6 @@ async def test_paired_objects(desk, tmp_path):
 
     plans = {"update": deletion_after("bugs_update_issue", state="closed")}
     async with issues(desk, tmp_path / "tracker") as system:
-        assert await outcomes(system, plans, {"body": "Theirs"}) == {"update": "warned"}
+        assert await outcomes(system, plans, {"body": "Theirs"}) == {"update": REFUSED_UNTIL_READ}
         await system.read(9)
         assert await outcome(system, plans["update"](9)) == "passed"

@@ -5,15 +5,15 @@ import asyncio
 import pytest
 
 from adapters.database.stale_reads.tracing import WrittenTable
-from execution.engine.stale_reads import search
+from execution.engine.stale_reads import history
 from execution.proposal import Proposer
 from server.gateway import gateway
 from server.jobs.outcomes import send_outcomes
 from server.operations.approvals import approvals
 from server.operations.approvals.new_preview import preview_again
 from tests.adapters.database.wrapping import section, wrapped
-from tests.support.connectors import call, connected, message
-from tests.support.stale_reads import PRODUCTS, TEXT, Rows, files, issues, rows, sql_call
+from tests.support.connectors import call, message
+from tests.support.stale_reads import PRODUCTS, TEXT, Rows, files, issues, rows, sql_call, under_rule
 
 pytestmark = pytest.mark.slow
 
@@ -131,7 +131,7 @@ async def test_paired_objects(desk, tmp_path):
     async with issues(desk, tmp_path / "tracker") as system:
         await check_refusals(system, ISSUES, system.store.issue)
         await system.play(20, [READ, THEIRS])
-        assert WARNING in await system.agent.page(await system.write(20, {}, "delete_issue"))
+        assert (await system.write(20, {}, "delete_issue"))["error_code"] == "changed_since_read"
         await system.play(21, [READ, BODY, ("write", {"body": "Bye"}, "add_comment")])
         assert WARNING not in str(await system.write(21, {}, "delete_issue"))
 
@@ -149,32 +149,27 @@ async def test_a_call_for_a_whole_object_gets_a_note_that_stops_no_rule(desk, tm
         assert (await system.agent.approve(plan))["state"] == "SUCCESS"
 
 
-async def test_a_person_decides_on_the_deletion_of_a_changed_row(desk, lite):
+async def test_the_deletion_of_a_changed_row_is_refused(desk, lite):
+    deletion = ("write", "DELETE FROM product WHERE id = {n}")
     async with rows(desk, lite) as system:
-        waiting = await system.play(1, [READ, SOLD, ("write", "DELETE FROM product WHERE id = {n}")])
-        assert WARNING in waiting["approval"]["why_manual"]
-        assert "stock of product 1" in waiting["warnings"][0]
-        shown = await desk.asks("approve", waiting["command_id"], "--show", as_json=False)
-        assert "stock of product 1" in " ".join(shown.stdout.split())
-        assert (await system.agent.approve(waiting))["state"] == "SUCCESS"
+        refused = await system.play(1, [READ, SOLD, deletion])
+        assert refused["error_code"] == "changed_since_read"
+        assert "stock of product 1" in message(refused)
+        assert system.value(1, "stock") == 8
+        assert (await system.play(1, [READ, deletion]))["approval"]["rule"] == "all"
 
 
-async def test_an_existing_system_only_warns_until_its_operator_switches(desk, lite):
-    async with rows(desk, lite, setting="warn") as system:
-        done = await system.play(1, [READ, SOLD, SET])
-        assert (done["state"], system.value(1, "stock")) == ("SUCCESS", 7)
-        assert "stock of product 1" in done["warnings"][0]
-    desk.rewrite('stale_writes = "warn"\n', "")
+@pytest.mark.parametrize("line", ["", 'stale_writes = "warn"\n', 'stale_writes = "refuse"\n'])
+async def test_the_former_setting_loads_and_has_no_effect(desk, lite, line):
+    lite.sql(PRODUCTS)
     await wrapped(desk, lite)
     assert "stale_writes" not in section(desk)
-    assert 'stale_writes = "refuse"' in (await desk.asks("doctor", as_json=False)).stdout
-
-    desk.rewrite("[intent.shop]\n", '[intent.shop]\nstale_writes = "refuse"\n')
-    await wrapped(desk, lite)
-    assert "stale_writes" not in (await desk.asks("doctor")).stdout
-    async with connected(desk, "--allow-rules") as system.agent:
-        assert (await system.play(2, [READ, SOLD, SET]))["error_code"] == "changed_since_read"
-        assert (await system.play(2, [READ, SET]))["approval"]["rule"] == "all"
+    desk.rewrite("[intent.shop]\n", f"[intent.shop]\n{line}")
+    async with under_rule(desk, "shop.sql") as agent:
+        system = Rows(agent, lite)
+        assert (await system.play(1, [READ, SOLD, SET]))["error_code"] == "changed_since_read"
+        assert system.value(1, "stock") == 8
+        assert (await system.play(1, [READ, SET]))["approval"]["rule"] == "all"
 
 
 async def test_only_a_call_that_never_ran_is_new_after_a_read(desk, lite):
@@ -246,15 +241,15 @@ async def test_a_plan_of_files(desk, tmp_path):
 async def test_a_stale_read_is_found_behind_newer_ones_or_a_person_is_warned(desk, lite, monkeypatch):
     async with rows(desk, lite) as system:
         await system.play(1, [READ, SOLD])
-        for _ in range(search.PAGE_READS + 2):
+        for _ in range(history.PAGE_READS + 2):
             await system.read(2)
         assert (await system.write(1, "stock = 7"))["error_code"] == "changed_since_read"
-        monkeypatch.setattr(search, "READS_MAX", 1)
+        monkeypatch.setattr(history, "READS_MAX", 1)
         assert WARNING in (await system.write(1, "stock = 6"))["approval"]["why_manual"]
 
 
 async def test_a_limit_on_own_writes_leaves_the_decision_to_a_person(desk, lite, monkeypatch):
-    monkeypatch.setattr(search, "OWN_WRITES_MAX", 1)
+    monkeypatch.setattr(history, "OWN_WRITES_MAX", 1)
     steps = [READ, ("write", "stock = stock + 1"), ("write", "stock = stock + 2"), SET]
     async with rows(desk, lite) as system:
         assert WARNING in (await system.play(1, steps))["approval"]["why_manual"]
