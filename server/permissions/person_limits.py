@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Final
 
 from capabilities.access_limits import NO_LIMITS, AccessLimits
@@ -11,7 +12,7 @@ from execution.core.person import responsible_person
 from execution.core.principals import PERSON, person_in_name
 from execution.store.access import authority
 from execution.store.writer import Store
-from server.configuration.loader import Config, ConfigError
+from server.configuration.loader import Config, ConfigError, load_settings_as_written
 from server.configuration.roles import OperatorRole
 from server.configuration.settings import Settings
 from server.configuration.system_limits import known_systems
@@ -46,9 +47,9 @@ class PersonLimits:
             return NO_LIMITS
         owners, decision = AgentOwners(settings.operator, ()), await self._decision(decision_id)
         name = owners.of_decision(decision) if decision else owners.of_external_agent(agent)
-        if agent.removeprefix(AGENT_PREFIX).startswith(bot_agent(name, "")) and self._has_left(settings, name):
+        if _is_bot_of(name, agent) and self._has_left(settings, name):
             return _ENDED
-        return _limits(settings, name, agent, decision)
+        return _limits(settings, self._home, name, agent, decision)
 
     def _has_left(self, settings: Settings, name: str) -> bool:
         """Whether the provider has said no. A bot keeps working while its owner merely has to sign in again."""
@@ -68,7 +69,7 @@ class PersonLimits:
             return NO_LIMITS
         is_requested = root.capability_id.startswith(PERSON)
         decision = None if is_requested else await self._decision(root.decision_id)
-        return _limits(self._current_settings(), name, root.principal, decision)
+        return _limits(self._current_settings(), self._home, name, root.principal, decision)
 
     async def _decision(self, decision_id: str) -> authority.StoredDecision | None:
         """Only a decision's signer and agent are used, which never change."""
@@ -88,14 +89,45 @@ class PersonLimits:
             return self._settings.last_valid
 
 
-def _limits(settings: Settings, name: str, agent: str, decision: authority.StoredDecision | None) -> AccessLimits:
-    """A person's systems limit only the agents that they connected themselves.
+def _is_bot_of(name: str, agent: str) -> bool:
+    return agent.removeprefix(AGENT_PREFIX).startswith(bot_agent(name, ""))
+
+
+def limits_for_bots(settings: Settings, home: Path, owner: str) -> AccessLimits:
+    """Return the limits that a person's bots have from her. While her sign-on has lapsed, her last groups decide."""
+    person = settings.operator.get(owner)
+    if person is None or not settings.team.is_shared:
+        return NO_LIMITS
+    if person.is_locked_out and person.sso is not None and person.sso.follows_groups:
+        from server.configuration.sso.access import with_last_groups
+
+        try:
+            settings = with_last_groups(load_settings_as_written(home), home, owner)
+        except (CommandFailed, ConfigError):
+            return _ENDED
+        person = settings.operator.get(owner, person)
+    if OperatorRole.ISSUE in person.roles or owner not in settings.operator:
+        return person.limits
+    rights = rights_of(settings, owner)
+    covers = rights.covers_use if OperatorRole.USE in person.roles else rights.covers
+    known = known_systems(settings)
+    # A bot's access names whole systems, so one that its owner has only in part is left out.
+    systems = tuple(name for name, (intent, places) in known.items() if all(covers(intent, at) for at in places))
+    return person.limits if len(systems) == len(known) else person.limits.narrowed(AccessLimits(systems=systems))
+
+
+def _limits(
+    settings: Settings, home: Path, name: str, agent: str, decision: authority.StoredDecision | None
+) -> AccessLimits:
+    """A person's systems limit their bots and the agents that they connected themselves.
 
     A sign-on that has merely lapsed does not count as losing them, so that a proposal can wait overnight.
     """
     person = settings.operator.get(name)
     if person is None:
         return NO_LIMITS
+    if _is_bot_of(name, agent):
+        return limits_for_bots(settings, home, name)
     is_signer = decision is not None and decision.opened_by == PERSON + name
     is_own_agent = is_signer and person_in_name(agent.removeprefix(AGENT_PREFIX)) == name
     if not is_own_agent or person.is_locked_out or OperatorRole.ISSUE in person.roles:

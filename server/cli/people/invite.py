@@ -88,7 +88,7 @@ def invite(
         settings = at.config.settings
         for name in people:
             check_new_name(settings, name)
-        earlier = {name: _invitations.earlier_terms(at, name) for name in people}
+        earlier = {name: await _invitations.earlier_terms(at, name) for name in people}
         sections = {name: terms.section(at, name, earlier[name]) for name in people}
         await check_table_option(at, sections[people[0]]["tables"] if table else None)
         invitations = [await _invitations.invite(at, name, sections[name], valid_s) for name in people]

@@ -97,7 +97,7 @@ def invite(
         if add_device or replace:
             named_operator(settings, name)
         else:
-            earlier = invitations.earlier_terms(at, name)
+            earlier = await invitations.earlier_terms(at, name)
             roles = distinct_values(role) or earlier.get("roles", (OperatorRole.APPROVE,))
             given = new_section(at, name, roles, distinct_values(intent), distinct_values(site))
             section = invitations.with_earlier_terms(earlier, given)
@@ -105,6 +105,8 @@ def invite(
         invitation = await invitations.invite(at, name, section, parse_duration_s(ttl))
         until = format_time(invitation.expires_at_ms)
         removed = {"removed_passkeys": remove_all_passkeys(at.config.home, name)} if replace else {}
+        if replace:
+            await _end_invitations_of_lost_passkey(at, name, output)
         if as_json:
             output.show({"operator": name, "url": invitation.url, "expires_at": until, **(section or {}), **removed})
             return
@@ -118,6 +120,14 @@ def invite(
             output.note("This link works only on this machine. Other devices need HTTPS and [console] public_url.")
 
     with_installation(home, run_invite)
+
+
+async def _end_invitations_of_lost_passkey(at: Installation, name: str, output: Output) -> None:
+    """An invitation does not record which of its inviter's passkeys signed it, so all of them end."""
+    from server.operations.people.invitations import cancel_invitations_by
+
+    if invited := await cancel_invitations_by(at, name):
+        output.note(f"Cancelled the invitations that {name} made for: {', '.join(invited)}.")
 
 
 def _explain_former_passkeys(at: Installation, name: str, output: Output, *, are_removed: bool) -> None:
@@ -246,6 +256,7 @@ def remove(
             remove_passkey(
                 at.config.home, name.removeprefix(PERSON), passkey, by=shell_author(at.config, administrator)
             )
+            await _end_invitations_of_lost_passkey(at, name.removeprefix(PERSON), output)
             said = f"Removed passkey {passkey} of {name}. {_NO_LONGER_VALID.format('passkey')}"
             output.show({"operator": name, "removed": "passkey"}, text_line(said))
         elif await cancel_invitation(at, name) and name not in at.config.settings.operator:

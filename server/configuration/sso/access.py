@@ -40,6 +40,16 @@ def with_current_access(settings: Settings, home: Path) -> Settings:
     return result
 
 
+def with_last_groups(written: Settings, home: Path, name: str) -> Settings:
+    """Give one person what the provider last confirmed, however long ago. Raises CommandFailed."""
+    person = written.operator.get(name)
+    if person is None or person.sso is None:
+        return written
+    membership = read_memberships(home).get(person.sso.account_id)
+    groups = _without_ended_groups(written, membership.groups if membership else (), SystemClock().now_ms() // 1000)
+    return written.model_copy(update={"operator": written.operator | {name: _with_groups(written, person, groups)}})
+
+
 def granted_by(sso: SsoSection, groups: Collection[str]) -> GroupSection:
     """Return what those groups allow together."""
     mapped = [section for name, section in sso.group.items() if name in groups]

@@ -61,7 +61,7 @@ async def invite(visit: OperatorRequest, name: str, form: Mapping[str, str]) -> 
     terms = InvitationTerms(roles, fields.systems, (), fields.has_all_systems, fields.options_since(AccessFields()))
     section = terms.section(visit.at, name, {})
     notes = await check_tables(visit.at, section.get("tables", ()), through_worker_for=PERSON + visit.operator)
-    if invitations.earlier_terms(visit.at, name):
+    if await invitations.earlier_terms(visit.at, name):
         notes.append(f"The earlier invitation for {name} will stop working.")
     who_confirms = "you confirm"
     next_step = "They will send you a code, which you enter on the People page."
@@ -116,7 +116,8 @@ async def confirm(visit: OperatorRequest, name: str, form: Mapping[str, str]) ->
 
 async def cancel_invitation(visit: OperatorRequest, name: str, _: Mapping[str, str]) -> PreparedChange:
     """Raises CommandFailed."""
-    if not invitations.earlier_terms(visit.at, name):
+    invitation = invitations.invitation_for(visit.at, name)
+    if invitation is None or invitation.section is None:
         raise CommandFailed("unknown_invitation", f"There is no open invitation for {name}.")
 
     async def apply(at: Installation, _: Sequence[OperatorAct]) -> Outcome:
@@ -191,8 +192,8 @@ async def remove(visit: OperatorRequest, name: str, _: Mapping[str, str]) -> Pre
 
     return PreparedChange(
         title=f"Remove {name}",
-        effect=f"This ends the passkeys, sessions, agents, bots, rules and unused approvals of {name}, and cancels "
-        "their waiting proposals. Their finished changes stay, and can still be undone.",
+        effect=f"This ends the passkeys, sessions, agents, bots, rules, invitations and unused approvals of {name}, "
+        "and cancels their waiting proposals. Their finished changes stay, and can still be undone.",
         notes=await _signed_access_notes(visit.at, name),
         apply=apply,
     )

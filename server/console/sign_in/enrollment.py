@@ -25,6 +25,7 @@ from execution.text.timestamps import format_timestamp
 from server.configuration.loader import Config
 from server.console.rendering import OperatorRequest, render_page
 from server.exits import CommandFailed
+from server.operations.people.invitations import has_lost_inviter, invitation_for
 from server.operations.people.operator_config import add_passkey, is_writable, require_passkey
 from server.permissions.operators import KEY_SUFFIX, KEYS_FOLDER, known_operators
 from server.runtime.installation import Installation
@@ -117,6 +118,8 @@ async def join_by_invitation(at: Installation, request: Request, form: Mapping[s
         return {"waiting": row is not None and row.expires_at_ms > at.clock.now_ms()}
     if row is None or row.registration is not None or row.expires_at_ms <= at.clock.now_ms():
         raise CommandFailed(*_UNUSABLE)
+    if await _has_ended_with_inviter(at, row.operator):
+        raise CommandFailed(*_UNUSABLE)
     if not registration:
         section = at.config.settings.operator.get(row.operator)
         return {"operator": row.operator, "existing": " ".join(p.id for p in section.passkeys) if section else ""}
@@ -124,6 +127,14 @@ async def join_by_invitation(at: Installation, request: Request, form: Mapping[s
     if not await at.store.transact(lambda conn: invitations.use(conn, invitation_id, registration, proof)):
         raise CommandFailed(*_UNUSABLE)
     return {"code": passkey.code}
+
+
+async def _has_ended_with_inviter(at: Installation, name: str) -> bool:
+    try:
+        invitation = invitation_for(at, name)
+    except PermissionError:  # this console runs as another user, and the confirmation checks it instead
+        return False
+    return invitation is not None and await has_lost_inviter(at, invitation)
 
 
 def _verify_registration(registration: str, challenge: str, request: Request) -> Passkey:

@@ -58,7 +58,7 @@ from server.operations.people.webhooks import (
     save_webhook,
 )
 from server.permissions.agent_owners import AgentOwners, agent_of
-from server.permissions.person_limits import bot_agent
+from server.permissions.person_limits import bot_agent, limits_for_bots
 from server.runtime.installation import Installation
 
 DAYS_MAX: Final = 366
@@ -118,6 +118,7 @@ async def prepare_new_bot(
     by = PERSON + signer
     end_s = _parse_end_s(at, options.until or "")
     wanted = _scope(at.config.settings, name, owner, systems)
+    _check_owners_systems(at, owner, systems)
     wanted = replace(wanted, limits=replace(_new_limits(at, options, systems), until_s=end_s), unpublish=unpublish)
     if not options.read_only:
         check_enough_approvers(at, wanted, (by,))
@@ -321,6 +322,13 @@ def _check_owner(settings: Settings, owner: str) -> None:
         raise CommandFailed("unknown_operator", message, f"Use one of: {', '.join(active)}.", ExitCode.AUTH)
 
 
+def _check_owners_systems(at: Installation, owner: str, systems: Sequence[str]) -> None:
+    allowed = limits_for_bots(at.config.settings, at.config.home, owner).systems
+    if allowed is not None and (others := [each for each in systems if each not in allowed]):
+        message = f"A bot has its owner's limits, and {owner} has no access to {', '.join(others)}."
+        raise CommandFailed(ErrorCode.USAGE, message, "Choose another owner, or fewer systems.", ExitCode.USAGE)
+
+
 def _parse_end_s(at: Installation, text: str) -> int:
     now_s = at.clock.now_ms() // 1000
     end_s = parse_end_s(text, now_s)
@@ -379,6 +387,9 @@ def describe_bot(at: Installation, found: Bot) -> str:
     limits = found.limits.narrowed(owner.limits) if owner else found.limits
     systems = systems_of(at, found)
     terms = describe_limits(limits)
+    allowed = limits_for_bots(at.config.settings, at.config.home, found.owner).systems
+    if allowed is not None and (lost := [each for each in systems if each not in allowed]):
+        terms = phrase("not {systems}, which its owner lacks; {terms}", systems=", ".join(lost), terms=terms)
     if limits.writes and (unchanged := [each for each in systems if limits.tables_of(each) == ()]):
         terms = phrase("only reading {systems}; {terms}", systems=", ".join(unchanged), terms=terms)
     if tokens.UNPUBLISH in json.loads(found.decision.resources):

@@ -23,14 +23,19 @@ from capabilities import base64url
 from capabilities.identifiers import is_segment
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from capabilities.passkeys import Passkey, registered_passkey
+from execution.core.principals import PERSON
 from execution.store.access import invitations as stored
+from execution.store.commands import acts
 from execution.text.timestamps import format_timestamp
 from server.configuration.inviters import SERVER
+from server.configuration.removed_people import Removed, remembered
+from server.configuration.roles import OperatorRole, OperatorVerb
 from server.exits import CommandFailed, ExitCode
 from server.jobs.access_watch import record_waiting_edits
 from server.jobs.removal_watch import follow_removals
 from server.machine import new_secret
 from server.operations.people.operator_config import add_passkey, is_writable
+from server.permissions.operators import operators_with_role
 from server.runtime.installation import Installation
 
 FOLDER: Final = "invitations"
@@ -96,10 +101,39 @@ async def invite(
     return invitation
 
 
-def earlier_terms(at: Installation, name: str) -> dict[str, Any]:
-    """Return the roles and limits of this person's unconfirmed invitation, even if it has expired."""
-    earlier = _load_invitation(_invitation_file(at, name))
-    return dict(earlier.section or {}) if earlier else {}
+async def inviters_of(at: Installation, invitation: Invitation) -> list[str]:
+    """An invitation of an earlier release names no inviter, but one from the console has left a signed act."""
+    if invitation.invited_by:
+        return [invitation.invited_by]
+    signed = await at.store.read(lambda conn: acts.acts_on_subject(conn, invitation.name, OperatorVerb.PEOPLE_CHANGE))
+    return [act.by.removeprefix(PERSON) for act in signed]
+
+
+async def has_lost_inviter(at: Installation, invitation: Invitation) -> bool:
+    """Whether its inviter is no longer an administrator. Someone who has been given her name since does not count."""
+    if invitation.section is None:  # only the server adds a device
+        return False
+    administrators = operators_with_role(at.config.settings, OperatorRole.ISSUE)
+    removed = remembered(at.config.home).by_name
+    created_at_ms = invitation.expires_at_ms - invitation.valid_s * 1000
+    return any(
+        name not in administrators or removed.get(name, Removed()).person_at_ms >= created_at_ms
+        for name in await inviters_of(at, invitation)
+        if name != SERVER
+    )
+
+
+def invitation_for(at: Installation, name: str) -> Invitation | None:
+    """Return this person's unconfirmed invitation, even if it has expired."""
+    return _load_invitation(_invitation_file(at, name))
+
+
+async def earlier_terms(at: Installation, name: str) -> dict[str, Any]:
+    """Return the roles and limits that a repeated invitation keeps. Those of a former administrator's are dropped."""
+    earlier = invitation_for(at, name)
+    if earlier is None or await has_lost_inviter(at, earlier):
+        return {}
+    return dict(earlier.section or {})
 
 
 def with_earlier_terms(earlier: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, Any]:
@@ -127,12 +161,15 @@ async def confirm_invitation(at: Installation, name: str, code: str, *, by: str 
 
 async def check_code(at: Installation, name: str, code: str) -> tuple[Invitation, Passkey]:
     """Return the invitation and the passkey that was created with it, if that has the code. Raises CommandFailed."""
-    invitation = _load_invitation(_invitation_file(at, name))
+    invitation = invitation_for(at, name)
     if invitation is None:
         fix = "Check the name. To invite them, choose their roles and systems: see `remit people invite --help`."
         if name in at.config.settings.operator:
             fix = f"{name} is already on this server, and needs no confirmation."
         raise CommandFailed("unknown_invitation", f"This Remit home has no open invitation for {name}.", fix)
+    if await has_lost_inviter(at, invitation):
+        message = f"The invitation for {name} has ended, because its inviter is no longer an administrator."
+        raise CommandFailed(ErrorCode.INVITATION_EXPIRED, message, f"If {name} should join, invite them again.")
     again = f"Run `{_command_to_repeat(invitation)}` for a new link."
     if invitation.expires_at_ms <= at.clock.now_ms():
         raise CommandFailed(ErrorCode.INVITATION_EXPIRED, f"The invitation for {name} has expired.", again)
@@ -178,6 +215,14 @@ async def cancel_invitation(at: Installation, name: str) -> bool:
     return True
 
 
+async def cancel_invitations_by(at: Installation, inviter: str) -> list[str]:
+    """Delete the invitations that this person made in the console, and return the names of the invited."""
+    names = [each.name for each in invitations_of(at) if each.invited_by == inviter]
+    for name in names:
+        await cancel_invitation(at, name)
+    return names
+
+
 def invitations_of(at: Installation) -> list[Invitation]:
     """Return the unconfirmed invitations of this home."""
     return [found for file in sorted((at.config.home / FOLDER).glob("*.json")) if (found := _load_invitation(file))]
@@ -186,7 +231,7 @@ def invitations_of(at: Installation) -> list[Invitation]:
 async def invitation_state(at: Installation, invitation: Invitation) -> str:
     """Return `invited`, `unconfirmed` once the link was used, or `expired`."""
     row = await at.store.read(lambda conn: stored.find(conn, invitation.id))
-    if row is None or invitation.expires_at_ms <= at.clock.now_ms():
+    if row is None or invitation.expires_at_ms <= at.clock.now_ms() or await has_lost_inviter(at, invitation):
         return "expired"
     return "invited" if row.registration is None else "unconfirmed"
 

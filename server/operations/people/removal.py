@@ -32,7 +32,7 @@ from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 from server.operations.access import tokens
 from server.operations.access.operation_errors import explain_refusals
-from server.operations.people.invitations import cancel_invitation
+from server.operations.people.invitations import cancel_invitation, cancel_invitations_by
 from server.operations.people.operator_config import remove_operator
 from server.permissions.agent_owners import AgentOwners, agent_of
 from server.runtime.installation import Installation
@@ -44,6 +44,7 @@ class Ended:
 
     Attributes:
         account: Whether the person was deleted from the configuration, which ends their passkeys and sessions.
+        invited: The people whose unconfirmed invitations from this person were cancelled.
         proposals: Their commands that were cancelled.
         running: Their commands that are past the point at which they could be cancelled.
         approvals: Other people's commands whose unused approval by this person was withdrawn.
@@ -52,6 +53,7 @@ class Ended:
 
     account: bool = False
     invitation: bool = False
+    invited: list[str] = field(default_factory=list)
     agents: list[str] = field(default_factory=list)
     rules: list[str] = field(default_factory=list)
     proposals: list[str] = field(default_factory=list)
@@ -66,6 +68,7 @@ class Ended:
             lines.append(f"Cancelled the invitation for {name}.")
         lists = {
             "Agents whose access and tokens ended": self.agents,
+            "People whose invitations ended": self.invited,
             "Rules revoked": self.rules,
             "Proposals cancelled": self.proposals,
             "Already under way, and not cancelled": self.running,
@@ -166,6 +169,7 @@ async def end_access(at: Installation, name: str, *, reason: str) -> Ended:
 
 async def _end_everything(at: Installation, name: str, reason: str, ended: Ended) -> None:
     closed = await at.store.transact(partial(_end_authority, at, name, reason))
+    ended.invited += await cancel_invitations_by(at, name)
     ended.agents += closed.agents
     ended.rules += closed.rules
     ended.unsigned_agents += closed.unsigned_agents

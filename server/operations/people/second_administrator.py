@@ -14,13 +14,12 @@ from _remit.error_codes import ErrorCode
 from execution.core.principals import PERSON
 from execution.policy.people import is_same_person
 from execution.store.access import people
-from execution.store.commands import acts
 from server.configuration.inviters import requires_two_approvers
 from server.configuration.loader import load_settings_as_written
-from server.configuration.roles import OperatorRole, OperatorVerb
+from server.configuration.roles import OperatorRole
 from server.exits import CommandFailed
 from server.operations.access import tokens
-from server.operations.people.invitations import Invitation
+from server.operations.people.invitations import Invitation, inviters_of
 from server.operations.people.removal import is_open
 from server.permissions.operators import known_operators
 from server.runtime.installation import Installation
@@ -46,8 +45,7 @@ async def check_confirmation(administrator: str, invitation: Invitation, at: Ins
     name = invitation.name
     if not await needs_second_administrator(at, (invitation.section or {}).get("roles", ())):
         return
-    inviters = [invitation.invited_by] if invitation.invited_by else await _possible_inviters(at, name)
-    if _is_among(at, administrator, inviters):
+    if _is_among(at, administrator, await inviters_of(at, invitation)):
         raise _refusal(f"whoever invited {name} cannot also confirm them", _ASK_ANOTHER)
 
 
@@ -73,12 +71,6 @@ async def check_widening(administrator: str, name: str, new_roles: Collection[st
 def _refusal(consequence: str, advice: str) -> CommandFailed:
     """The advice is part of the message, because the console leaves out a fix that names a command."""
     return CommandFailed(ErrorCode.ROLE_MISSING, f"Some changes need two approvers, so {consequence}. {advice}")
-
-
-async def _possible_inviters(at: Installation, name: str) -> list[str]:
-    """An invitation of an earlier release names no inviter, but one from the console has left a signed act."""
-    signed = await at.store.read(lambda conn: acts.acts_on_subject(conn, name, OperatorVerb.PEOPLE_CHANGE))
-    return [act.by.removeprefix(PERSON) for act in signed]
 
 
 def _is_among(at: Installation, administrator: str, names: Collection[str]) -> bool:

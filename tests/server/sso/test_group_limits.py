@@ -2,6 +2,9 @@
 
 import pytest
 
+from capabilities.access_limits import AccessLimits
+from server.configuration.loader import load_config
+from server.permissions.person_limits import limits_for_bots
 from tests.server.operations.people.conftest import editing
 from tests.server.sso.conftest import age_checks
 
@@ -39,3 +42,12 @@ async def test_a_bot_outlasts_its_owners_lapsed_sign_on_but_not_their_withdrawal
     server.provider.delete_account("eva")
     await server.check()
     assert (await server.desk.asks(*renewal)).error == "decision_expired"
+
+
+async def test_a_bot_keeps_the_limits_of_its_owners_groups_while_the_sign_on_has_lapsed(server):
+    await server.run("sso", "group", "analysts", "--system", "shop", "--read-only")
+    await server.person("eva", "analysts").enrolls()
+    age_checks(server.desk.home, 86_400)
+    config = load_config(server.desk.home)
+    assert config.settings.operator["eva"].is_locked_out
+    assert limits_for_bots(config.settings, config.home, "eva") == AccessLimits(writes=(), systems=("shop",))

@@ -132,3 +132,26 @@ async def test_a_bot_that_is_added_again_is_said_to_inherit_its_commands(team):
     assert first.notes == []
     assert "inherits its commands" in second.notes[0]
     assert (await second.send("propose_shop_sql", request))["command_id"] == status["command_id"]
+
+
+@pytest.mark.parametrize("owner", ["dan", "ben"], ids=["a user", "an approver"])
+async def test_a_bot_loses_a_system_with_its_owner(team, owner):
+    bot = await Bot.added(team, "--owner", owner)
+    waiting = await bot.propose("crm_sql", rename("Al"))
+    await team.run("people", "set", owner, "--system", "shop")
+
+    assert (await bot.send("propose_crm_sql", {"arguments": rename("Bo", 2)}))["code"] == "intent_not_granted"
+    assert (await bot.send("query_crm_sql", {"arguments": {"sql": "SELECT * FROM customer"}}))[
+        "code"
+    ] == "read_not_granted"
+    await team.approve("ann", waiting)
+    assert (await bot.settled(waiting))["state"] == "FAILED"
+    assert team.names("crm") == ["a", "b", "c"]
+    assert (await bot.rename(team, "Cy"))["state"] == "SUCCESS"
+    assert "not crm" in (await team.run("bot", "ls", as_json=False)).stdout
+
+
+async def test_a_bot_cannot_be_given_a_system_that_its_owner_lacks(team):
+    await team.run("people", "set", "dan", "--system", "shop")
+    assert (await team.desk.asks(*ADD)).error == "usage"
+    assert (await team.run("bot", "ls")).document["bots"] == []

@@ -37,6 +37,7 @@ async def test_removal_ends_everything_and_adding_the_name_again_revives_nothing
         "running": [],
         "approvals": [approved["command_id"]],
         "unsigned_agents": [],
+        "invited": [],
     }
     await team.run("resume", approved["command_id"], "--operator", "olivia")
     assert (await bens.ended(approved, or_state="AWAITING_APPROVAL"))["state"] == "AWAITING_APPROVAL"
