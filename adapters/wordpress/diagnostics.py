@@ -26,7 +26,8 @@ from execution.ports import Severity, Symptom
 from execution.text.phrases import join_phrases, naming_url_setting
 from execution.views.causes import explain_transport_error
 
-PLUGIN_REVISION: Final = 5
+PLUGIN_REVISION: Final = 6
+_NO_USAGE_SEARCH_REVISION: Final = 5
 _LISTS_PICTURES_REVISION: Final = 4
 _TWO_SEO_PLUGINS_REVISION: Final = 3
 _MUST_USE_REVISION: Final = 2
@@ -167,6 +168,9 @@ def _check_plugin_revision(about: JsonObject) -> list[Symptom]:
     revision = about.get("revision")
     if not about or (isinstance(revision, int) and revision >= PLUGIN_REVISION):
         return []
+    if revision == _NO_USAGE_SEARCH_REVISION:
+        detail = "the installed Remit plugin cannot search the site's database for the uses of a rejected picture"
+        return [Symptom(code="plugin_outdated", severity=Severity.NOTE, detail=detail, fix=_INSTALL_PLUGIN)]
     if revision == _LISTS_PICTURES_REVISION:
         detail = "the installed Remit plugin lets visitors list the pictures of articles that wait for approval"
         return [Symptom(code="plugin_outdated", severity=Severity.WARNING, detail=detail, fix=_INSTALL_PLUGIN)]

@@ -4,9 +4,7 @@ An upload's slug is `remit-<marker>-<hash>`; WordPress appends `-2` to a duplica
 ends with part of the marker, so that a search finds the posts that show it. The request has an MD5 checksum, which
 WordPress checks before storing anything. It then writes the row, the alt text and the resized copies, in that order.
 
-An image is deleted only if no post or page outside the trash is its parent, embeds it or features it. The API cannot
-filter by featured image, so every post modified since the upload is read. A featured image that a program sets without
-changing the post's modification time is not detected.
+An image is deleted only if nothing outside the trash is its parent, and `media_usage` finds no use of it.
 """
 
 from __future__ import annotations
@@ -15,7 +13,6 @@ import hashlib
 import json
 import re
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
 from typing import Final, Literal
 from urllib.parse import urlencode
 
@@ -24,9 +21,11 @@ from adapters.http.responses import Reply, UnreadableResponse, integer_field, pa
 from adapters.http.system import HttpSystem
 from adapters.web.image_downloads import ImageDownloads
 from adapters.wordpress import media_lookup
+from adapters.wordpress.media_usage import UsageSearch
 from adapters.wordpress.posts import candidate_slugs, digest_parts, error_code, parse_response_json
+from adapters.wordpress.public_site import PublicSite
 from adapters.wordpress.refusals import DELETE, UPDATE, classify_refusal, classify_upload_refusal
-from adapters.wordpress.rest import API, PER_PAGE, PostNotFound, WordPressReader
+from adapters.wordpress.rest import API, PostNotFound, WordPressReader
 from capabilities.strict_json import JsonValue
 from execution.core.draft_state import UNLISTED
 from execution.core.outcomes import (
@@ -51,27 +50,8 @@ WRITE_S: Final = 2.0
 BYTES_PER_S: Final = 256 * 1024
 """The slowest upload speed allowed for."""
 TITLE_CHARS_MAX: Final = 100
-PAGES_MAX: Final = 20
 _MARKER: Final = re.compile(r"[a-z2-7]{16,52}")
 _TAG: Final = re.compile(r"<[^>]*>")
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class _ImageUsageQuery:
-    """A query for content that may use an image."""
-
-    kind: str
-    query: dict[str, str]
-
-
-_ALIVE: Final = {"status": "any"}  # every status but the trash
-_PUBLIC: Final = {"status": "publish", "context": "view"}
-_EVERYWHERE: Final = (_ImageUsageQuery(kind="posts", query=_ALIVE), _ImageUsageQuery(kind="pages", query=_ALIVE))
-_OWN_AND_PUBLIC: Final = (
-    _ImageUsageQuery(kind="posts", query=_ALIVE),
-    _ImageUsageQuery(kind="posts", query=_PUBLIC),
-    _ImageUsageQuery(kind="pages", query=_PUBLIC),
-)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -139,9 +119,12 @@ def normalize_alt_text(text_: str) -> str:
 class WordPressMedia:
     """The media library adapter. Shares connections and account with the site's posts."""
 
-    def __init__(self, system: HttpSystem, *, own_posts_only: bool, downloads: ImageDownloads | None = None) -> None:
+    def __init__(
+        self, system: HttpSystem, public: PublicSite, *, own_posts_only: bool, downloads: ImageDownloads | None = None
+    ) -> None:
         self._downloads = downloads or ImageDownloads((system.url,))
         self._system = system
+        self._public = public
         self._read = WordPressReader(system)
         self._own_posts_only = own_posts_only
 
@@ -231,7 +214,7 @@ class WordPressMedia:
         if found.version != expected_version:
             return Foreign(code=ErrorCode.CHANGED, receipt=found.receipt())
         sees = await self._can_see_all_content()
-        used = await self._is_used_by_a_post(found) if sees is True else sees
+        used = await self._is_used(found) if sees is True else sees
         if isinstance(used, CannotTell):
             return used
         return Foreign(code=ErrorCode.IN_USE, receipt=found.receipt()) if used else Absent(receipt=found.receipt())
@@ -261,39 +244,23 @@ class WordPressMedia:
             return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
         return found if isinstance(found, CannotTell) else tuple(row for row in found if row.slug in wanted)
 
-    async def _is_used_by_a_post(self, found: MediaAttachment) -> bool | CannotTell:
-        """Whether a post or page outside the trash needs this image."""
+    async def _is_used(self, found: MediaAttachment) -> bool | CannotTell:
+        """Whether anything outside the trash needs this image."""
         if found.parent:
             parent = await self._read.by_id(str(found.parent))
             if isinstance(parent, CannotTell):
                 return parent
             if isinstance(parent, PostNotFound) or not parent.is_trashed:
                 return True  # the parent is not a post, but it exists, or WordPress would not name it
-        name = media_lookup.file_stem(found.url)
-        for where in _OWN_AND_PUBLIC if self._own_posts_only else _EVERYWHERE:
-            shown = await self._read.list_objects(where.kind, {"search": name, "_fields": "id", **where.query})
-            if isinstance(shown, CannotTell) or shown:
-                return shown if isinstance(shown, CannotTell) else True
-            featured = await self._is_a_featured_image(where, found)
-            if featured is not False:
-                return featured
-        return False
-
-    async def _is_a_featured_image(self, where: _ImageUsageQuery, found: MediaAttachment) -> bool | CannotTell:
-        try:
-            since = datetime.fromisoformat(found.created) - timedelta(seconds=1)  # the site compares with "later than"
-        except ValueError:
-            return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
-        query = {**where.query, "modified_after": since.strftime("%Y-%m-%dT%H:%M:%S"), "_fields": "id,featured_media"}
-        for page in range(PAGES_MAX):
-            rows = await self._read.list_objects(where.kind, {**query, "orderby": "id", "offset": str(page * PER_PAGE)})
-            if isinstance(rows, CannotTell):
-                return rows
-            if any(isinstance(row, dict) and row.get("featured_media") == found.media_id for row in rows):
-                return True
-            if len(rows) < PER_PAGE:
-                return False
-        return CannotTell(code="too_many_changes")
+        search = UsageSearch(
+            read=self._read,
+            public=self._public,
+            own_posts_only=self._own_posts_only,
+            media_id=found.media_id,
+            url=found.url,
+            created=found.created,
+        )
+        return await search.is_used()
 
     async def _can_see_all_content(self) -> Literal[True] | CannotTell:
         """Whether the account can see all content, which is required to prove an image absent or unused."""

@@ -140,7 +140,7 @@ class WordPressSite:
         )
         self.terms = WordPressTerms(self._system)
         downloads = ImageDownloads((url, public_url, *image_hosts), ca_file=ca_file, network=network)
-        self.media = WordPressMedia(self._system, own_posts_only=own_posts_only, downloads=downloads)
+        self.media = WordPressMedia(self._system, self._public, own_posts_only=own_posts_only, downloads=downloads)
 
     @property
     def bounds(self) -> Bounds:

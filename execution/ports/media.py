@@ -78,7 +78,7 @@ class MediaLibrary(Protocol):
 
     async def observe_deleted(self, *, media_id: str, expected_version: str) -> LookupResult:
         """Present = gone (or in the trash); Absent = still there as expected, and nothing uses it; Foreign =
-        changed, or `in_use` by a post or page that is not in the trash (do not modify it).
+        changed, or `in_use` by anything that is not in the trash (do not modify it).
         """
         ...
 

@@ -2,7 +2,7 @@
 /**
  * Plugin Name: Remit
  * Description: Lets Remit set search fields and redirects, unlists waiting pictures, and prevents duplicate and conflicting writes.
- * Version: 1.5
+ * Version: 1.6
  * Requires at least: 5.7
  * Requires PHP: 7.4
  * License: Apache-2.0
@@ -19,6 +19,7 @@
  *   primary-category.php     The REST field remit_primary_category.
  *   draft-slugs.php          A readable URL for a draft that a person publishes.
  *   waiting-pictures.php     Visitors cannot list an upload until something public uses it.
+ *   picture-usage.php        Tells Remit whether anything uses an upload that it is about to delete.
  *   deactivation.php         Hands Remit's descriptions to the SEO plugin and unmarks pictures, on each site of a network.
  */
 
@@ -47,6 +48,7 @@ require __DIR__ . '/includes/redirects.php';
 require __DIR__ . '/includes/primary-category.php';
 require __DIR__ . '/includes/draft-slugs.php';
 require __DIR__ . '/includes/waiting-pictures.php';
+require __DIR__ . '/includes/picture-usage.php';
 require __DIR__ . '/includes/deactivation.php';
 
 register_deactivation_hook(__FILE__, 'Remit\on_deactivation');
@@ -57,7 +59,7 @@ add_action('rest_api_init', function () {
         'methods' => 'GET',
         'callback' => fn() => [
             'version' => 1,
-            'revision' => 5,
+            'revision' => 6,
             'seo_plugin' => seo_plugin(),
             'seo_plugin_version' => seo_plugin_version(),
             'search_fields' => search_field_names(),

@@ -30,10 +30,13 @@ add_action('rest_api_init', function () {
     ]);
 });
 
-/** Return the same key for every size and format of a picture. */
+/** Return the part of a file's name that every size and format of the picture has. */
+function file_stem($path) {
+    return preg_replace('/(?:-\d+x\d+|-scaled|-rotated|-e\d{10,})*(?:\.\w+)+$/', '', wp_basename($path));
+}
+
 function waiting_file_key($path) {
-    $stem = preg_replace('/(?:-\d+x\d+|-scaled|-rotated|-e\d{10,})*(?:\.\w+)+$/', '', wp_basename($path));
-    return WAITING . '_' . md5($stem);
+    return WAITING . '_' . md5(file_stem($path));
 }
 
 function is_waiting($id) {

@@ -96,7 +96,7 @@ class Site(WordPressSite):
     def __init__(self, *given: Any, passage: Passage, **more: Any) -> None:
         super().__init__(*given, **more)
         self._passage = passage
-        self.media = Library(self._system, own_posts_only=False, passage=passage)
+        self.media = Library(self._system, self._public, own_posts_only=False, passage=passage)
 
     async def create_draft(self, *, marker: str, article: Article) -> Prepared:
         return self._passage.through(CREATE, await super().create_draft(marker=marker, article=article))
