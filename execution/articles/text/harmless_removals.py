@@ -9,12 +9,13 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from execution.articles.text.html_tokens import HtmlTag
+from execution.articles.text.html_tokens import BLOCK_LEVEL, VOID, HtmlTag
 
 _WRAPPERS: Final = frozenset(
     {"address", "article", "big", "center", "font", "footer", "header", "hgroup", "main", "nav", "nobr", "picture"}
 )
 """Readers get all that is inside these, with or without them."""
+_BOXES: Final = frozenset({"audio", "center", "picture", "video"})
 _COMMENT: Final = re.compile(r"<!--(?!\s*+(?:/?wp:|nextpage\b|more\b))")
 """WordPress acts on these comments."""
 
@@ -56,6 +57,8 @@ _PROPERTIES: Final = {
     r"color": _DARK_GREY,
     r"background(?:-color)?": _LIGHT_GREY,
 }
+_IN_TEXT: Final = {"vertical-align": r"baseline|middle", "display": r"inline(?:-block)?"}
+"""Inside a line, any other value sets a text apart from its neighbours, as an exponent or as a line of its own."""
 
 
 def is_harmless_comment(source: str) -> bool:
@@ -66,16 +69,23 @@ def is_harmless_comment(source: str) -> bool:
 def is_harmless_wrapper(tag: HtmlTag) -> bool:
     """Whether the element only arranges its content, which stays."""
     return tag.name in _WRAPPERS and all(
-        name in ("class", "lang") or is_harmless_attribute(name, value) for name, value in tag.attributes
+        name in ("class", "lang") or is_harmless_attribute(tag, name, value) for name, value in tag.attributes
     )
 
 
-def is_harmless_attribute(name: str, value: str) -> bool:
+def is_harmless_attribute(tag: HtmlTag, name: str, value: str) -> bool:
     """Whether the attribute only aligns, sizes or frames its element."""
     if name != "style":
         return _is_listed(_ATTRIBUTES, name, value)
     declarations = (part.partition(":") for part in value.split(";") if part.strip())
-    return all(_is_listed(_PROPERTIES, key, setting.replace("!important", "")) for key, _, setting in declarations)
+    return all(_is_harmless_style(tag, key, setting.replace("!important", "")) for key, _, setting in declarations)
+
+
+def _is_harmless_style(tag: HtmlTag, name: str, value: str) -> bool:
+    name = name.strip().lower()
+    if name not in _IN_TEXT or tag.name in BLOCK_LEVEL or tag.name in VOID or tag.name in _BOXES:
+        return _is_listed(_PROPERTIES, name, value)
+    return tag.name not in ("sub", "sup") and _is_listed(_IN_TEXT, name, value)
 
 
 def is_picture_variant(tag: HtmlTag, name: str) -> bool:

@@ -30,6 +30,14 @@ _TEMPLATE: Final = re.compile(
     r"""|^import [^\n'"]{1,200} from ['"][^'"\n]++['"]|^export (?:const \w++ =|default |function )""",
     re.MULTILINE,
 )
+_PRIVATE_COMMENT: Final = re.compile(
+    r"(?<!%)%%(?!%)(?!(?<=\d%%)[\s.,;)][^%]*+(?<=\d)%%)"  # Obsidian, but not two percentages of a format string
+    r"(?:[^%]++|%[^%])+?%%|^%%(?!%)[^%]{1,100}"  # without an end, it hides the rest
+    r"|\{#(?:[^#{]++|#(?!\})|\{(?!#))+?#\}"  # Jinja, Twig, Nunjucks
+    r"|\{>>(?:[^<{]++|<(?!<\})|\{(?!>>))+?<<\}"  # CriticMarkup
+    r"|\{::comment\}[^{]{0,100}|^#\+(?i:begin_comment)[^#]{0,100}",  # kramdown, Org
+    re.MULTILINE,
+)
 _UNRENDERED: Final = re.compile(
     r"\[\^[^\s\[\]]++\]|\^\[[^\[\]\n]++\]"  # undefined and inline footnotes
     r"|!?\[\[[^\[\]\n]++\]\]|\[(?:TOC|toc)\]"  # wiki links, tables of contents
@@ -55,6 +63,7 @@ def lint(html: str, content_format: str) -> tuple[ContentNotice, ...]:
     return (
         *_media_notices(found, markdown=markdown),
         *_syntax_notices(found),
+        *_private_comment_notices(html, found),
         *_chat_markup_notices(found),
         *_link_notices(found),
         *(() if markdown else _unconverted_notices(html, found)),
@@ -125,6 +134,20 @@ def _syntax_notices(found: Outline) -> Iterator[ContentNotice]:
         map(decode_entities, re.findall(rf"&#091;{_SHORTCODE}", source)),
         "shortcode_as_text",
         'This is shown as text, not run as a shortcode: {}. To run it, use content_format "html" or "blocks".',
+    )
+
+
+def _private_comment_notices(html: str, found: Outline) -> Iterator[ContentNotice]:
+    """A comment may span paragraphs, and may stand in a picture's alt text or a link's title."""
+    prose = decode_entities("\n".join(passage.prose for passage in found.passages).replace(OBJECT, "…"))
+    tags = (piece for piece in tokenize_html(html) if isinstance(piece, HtmlTag))
+    labels = [value for tag in tags for name, value in tag.attributes if name in ("alt", "title")]
+    yield from notice_listing(
+        (comment for text in (prose, *labels) for comment in _PRIVATE_COMMENT.findall(text)),
+        "private_comment",
+        "WordPress does not hide the comments of note-taking apps or templates, so readers would see {}. "
+        "Remove each, or format it as code.",
+        blocking=True,
     )
 
 

@@ -31,6 +31,7 @@ from execution.articles.text.html_tokens import BLOCK_LEVEL, ELEMENTS, VOID, Htm
 from execution.articles.text.markdown_cost import COST_MAX, LINK_CHARS_MAX, RAW_TAGS_MAX, parsed_cost
 from execution.articles.text.markdown_syntax import is_cjk, new_parser
 from execution.articles.text.notices import ContentNotice, ContentRefused, notice_listing
+from execution.articles.text.raised_text import with_raised_text
 
 _ALERT: Final = re.compile(r"\[!([a-zA-Z]+)\][+-]?(?![(\[])[ \t]*(.*)(\n?)")
 _HEADING_ID: Final = re.compile(r"\{(?::|/\*)? ?#([\w:.-]++) ?(?:\*/)?\}\Z")
@@ -86,9 +87,8 @@ def to_html(text: str, *, assume_wrapped: bool = False) -> ConvertedMarkdown:
             _add_anchor(opening, inline, anchors)
         elif opening.type == "paragraph_open" and opening.level == 0:
             _mark_standalone(opening, inline)
-    return ConvertedMarkdown(
-        html=parser.renderer.render(tokens, parser.options, env), warnings=tuple(_source_warnings(tokens, env))
-    )
+    html = with_raised_text(parser.renderer.render(tokens, parser.options, env))
+    return ConvertedMarkdown(html=html, warnings=tuple(_source_warnings(tokens, env)))
 
 
 def raw_html(tokens: Sequence[Token]) -> str:

@@ -22,6 +22,7 @@ from execution.articles.text.html_tokens import (
 )
 from execution.articles.text.markup_loss import style_declarations
 from execution.articles.text.notices import ContentRefused
+from execution.articles.text.raised_text import with_raised_text
 
 DEPTH_MAX: Final = 1_000
 REFERENCES_MAX: Final = 200_000
@@ -79,7 +80,7 @@ def inert_preview_html(html: str, pictures: Mapping[str, str] | None = None) -> 
     references = sum(piece.count("&") ** 2 for piece in found if isinstance(piece, str))
     if nesting_depth(found) > DEPTH_MAX or references > REFERENCES_MAX**2:
         raise ContentRefused("too_complex")
-    return reading_html(html, pictures or {})
+    return reading_html(with_raised_text(html), pictures or {})
 
 
 def removed_by_clean(raw: str) -> tuple[str, ...]:
@@ -112,7 +113,8 @@ def _removals(raw: str) -> Iterator[tuple[str, bool]]:
             continue
         for name, value in piece.attributes:
             if _is_removed_attribute(piece, name, value):
-                yield f"{piece.name}[{name}]", is_harmless_attribute(name, value) or is_picture_variant(piece, name)
+                is_harmless = is_harmless_attribute(piece, name, value) or is_picture_variant(piece, name)
+                yield f"{piece.name}[{name}]", is_harmless
 
 
 def _is_removed_attribute(tag: HtmlTag, name: str, value: str) -> bool:

@@ -104,6 +104,13 @@ def test_front_matter_is_never_published(header):
         ("{{< youtube abc >}}", "markdown", "template_tag", "youtube abc", True),
         ("[a]({{site.url}}/b)", "markdown", "template_tag", "site.url", True),
         ("<p>{% include a.html %}</p>", "blocks", "template_tag", "include", True),
+        ("It costs 50 %%ask for sixty next time%%", "markdown", "private_comment", "ask for sixty", True),
+        ("%%\nask for **sixty**\n\n- next time\n%%", "markdown", "private_comment", "ask for sixty", True),
+        ("Text.\n\n%% ask for sixty\n\nnext time", "markdown", "private_comment", "ask for sixty", True),
+        ("![%%ask for sixty%%](https://example.org/a.png)", "markdown", "private_comment", "ask for sixty", True),
+        ("<p>Fifty {# ask for sixty #}</p>", "html", "private_comment", "ask for sixty", True),
+        ("Fifty {>>ask for sixty<<}", "markdown", "private_comment", "ask for sixty", True),
+        ("{::comment}\nask for sixty\n{:/comment}", "markdown", "private_comment", "ask for sixty", True),
         ("<Chart data={x} />", "markdown", "template_tag", "Chart", True),
         ("import A from './a'", "markdown", "template_tag", "import A", True),
         ("---\ntitle: a\n---\n<p>b</p>", "html", "front_matter", "title", True),
@@ -130,7 +137,9 @@ def test_unsupported_markup_produces_a_specific_warning(source, content_format, 
 
 
 def test_code_and_ordinary_prose_cause_no_warning():
-    source = "At 10:30:00 it costs $5-$10 [1][2]. `{{ a }}` `![a](b.png)`\n\n```\n{% if %} [gallery]\n```"
+    source = (
+        "At 10:30:00 it costs $5-$10 [1][2]. `{{ a }}` `%%a%%` 5%% or 6%% `![a](b.png)`\n\n```\n{% if %} [gallery]\n```"
+    )
     assert render(source.encode(), "markdown").warnings == ()
 
 
