@@ -18,6 +18,8 @@ from server.exits import CommandFailed
 
 PACKAGES: Final = ("remit", "_remit", "server", "capabilities", "execution", "adapters")
 _VERSION: Final = f"python{sys.version_info.major}.{sys.version_info.minor}"
+_STEPS: Final = "server.hosting.isolated.steps"
+_STEPS_UP_TO_0_13: Final = "server._isolated.steps"
 
 
 def copy_code(target: Path) -> None:
@@ -32,6 +34,12 @@ def copy_code(target: Path) -> None:
     (target / "bin/remit").chmod(0o755)
     # The service cannot write bytecode here. A file that does not compile is one that it never imports.
     subprocess.run([target / "bin/python", "-I", "-m", "compileall", "-qq", "-j0", libraries], check=False)  # noqa: S603 (our copy)
+
+
+def steps_module(code: Path) -> str:
+    """Return the name of `steps` in a copy, which has the release and the Python of the service's last installation."""
+    earlier_file = f"lib/python*/site-packages/{_STEPS_UP_TO_0_13.replace('.', '/')}.py"
+    return _STEPS_UP_TO_0_13 if any(code.glob(earlier_file)) else _STEPS
 
 
 def run_as_root(*command: str | Path) -> None:

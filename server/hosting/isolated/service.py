@@ -23,7 +23,7 @@ from pydantic import BaseModel
 from _remit.error_codes import ErrorCode
 from server.configuration.isolation import Isolation, former_home
 from server.exits import CommandFailed
-from server.hosting.isolated.code import copy_code, run_as_root
+from server.hosting.isolated.code import copy_code, run_as_root, steps_module
 from server.setup.backup.backup import _unused_path
 from server.setup.installing.service_start import START_S, start_failure
 from server.setup.installing.service_state import load_state
@@ -74,7 +74,7 @@ class _Account:
         return self._run([self.code / "bin/remit", *words, "--home", home, "--json"])
 
     def step(self, name: str, home: Path, *arguments: Any, **streams: IO[bytes]) -> Any:
-        module = "server.hosting.isolated.steps"
+        module = steps_module(self.code)
         return self._run([self.code / "bin/python", "-I", "-m", module, name, home, json.dumps(arguments)], **streams)
 
     def send_home(self, home: Path, to: _Account, target: Path, directories: Mapping[str, str]) -> None:

@@ -2,17 +2,11 @@
 
 import asyncio
 import json
-import os
-import pwd
-import secrets
 import shutil
 import socket
 import subprocess
-import sys
 import tempfile
 import tomllib
-from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 
 import jwt
@@ -22,73 +16,14 @@ from mcp.client.client import Client
 from mcp.client.stdio import stdio_client
 
 from server.hosting.isolated import service
-from server.hosting.isolated.code import copy_code
-from tests.support.availability import unavailable
-from tests.support.desk import Desk, Finished
+from tests.support.desk import Desk
+from tests.support.isolated import accounts_under
+from tests.support.isolated import person as person
 from tests.support.releases import Browser
 from tests.system.e2e.world import Agent, answer
-from tests.testbeds import fake_systemctl, tools_mcp
+from tests.testbeds import tools_mcp
 
 pytestmark = pytest.mark.services
-
-
-@dataclass
-class Person:
-    """The account in which the agent runs. `code` is its own installation of Remit."""
-
-    root: Path
-    name: str
-
-    def command(self, *words):
-        become = ["setpriv", f"--reuid={self.name}", f"--regid={self.name}", "--clear-groups"]
-        return [*become, "env", "-i", f"HOME={self.root}/anna", f"PATH={service.PATH}", *map(str, words)]
-
-    def run(self, *words):
-        done = subprocess.run(self.command(*words), cwd=self.root / "anna", capture_output=True, text=True)
-        return Finished(done.returncode, done.stdout, done.stderr)
-
-    def remit(self, *words):
-        return self.run(self.root / "code/bin/remit", "--json", *words)
-
-
-@pytest.fixture
-def person(monkeypatch):
-    if not sys.platform.startswith("linux") or os.geteuid() != 0:
-        unavailable("creating accounts needs root on Linux")
-    root, name = Path(tempfile.mkdtemp(prefix="remit-isolated-")), f"remit-test-{secrets.token_hex(4)}"
-    root.chmod(0o755)
-    systemctl = root / "bin/systemctl"
-    systemctl.parent.mkdir()
-    systemctl.write_text(f'#!/bin/sh\nexec {sys.executable} -S {fake_systemctl.__file__} {root} "$@"\n')
-    systemctl.chmod(0o755)
-    monkeypatch.setenv("PATH", f"{systemctl.parent}:{os.environ['PATH']}:/usr/sbin")
-    monkeypatch.setattr(service, "ROOT", root)
-    monkeypatch.setattr(service, "copy_code", partial(link_code, root / "code"))
-    try:
-        subprocess.run(["useradd", "--user-group", "--no-create-home", "--home-dir", root / "anna", name], check=True)
-        (root / "anna").mkdir(mode=0o700)
-        shutil.chown(root / "anna", name, name)
-        copy_code(root / "code")
-        yield Person(root, name)
-    finally:
-        fake_systemctl.stop(root)
-        for account in accounts_under(root):
-            subprocess.run(["userdel", "--force", account], check=True, capture_output=True)
-        shutil.rmtree(root)
-
-
-def link_code(copied, target):
-    """Reuse the fixture's copy of Remit, because each new one takes ten seconds."""
-    target.parent.mkdir(exist_ok=True)
-    subprocess.run(["cp", "-al", copied, target], check=True)
-    script = (program := target / "bin/remit").read_text().replace(str(copied), str(target))
-    program.unlink()
-    program.write_text(script)
-    program.chmod(0o755)
-
-
-def accounts_under(root):
-    return {user.pw_name for user in pwd.getpwall() if Path(user.pw_dir).is_relative_to(root)}
 
 
 def move_in(person):
