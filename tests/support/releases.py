@@ -61,6 +61,11 @@ async def status_once(agent, command_id, condition):
     raise AssertionError(status)
 
 
+def rule_present(home):
+    (review,) = home.remit("review", "ls").document["reviews"]
+    assert home.remit("review", "rule", review["review_id"], "present", "--reason", "it has arrived").code == 0
+
+
 def add_documented_refund(home, url):
     manual = subprocess.check_output(["git", "show", "f4ef66b:docs/declared-intents.md"], cwd=ROOT, text=True)
     (home.path / "refund.toml").write_text(re.search(r'title="refund.toml"\n(.*?)```', manual, re.DOTALL)[1])

@@ -53,6 +53,8 @@ SAMPLE = {
     ("0da69a13", "deletion", "update"): "mysql",
     ("339c33d7", "deletion", "update"): "lite",
     ("22eabc42", "update", "deletion"): "pg",
+    ("d2c62a84", "update", "deletion"): "pg",
+    ("d2c62a84", "deletion", "update"): "lite",
 }
 """The database on which CI runs each history: a release, its paused change and its waiting one."""
 CASES = [

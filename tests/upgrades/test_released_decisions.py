@@ -8,7 +8,7 @@ from tests.server.intents.declared.conftest import api as api
 from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import ConnectorAgent
 from tests.support.intents.http import shop as shop
-from tests.support.releases import RELEASED, ReleasedHome, add_documented_refund, status_once
+from tests.support.releases import RELEASED, ReleasedHome, add_documented_refund, rule_present, status_once
 from tests.support.wrapping.tracker import ISSUE, PAIR
 from tests.system.e2e.http_world import http_agent, reachable
 from tests.system.e2e.world import Home, answer
@@ -153,7 +153,8 @@ async def test_calls_whose_previews_now_store_a_kind_of_risk_keep_their_hashes(r
     assert [tracker.issue(number)["body"] for number in (1, 2)] == ["New", "New"]
 
 
-async def test_a_python_intent_in_review_goes_on_after_the_ruling(release, tmp_path):
+@pytest.mark.parametrize("is_ruled_by_the_release", [False, True])
+async def test_a_python_intent_in_review_goes_on_after_the_ruling(release, tmp_path, is_ruled_by_the_release):
     old, new = ReleasedHome(tmp_path / "home", release), Home(tmp_path / "home")
     assert old.remit("init", "--operator", "olivia").code == 0
     ledger = tmp_path / "ledger"
@@ -168,11 +169,14 @@ async def test_a_python_intent_in_review_goes_on_after_the_ruling(release, tmp_p
             assert (await agent.settled(command_id))["state"] == "AWAITING_APPROVAL"
             assert old.approve(command_id).code == 0
             await status_once(agent, command_id, lambda status: "remit review" in status["say_to_user"])
+    if is_ruled_by_the_release:
+        rule_present(old)
+    assert ledger.read_text().split() == ["pay"]
 
     assert new.remit("upgrade", "--check").code == 0
     assert new.remit("migrate").code == 0
-    (review,) = new.remit("review", "ls").document["reviews"]
-    assert new.remit("review", "rule", review["review_id"], "present", "--reason", "it is in the ledger").code == 0
+    if not is_ruled_by_the_release:
+        rule_present(new)
     with reachable(new) as server:
         async with http_agent(server.mcp, token) as agent:
             assert (await status_once(agent, command_id, lambda status: status["done"]))["state"] == "SUCCESS"
