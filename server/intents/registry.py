@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from pydantic import PydanticUserError
 
 from capabilities.details import GrantAction
-from execution.articles.publishing.settings import PublishSettings, SiteRules
+from execution.articles.settings import PublishSettings, SiteRules
 from execution.catalog import AddedStepSettings, AddedStepSupport, Catalog, CatalogEntry, DeferredIntent, ToolServer
 from execution.core.definition import UnsafeDefinition
 from execution.core.follow_up import STEP_RUN, STEP_RUN_INTENT

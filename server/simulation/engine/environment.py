@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 
 from execution.articles.publishing.planning.plan import PublishSettings
 from execution.articles.publishing.saga import publish_intent
-from execution.articles.publishing.settings import SiteRules
+from execution.articles.settings import SiteRules
 from execution.articles.withdrawal import saga
 from execution.catalog import Catalog
 from execution.core.retry import RetryPolicy

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from execution.articles.publishing.settings import SiteRules
+from execution.articles.settings import SiteRules
 from execution.core.states import Verdict
 from execution.proposal import IntakeRefused, Proposal
 from tests.support.engine.proposals import at, scheduled

@@ -11,7 +11,7 @@ import pytest
 from capabilities.issuer import RiskClass
 from execution.admin.operations import OperationRefused
 from execution.articles.publishing import saga as publish_article
-from execution.articles.publishing.settings import SiteRules
+from execution.articles.settings import SiteRules
 from execution.articles.withdrawal import saga as withdraw_article
 from execution.catalog import Catalog
 from execution.core.states import ApprovalState

@@ -30,7 +30,7 @@ from execution.admission.intake import Intake
 from execution.admission.repeat import build_repeat_proposal, operator_proposer
 from execution.articles.publishing import saga as publish_article
 from execution.articles.publishing.planning.plan import PublishSettings
-from execution.articles.publishing.settings import SiteRules
+from execution.articles.settings import SiteRules
 from execution.articles.withdrawal import saga as withdraw_article
 from execution.articles.withdrawal.saga import withdrawal_proposal
 from execution.bundled.provisioning import saga as provision_service

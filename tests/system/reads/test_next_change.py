@@ -6,7 +6,7 @@ import pytest
 
 from execution.articles.ports.live_post import LivePost
 from execution.articles.publishing.planning.plan import PublishSettings, plan_publication
-from execution.articles.publishing.settings import SiteRules
+from execution.articles.settings import SiteRules
 from execution.catalog import PreviousVersion
 from execution.proposal import Proposal
 from server.console.app import console_app

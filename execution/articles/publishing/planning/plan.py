@@ -35,10 +35,10 @@ from execution.articles.publishing.planning.edit_plan import CHANGES, plan_edit
 from execution.articles.publishing.planning.edit_undo import plan_undo
 from execution.articles.publishing.planning.field_plan import proposed_fields
 from execution.articles.publishing.planning.proposal_notes import proposal_notes
-from execution.articles.publishing.settings import PublishSettings as PublishSettings
-from execution.articles.publishing.settings import SiteRules as SiteRules
 from execution.articles.publishing.site.links import site_links
 from execution.articles.purge_urls import planned_purge_entries
+from execution.articles.settings import PublishSettings as PublishSettings
+from execution.articles.settings import SiteRules as SiteRules
 from execution.articles.text.advice import NOT_A_DRAFT, layout_notes
 from execution.articles.text.as_written.quotes import curl_plain_text
 from execution.articles.text.json_ld.claims import claim_warnings

@@ -17,8 +17,8 @@ from pydantic import BaseModel
 from execution.admin.operations import OperationRefused, Operations
 from execution.admission.intake import Intake
 from execution.articles.publishing.saga import publish_intent
-from execution.articles.publishing.settings import PublishSettings, SiteRules
 from execution.articles.publishing.steps.added_steps import ArticleSteps
+from execution.articles.settings import PublishSettings, SiteRules
 from execution.articles.withdrawal.saga import withdrawal_intent, withdrawal_proposal
 from execution.catalog import AddedStepSettings, Catalog, Place
 from execution.core.command import Review, SagaState, parse_params

@@ -6,7 +6,6 @@ from typing import Any
 import pytest
 
 from execution.articles.publishing.saga import SEO_ARTICLE_PUBLISH_V1
-from execution.articles.publishing.settings import SiteRules
 from execution.articles.publishing.steps.cache_purge import PURGE_STEPS
 from execution.articles.publishing.steps.wordpress import PUBLISH
 from execution.articles.purge_urls import (
@@ -17,6 +16,7 @@ from execution.articles.purge_urls import (
     max_batch_count,
     planned_purge_entries,
 )
+from execution.articles.settings import SiteRules
 from execution.core.definition import StepDefinition
 from execution.core.outcomes import Absent, Present, Receipt, Unprepared
 from execution.core.states import EffectClass, ResendPolicy

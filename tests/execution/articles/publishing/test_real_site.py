@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from adapters.wordpress import WordPressSite
-from execution.articles.publishing.settings import SiteRules
+from execution.articles.settings import SiteRules
 from execution.audit import Auditor, AuditScope
 from execution.core.states import Verdict
 from execution.engine.observer import Observer
