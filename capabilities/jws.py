@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurv
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from capabilities import base64url, strict_json
-from capabilities.credential import HEADER_CHARS_MAX as HEADER_CHARS_MAX
+from capabilities.credential import HEADER_CHARS_MAX
 from capabilities.errors import CredentialCode, CredentialError
 from capabilities.identifiers import is_segment
 from capabilities.jwks import KeyLookup

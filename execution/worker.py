@@ -33,7 +33,7 @@ from execution.engine.quiescence_timer import QuiescenceTimer
 from execution.engine.scheduling.backlogs import Backlogs, Queued
 from execution.engine.scheduling.sweep_range import SweepRange
 from execution.engine.scheduling.throttle import Throttle
-from execution.policy.approvers import Approvers
+from execution.policy.people import Approvers
 from execution.policy.restrictions import RestrictionCache, RestrictionSnapshot
 from execution.policy.size_limits import SizeLimit
 from execution.policy.write_limits import LimitsSource, no_limits

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from execution.core.calls.changes import Change, ChangeAction, ChangeList, DecimalText
     from execution.core.calls.findings import Finding
     from execution.core.calls.footprint import FieldUse, Footprint
+    from execution.core.calls.refusals import CREDENTIAL_MASK
     from execution.core.calls.risk_kinds import RiskKind
     from execution.core.calls.written_values import WrittenValue
     from execution.core.outcomes import (
@@ -90,9 +91,9 @@ if TYPE_CHECKING:
         Unavailable,
     )
     from execution.intents.previews.compare import compare
-    from execution.secrets.credentials import CREDENTIAL_MASK, find_secrets, mask_credentials
-    from execution.secrets.names import may_name_secret
-    from execution.secrets.secrecy import Judgment, Secrecy, is_secret_name, judge_setting, judge_values
+    from execution.secrets.credentials import find_secrets, mask_credentials
+    from execution.secrets.names import is_secret_name, may_name_secret
+    from execution.secrets.secrecy import Judgment, Secrecy, judge_setting, judge_values
     from execution.store.drivers.libpq import libpq_parameters
     from execution.text.diffs.cut_text import is_cut_copy
 

@@ -11,7 +11,8 @@ Your functions really run, so give the harness a fake client or the settings of 
 """
 
 from execution.admin.operations import OperationRefused
-from execution.intents.calls import Hooks, WrappedRequest
+from execution.core.request import WrappedRequest
+from execution.intents.calls import Hooks
 from execution.proposal import IntakeRefused
 from server.setup.authoring.harness import Harness, Outcome
 

@@ -51,13 +51,13 @@ from adapters.http.network import DIRECT, NetworkSettings
 from adapters.http.responses import BODY_BYTES_MAX, Reply
 from adapters.upstream.calls import (
     METHOD_KEEPING_REDIRECTS,
+    READ_S,
     SCOPE_NEEDED,
     Credentials,
     explain_redirect,
     redirect_location,
     text_digest,
 )
-from adapters.upstream.calls import READ_S as READ_S
 from adapters.upstream.folders import folder_problem
 from adapters.upstream.mcp_http import CAUSE, FOLLOWED, NO_RESPONSE, mcp_http_client
 from adapters.upstream.mcp_repair import with_repairs

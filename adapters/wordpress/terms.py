@@ -14,7 +14,7 @@ from adapters.wordpress.posts import error_code
 from adapters.wordpress.refusals import CREATE_TAG, Refusals, classify_refusal
 from adapters.wordpress.rest import API, WordPressReader, is_blocked_route
 from adapters.wordpress.term_creation import TermCreation
-from adapters.wordpress.term_lookup import TermLookup as TermLookup
+from adapters.wordpress.term_lookup import TermLookup
 from adapters.wordpress.text_fields import escape_for_sanitizer, plain_text
 from execution.articles.ports.categories import PrimaryCategorySupport
 from execution.articles.ports.terms import TermMatch, tag_receipt

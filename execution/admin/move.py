@@ -13,9 +13,9 @@ from typing import Final
 
 from _remit.error_codes import ErrorCode
 from execution.core import nested
+from execution.core.attempt_evidence import landed_receipt
 from execution.core.calls.batches import is_batch
 from execution.core.command import Attempt, Command, SagaState
-from execution.core.decisions.apply import landed_receipt
 from execution.core.events import FactType
 from execution.core.next_action import NOTED, close_reviews
 from execution.core.plans.groups import is_awaiting_restore_review, is_group

@@ -49,8 +49,9 @@ from execution.core.stop_here import (
     is_stopping,
 )
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
-from execution.policy.approvers import Approvers, add_signature
+from execution.policy.approvers import add_signature
 from execution.policy.fence import hold_scope
+from execution.policy.people import Approvers
 from execution.policy.signed_acts import REAUTHORIZE
 from execution.policy.signed_undos import find_signed_undo, without_agents_access
 from execution.ports import Clock

@@ -20,7 +20,6 @@ from typing import Final
 from _remit.error_codes import ErrorCode
 from execution.admission import groups, requests
 from execution.admission.call_intake import CallIntake, check_uses_for_calls
-from execution.admission.insertion import CONTENT_BYTES_MAX as CONTENT_BYTES_MAX
 from execution.admission.insertion import insert_command, locks_to_admit
 from execution.admission.known_keys import check_owner, check_same_arguments, repetition_key_suffix
 from execution.admission.new_saga import (
@@ -34,8 +33,6 @@ from execution.admission.reordered import is_reordered
 from execution.admission.repeat_advice import advice_for_duplicate
 from execution.admission.schedules import check_approved_schedules, check_schedule
 from execution.admission.spent_tokens import token_exhausted_error
-from execution.admission.stored_files import CONTENT_REFS_MAX as CONTENT_REFS_MAX
-from execution.admission.stored_files import HEAD_BYTES as HEAD_BYTES
 from execution.admission.unread_calls import UnreadCalls, has_unread_calls
 from execution.catalog import Catalog, CatalogEntry, Plan, PreviousVersion
 from execution.core.command import Command, DueSaga

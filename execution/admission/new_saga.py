@@ -13,11 +13,12 @@ from execution.core.calls.attachments import AGENT_REASON, REQUEST_ID, document_
 from execution.core.calls.objects import OBJECTS
 from execution.core.calls.refusals import BASED_ON
 from execution.core.calls.requests import CORRECTS, FOLLOWS, NORMAL_KEYS, SAME_REQUEST, SAME_VALUES_AS, VALUES_KEYS
-from execution.core.command import Command, SagaState, fast_replace, parse_params
+from execution.core.command import Command, SagaState, parse_params
 from execution.core.decisions.schedules import PARAMETER, LongSchedule
 from execution.core.definition import StepDefinition
 from execution.core.events import FactType, canonical
 from execution.core.follow_up import STEP_LINK, StepLink
+from execution.core.frozen import fast_replace
 from execution.core.identity import BusinessKey, resource_name, workflow_id
 from execution.core.person import PERSON_PARAMETER, SIGNERS_PARAMETER
 from execution.core.plans.groups import LINK, GroupLink

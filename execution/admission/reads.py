@@ -14,8 +14,9 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from _remit.error_codes import ErrorCode
+from execution.core.calls.tools import BASE_PREFIX
 from execution.policy.fence import restriction_scopes
-from execution.ports.reads import BASE_PREFIX, BASE_VERSION, ReadFailed, ReadOperation
+from execution.ports.reads import BASE_VERSION, ReadFailed, ReadOperation
 from execution.proposal import IntakeRefused, Proposal, Proposer
 from execution.store.access import authority
 from execution.store.commands import artifacts, registry

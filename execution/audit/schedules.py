@@ -14,7 +14,8 @@ from execution.core.reviews.auditing import Discrepancy
 from execution.core.run_time import run_time_ms
 from execution.core.states import ApprovalState, EffectClass, ReviewKind
 from execution.engine.observer import Observer
-from execution.policy.approvers import Approvers, approval_problem
+from execution.policy.approvers import approval_problem
+from execution.policy.people import Approvers
 from execution.store.commands import registry
 from execution.views.waits.scheduled import is_reconfigured
 

@@ -16,7 +16,6 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from execution.core.events import canonical
 from execution.core.frozen import fast_init
-from execution.core.frozen import fast_replace as fast_replace
 from execution.core.outcomes import PENDING, Receipt
 from execution.core.states import (
     IN_DOUBT,

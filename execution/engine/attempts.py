@@ -25,6 +25,7 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
+from execution.core.attempt_evidence import REBASED, landed_receipt
 from execution.core.calls.attachments import AttachmentKind
 from execution.core.calls.batches import reported_progress, since_last_batch
 from execution.core.calls.late_pivots import LANDED_LATE
@@ -33,12 +34,10 @@ from execution.core.calls.risks import NEW_RISK
 from execution.core.command import Attempt, SagaState
 from execution.core.decisions import decide
 from execution.core.decisions.apply import (
-    REBASED,
     RULED_ABSENT,
     apply_decision,
     gate_of,
     is_aborting,
-    landed_receipt,
     lookup_event_body,
     record_message,
     resend_policy,

@@ -17,19 +17,13 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
+from execution.core.attempt_evidence import landed_receipt
 from execution.core.calls.attachments import AGENT_REASON, SEALED, full_params, split_off_erasable_subject
 from execution.core.calls.preview_limit import TOO_LARGE
 from execution.core.calls.requests import REQUEST_FIELDS
 from execution.core.command import Approval, StepContext, plan_hash, receipt_json
 from execution.core.decisions import decide
-from execution.core.decisions.apply import (
-    apply_decision,
-    gate_of,
-    landed_receipt,
-    record_message,
-    record_receipt,
-    void_approvals,
-)
+from execution.core.decisions.apply import apply_decision, gate_of, record_message, record_receipt, void_approvals
 from execution.core.decisions.decide import StepDecision
 from execution.core.decisions.outage import LOGIN_REFUSALS, is_unavailable
 from execution.core.decisions.schedules import signed_renewal_ms

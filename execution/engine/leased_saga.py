@@ -35,7 +35,7 @@ from execution.engine.performer import Performer
 from execution.engine.quiescence_timer import QuiescenceTimer
 from execution.engine.scheduling.slow_systems import LookupTimes
 from execution.engine.scheduling.throttle import Throttle
-from execution.policy.approvers import Approvers
+from execution.policy.people import Approvers
 from execution.policy.restrictions import RestrictionCache
 from execution.policy.size_limits import SizeLimit
 from execution.policy.write_limits import LimitsSource, no_limits

@@ -12,10 +12,11 @@ from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
 from execution.core import nested
+from execution.core.attempt_evidence import landed_receipt
 from execution.core.calls.attachments import full_receipt, unsealed_plan
 from execution.core.calls.batches import last_batch_receipt
 from execution.core.command import Command, SagaState, StepContext, parse_receipt
-from execution.core.decisions.apply import action_of, landed_receipt, step_of
+from execution.core.decisions.apply import action_of, step_of
 from execution.core.decisions.duplicates import removal_target
 from execution.core.definition import Action, SagaDefinition
 from execution.core.identity import BusinessKey, marker

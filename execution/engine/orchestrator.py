@@ -20,8 +20,9 @@ from functools import partial
 from typing import Final, assert_never
 
 from _remit.trace_context import passing_on
+from execution.core.attempt_evidence import landed_receipt
 from execution.core.command import Command, DueSaga, Review, SagaState
-from execution.core.decisions.apply import is_aborting, landed_receipt, void_approvals
+from execution.core.decisions.apply import is_aborting, void_approvals
 from execution.core.decisions.progress import advance, is_resolved_by_late_result
 from execution.core.decisions.recheck import recheck_times
 from execution.core.decisions.schedules import request_deadline_ms

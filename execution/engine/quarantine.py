@@ -15,8 +15,8 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any, Final
 
+from execution.core.attempt_evidence import landed_receipt
 from execution.core.command import Command, Review, SagaState
-from execution.core.decisions.apply import landed_receipt
 from execution.core.decisions.recheck import recheck_times
 from execution.core.events import FactType
 from execution.core.next_action import UNSTARTED, DecisionContext, open_review, reject_ruling

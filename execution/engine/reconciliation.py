@@ -24,15 +24,10 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
+from execution.core.attempt_evidence import landed_receipt
 from execution.core.command import Command, SagaState
 from execution.core.decisions import decide
-from execution.core.decisions.apply import (
-    apply_decision,
-    landed_receipt,
-    lookup_event_body,
-    record_message,
-    settle_found_attempt,
-)
+from execution.core.decisions.apply import apply_decision, lookup_event_body, record_message, settle_found_attempt
 from execution.core.decisions.batches import queue_next_batch, record_found_batch
 from execution.core.decisions.decide import StepDecision, StepState
 from execution.core.decisions.duplicates import count_duplicates, is_already_reported, must_keep_own_object

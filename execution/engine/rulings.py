@@ -13,14 +13,12 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.core import nested
+from execution.core.attempt_evidence import REBASED, is_refusal_unconfirmed, landed_receipt
 from execution.core.calls.losses import GONE
 from execution.core.command import Command, Review
 from execution.core.decisions.apply import (
-    REBASED,
     RULED_ABSENT,
     is_aborting,
-    is_refusal_unconfirmed,
-    landed_receipt,
     lookup_event_body,
     record_receipt,
     settle_found_attempt,
@@ -35,11 +33,11 @@ from execution.core.decisions.duplicates import (
     removal_review_id,
     removal_target,
 )
-from execution.core.decisions.restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED, settle_followers
+from execution.core.decisions.restored_steps import STATE_CHANGED, settle_followers
 from execution.core.decisions.stale_gates import pivot_done, skip_unapproved_notifications
 from execution.core.definition import CheckGate
 from execution.core.events import FactType
-from execution.core.left_unknown import rules_out_and_rolls_back
+from execution.core.left_unknown import INCONCLUSIVE_READINGS, rules_out_and_rolls_back
 from execution.core.next_action import Next, clear_finished_blockers, journal_ruling, open_review, reject_ruling
 from execution.core.outcomes import Absent, CannotTell, Foreign, LookupResult, Pending, Present, Receipt
 from execution.core.reviews.abandonment import Abandonment, abandonment_of

@@ -55,8 +55,7 @@ from execution.core.outcomes import (
 )
 from execution.core.plans.same_finding import is_same_result
 from execution.core.quiescence import SEND_BUDGET_S, Bounds
-from execution.core.request import Prepared
-from execution.core.request import WrappedRequest as WrappedRequest
+from execution.core.request import Prepared, WrappedRequest
 from execution.intents.excerpts import excerpt, safe_code, truncate_outcome
 from execution.intents.model import Check, Compensation, Context, Function, Intent, Result, Step
 from execution.intents.planning import frozen_arguments

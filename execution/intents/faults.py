@@ -8,8 +8,7 @@ from typing import Final
 
 from _remit.error_codes import ErrorCode
 from execution.core.outcomes import Lost, WriteOutcome
-from execution.core.request import Prepared
-from execution.intents.calls import WrappedRequest
+from execution.core.request import Prepared, WrappedRequest
 
 CONNECTION_LOST: Final = Lost(code=ErrorCode.CONNECTION_LOST)
 Send = Callable[[float], Awaitable[WriteOutcome]]

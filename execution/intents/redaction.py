@@ -19,12 +19,10 @@ from typing import Any, Final, TypeVar, cast
 from urllib.parse import quote, quote_plus, unquote, unquote_plus
 from weakref import WeakKeyDictionary
 
-from execution.core.calls.refusals import MASK as MASK
-from execution.core.calls.refusals import MASKS, WITHHELD
+from execution.core.calls.refusals import MASK, MASKS, WITHHELD
 from execution.core.outcomes import Receipt, Unprepared
 from execution.intents.model import secret_fields
 from execution.intents.user_code import UserCodeError, catch_user_errors
-from execution.secrets.credentials import CREDENTIAL_MASK as CREDENTIAL_MASK
 from execution.secrets.credentials import (
     contains_credential,
     find_secrets,

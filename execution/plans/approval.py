@@ -47,7 +47,8 @@ from execution.engine.approval.renewals import offer_renewal, with_renewal
 from execution.engine.context_switches import has_lost_planned_switch
 from execution.engine.leased_saga import Guard, LeasedSaga
 from execution.plans.preview import CHANGED, NOTHING_READ, Preview
-from execution.policy.approvers import approval_problem, approvers_needed, is_proposer, is_withdrawn, matches_shown_text
+from execution.policy.approvers import approval_problem, approvers_needed, is_withdrawn, matches_shown_text
+from execution.policy.people import is_proposer
 from execution.proposal import IntakeRefused
 from execution.store.commands import registry
 from execution.store.commands.groups import load_document

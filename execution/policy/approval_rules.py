@@ -23,8 +23,8 @@ from execution.core.events import canonical
 from execution.core.identity import ARTICLE
 from execution.core.plans.groups import link_of
 from execution.policy import signed_acts
-from execution.policy.approvers import Approvers
 from execution.policy.draft_rules import PUBLISH, draft_mismatch, draft_needs_person, rule_subject, signed_version
+from execution.policy.people import Approvers
 from execution.policy.permissions import SIGNED_ACCESS, approver_refusal
 from execution.policy.rule_facts import FactLimit, fact_mismatch, parse_limits
 from execution.policy.rule_folders import is_under

@@ -32,13 +32,13 @@ from execution.core.run_time import split_run_time
 from execution.core.states import ApprovalState, EffectClass
 from execution.core.unit_of_work import Fence
 from execution.policy.emergency import split_signature
-from execution.policy.people import Approver as Approver
-from execution.policy.people import Approvers as Approvers
-from execution.policy.people import delegation_chain, is_in_chain, names_and_aliases
-from execution.policy.people import distinct_approvers as distinct_approvers
-from execution.policy.people import eligible_approvers as eligible_approvers
-from execution.policy.people import is_proposer as is_proposer
-from execution.policy.people import proposers as proposers
+from execution.policy.people import (
+    Approvers,
+    delegation_chain,
+    distinct_approvers,
+    is_in_chain,
+    names_and_aliases,
+)
 from execution.policy.permissions import OUTSIDE_LIMITS, approver_refusal, ownership_refusal
 from execution.policy.risk import RiskMinimum
 from execution.store.commands.journal import chain_queries, events_of_types, verify_chain

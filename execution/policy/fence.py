@@ -15,9 +15,10 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from execution.core.attempt_evidence import landed_receipt
 from execution.core.calls.tools import required_token_action
 from execution.core.command import Attempt, Command, SagaState, parse_params, plan_hash
-from execution.core.decisions.apply import gate_of, landed_receipt
+from execution.core.decisions.apply import gate_of
 from execution.core.definition import SagaDefinition, StepDefinition
 from execution.core.follow_up import step_link_of
 from execution.core.identity import resource_name

@@ -18,8 +18,8 @@ from execution.core.identity import ARTICLE
 from execution.core.states import Blocker
 from execution.core.stop_here import AFTER
 from execution.policy import signed_acts
-from execution.policy.approvers import Approvers
 from execution.policy.fence import hold_scope
+from execution.policy.people import Approvers
 from execution.store.access import authority
 from execution.store.commands import registry
 from execution.store.commands.acts import OperatorAct, newest_ms, recent_with_verbs, record

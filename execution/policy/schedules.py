@@ -11,7 +11,8 @@ from typing import Final
 from execution.core.command import Command, SagaState
 from execution.core.decisions.schedules import long_schedule_of
 from execution.core.states import ApprovalState
-from execution.policy.approvers import Approvers, approval_problem
+from execution.policy.approvers import approval_problem
+from execution.policy.people import Approvers
 from execution.text.timestamps import format_timestamp
 
 FIELD: Final = "authorized_until"

@@ -17,7 +17,7 @@ from execution.core.command import Review
 from execution.core.decisions.duplicates import duplicates_as_facts
 from execution.core.events import canonical
 from execution.core.states import Verdict
-from execution.policy.approvers import Approvers
+from execution.policy.people import Approvers
 from execution.store.commands.acts import OperatorAct
 
 RULE: Final = "review rule"

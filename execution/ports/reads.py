@@ -6,7 +6,6 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from execution.core.calls.tools import BASE_PREFIX as BASE_PREFIX
 from execution.ports import Ports
 
 DEFAULT_SCOPE: Final = "default"

@@ -12,7 +12,7 @@ from itertools import repeat
 from operator import eq
 from typing import Final
 
-from execution.core.calls.refusals import CREDENTIAL_MASK as CREDENTIAL_MASK
+from execution.core.calls.refusals import CREDENTIAL_MASK
 from execution.secrets.key_files import Span, credential_spans
 
 NEW_VALUE_MASK: Final = f"{CREDENTIAL_MASK} (new value)"

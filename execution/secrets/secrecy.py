@@ -21,7 +21,6 @@ from execution.secrets.names import (
     naming_of,
     words,
 )
-from execution.secrets.names import is_secret_name as is_secret_name
 from execution.secrets.places import Place, place_of
 from execution.secrets.randomness import UUID, is_generated_key, is_random
 from execution.secrets.unexplained import is_identifier, is_unexplained, most, reason_in_place

@@ -36,8 +36,9 @@ from _remit import platform
 from capabilities.keyfile import sync_to_disk
 from execution.store import schema
 from execution.store.commands.journal import last_position
+from execution.store.connection import READING
 from execution.store.drivers import history
-from execution.store.drivers.engine import FILE_MODE, READING, database_path
+from execution.store.drivers.engine import FILE_MODE, database_path
 from execution.store.drivers.high_water import HighWaterFile, HighWaterRecord
 from execution.store.errors import StoreUnavailable
 from execution.store.fleet import periodic_jobs

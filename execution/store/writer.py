@@ -15,8 +15,8 @@ from sqlalchemy import Connection, Engine
 from sqlalchemy.ext.asyncio import AsyncEngine
 
 from execution.core.unit_of_work import CommitUnit
-from execution.store.batches.batch import StoreJob
 from execution.store.batches.executors import Executor, ThreadExecutor
+from execution.store.batches.jobs import StoreJob
 from execution.store.batches.outage_log import OutageLog
 from execution.store.batches.readers import ReaderPool
 

@@ -5,10 +5,9 @@ from __future__ import annotations
 from execution.core import nested
 from execution.core.command import SagaState
 from execution.core.saga_outcome import StepOutcome, step_outcome
-from execution.core.states import IN_DOUBT, SKIPPED, CompensationState, State
+from execution.core.states import IN_DOUBT, NOT_RUN, SKIPPED, CompensationState, State
 from execution.proposal import NestedSagaView
 from execution.text.phrases import StepName, join_phrases, phrase, step_names
-from execution.views.summary import NOT_RUN
 
 _OUTCOMES: dict[str, str] = {State.COMPENSATED: " and was rolled back", State.COMPENSATING: " and is being rolled back"}
 

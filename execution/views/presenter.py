@@ -17,7 +17,8 @@ from execution.core.stop_here import was_stopped_here
 from execution.proposal import StatusMessage
 from execution.store.connection import Connection
 from execution.text.phrases import phrase, step_names
-from execution.views.titles import SPOKEN_CHARS_MAX, command_title, quoted_title, shorten_title
+from execution.text.titles import shorten_title
+from execution.views.titles import SPOKEN_CHARS_MAX, command_title, quoted_title
 
 Findings = tuple[Mapping[str, str], ...]
 """Gate findings as the journal stores them: `code`, `where` and `detail`."""

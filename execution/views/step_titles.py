@@ -9,7 +9,8 @@ from execution.core.states import CommandKind
 from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.text.phrases import added_step_label
-from execution.views.titles import command_title, quoted_title, shorten_title
+from execution.text.titles import shorten_title
+from execution.views.titles import command_title, quoted_title
 
 
 def added_step_title(conn: Connection, saga: SagaState) -> str:

@@ -12,9 +12,10 @@ from execution.core.command import Command, SagaState
 from execution.core.decisions.stale_gates import is_overtaken
 from execution.core.definition import CheckGate, SagaDefinition
 from execution.core.saga_outcome import StepOutcome, step_outcome, was_never_tried
-from execution.core.states import CANCELLED as CANCELLED
 from execution.core.states import (
+    CANCELLED,
     IN_DOUBT,
+    NOT_RUN,
     SKIPPED,
     ApprovalState,
     Blocker,
@@ -23,7 +24,6 @@ from execution.core.states import (
     ReviewKind,
     State,
 )
-from execution.core.states import NOT_RUN as NOT_RUN
 from execution.ports import Ports
 
 _BLOCKING: Final = (

@@ -6,16 +6,13 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from execution.core.calls.attachments import full_params, full_receipt
-from execution.core.calls.check_fields import TITLE_FIELD as TITLE_FIELD
 from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.tools import wrapped_tool_name
 from execution.core.command import SagaState, parse_receipt
 from execution.core.editor_changes import corrected_title
 from execution.core.identity import ARTICLE
 from execution.core.states import CommandKind
-from execution.text.titles import TITLE_CHARS_MAX as TITLE_CHARS_MAX
-from execution.text.titles import shorten_title as shorten_title
-from execution.text.titles import undeclared_warning as undeclared_warning
+from execution.text.titles import shorten_title
 
 SPOKEN_CHARS_MAX: Final = 80
 """For a title inside a sentence."""

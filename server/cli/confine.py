@@ -8,7 +8,7 @@ import typer
 
 from _remit.error_codes import ErrorCode
 from server.exits import CommandFailed, ExitCode
-from server.setup.clients.config import McpHost
+from server.setup.clients.profiles import McpHost
 
 if TYPE_CHECKING:
     from server.configuration.loader import Config

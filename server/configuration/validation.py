@@ -18,8 +18,7 @@ from execution.text.timestamps import InvalidTimestamp, zone_named
 from server.configuration.listeners import ConsoleSection, HttpSection, ListenerSection
 from server.configuration.policy import places_lacking_approvers
 from server.configuration.settings import CloudflareSection, NotifyList, Settings, TimeBoundedSection
-from server.configuration.urls import contains_url_with_password
-from server.configuration.urls import is_safe_url as is_safe_url
+from server.configuration.urls import contains_url_with_password, is_safe_url
 from server.configuration.windows import UnusableWindow, parse_window, permanently_frozen_sites
 
 RESERVED_INTENTS: Final = frozenset(

@@ -57,7 +57,7 @@ from server.console.offers import approval_obstacle, command_actions, freeze_cho
 from server.console.people.pages import people_page
 from server.console.rendering import OperatorRequest, render_page
 from server.console.rules import rules_page
-from server.console.systems import systems_page as systems_page
+from server.console.systems import systems_page
 from server.console.timeline import passed_checks, timeline_of
 from server.console.undo import undo_offer, undo_outlook, undone_call
 from server.console.visibility import Audience, without_hidden_commands

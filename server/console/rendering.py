@@ -22,6 +22,7 @@ from execution.core.calls.signed_changes import is_exception
 from execution.core.command import Command
 from execution.core.person import agent_with_person, person_of, requester_of, undo_requester_of
 from execution.core.plans.step_runs import kind_label
+from execution.intents.previews.compare import is_unpredicted
 from execution.policy.permissions import Action
 from execution.text.invisible_chars import escape_invisible
 from execution.text.phrases import Remark, added_step_label
@@ -30,7 +31,6 @@ from execution.views.stops.change_requests import NO_REASON
 from server.configuration.roles import OperatorVerb, verbs_of
 from server.console.layout import times, wording
 from server.console.layout.call_tables import with_tables
-from server.console.layout.change import is_unpredicted
 from server.console.sessions import ConsoleSession
 from server.endpoints.http_guard import json_response
 from server.operations.approvals.argument_layout import check_heading

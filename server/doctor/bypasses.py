@@ -24,11 +24,10 @@ from server.doctor.kubeconfigs import KUBECONFIG_READABLE, check_kubeconfigs, ch
 from server.exits import CommandFailed
 from server.intents.places import known_secret_sources
 from server.permissions.operators import KEY_SUFFIX, KEYS_FOLDER
-from server.setup.clients.config import McpHost
 from server.setup.clients.files import config_file_of
 from server.setup.clients.installed import installed_files
 from server.setup.clients.moved_entries import Connection, MovedEntries, wrapped_connections, wrapped_systems
-from server.setup.clients.profiles import CLIENTS
+from server.setup.clients.profiles import CLIENTS, McpHost
 from server.setup.clients.servers import ClientEntry, ClientFile, files_with_secrets, project_files
 from server.setup.installing.database_files import sqlite_files
 

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from _remit.error_codes import ErrorCode
+from adapters.upstream.calls import SIGN_IN_NEEDED
 from adapters.upstream.folders import folder_problem
 from adapters.upstream.programs import current_program
 from execution.core.calls.tools import wrapped_tool_name
@@ -17,7 +18,6 @@ from server.configuration.loader import Config, ConfigError
 from server.doctor.report import UNTESTED
 from server.doctor.wrapped_servers import check_server_file
 from server.intents.accounts import sign_ins_of
-from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.loading import load_server
 from server.intents.places import secret_sources
 from server.intents.registry import load_custom_intent, load_wrapped_server

@@ -9,10 +9,11 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from server.gateway.offers import QUERY, ProposeTool, ToolText
+from server.gateway.offers import ProposeTool
 from server.gateway.proposals import undo
 from server.gateway.proposals.plans import PlanTool
 from server.gateway.proposals.reason import with_reason
+from server.gateway.texts.tool_texts import QUERY, ToolText
 from server.gateway.wrapped import PROPOSES, WrappedProposeTool, WrappedQueryTool
 
 _PLAN: Final = (

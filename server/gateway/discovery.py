@@ -28,7 +28,7 @@ from server.configuration.settings import Settings
 from server.gateway.arguments import QueryCommandStatus
 from server.gateway.errors import GatewayRefused, standard_refusal
 from server.gateway.gateway import Gateway, ObjectVersions, granted_objects, may_see_command, with_choices
-from server.gateway.offers import QUERY, ProposeTool
+from server.gateway.offers import ProposeTool
 from server.gateway.request import target_of
 from server.gateway.results import (
     CommandLine,
@@ -40,6 +40,7 @@ from server.gateway.results import (
     command_list_entry,
     format_time,
 )
+from server.gateway.texts.tool_texts import QUERY
 
 PAGE: Final = 10
 SCANNED_PAGES_MAX: Final = 10

@@ -20,17 +20,9 @@ from server.gateway.articles.editing import ArticleEditing, Editing
 from server.gateway.custom_arguments import CustomArguments
 from server.gateway.errors import GatewayRefused, intake_refusal
 from server.gateway.request import provision_proposal, publish_proposal
-from server.gateway.requests import ProposalCall as ProposalCall
-from server.gateway.requests import ToolRequest
-from server.gateway.texts.instructions import GENERAL_INSTRUCTIONS as GENERAL_INSTRUCTIONS
-from server.gateway.texts.instructions import INSTRUCTIONS as INSTRUCTIONS
-from server.gateway.texts.instructions import SERVICES_TOO as SERVICES_TOO
-from server.gateway.texts.tool_texts import PROPOSE as PROPOSE
-from server.gateway.texts.tool_texts import PROVISION as PROVISION
-from server.gateway.texts.tool_texts import QUERY as QUERY
-from server.gateway.texts.tool_texts import QUERY_WITHOUT_SITES as QUERY_WITHOUT_SITES
-from server.gateway.texts.tool_texts import ToolText as ToolText
-from server.gateway.texts.tool_texts import publish_schema
+from server.gateway.requests import ProposalCall, ToolRequest
+from server.gateway.texts.instructions import GENERAL_INSTRUCTIONS, INSTRUCTIONS, SERVICES_TOO
+from server.gateway.texts.tool_texts import PROPOSE, PROVISION, ToolText, publish_schema
 
 A = TypeVar("A", ProposePublish, ProposeProvisioning)
 

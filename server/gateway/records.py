@@ -20,7 +20,7 @@ from execution.core.command import Command, parse_params
 from execution.core.plans.groups import link_of
 from execution.core.principals import PERSON, person_in_name
 from execution.core.states import State
-from execution.policy.approvers import Approvers
+from execution.policy.people import Approvers
 from execution.ports import Clock
 from execution.store.access import authority, refresh_tokens, refusals, token_replays
 from execution.store.access import people as _people

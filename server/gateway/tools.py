@@ -47,19 +47,7 @@ from server.gateway.callers import Caller
 from server.gateway.discovery import CommandDiscovery
 from server.gateway.errors import RETRY_AFTER_S, GatewayRefused, refusal_error, standard_refusal
 from server.gateway.gateway import AuthorizedProposal, Gateway, with_choices
-from server.gateway.offers import (
-    BUILT_IN,
-    GENERAL_INSTRUCTIONS,
-    INSTRUCTIONS,
-    PROPOSE,
-    PROVISION,
-    QUERY,
-    QUERY_WITHOUT_SITES,
-    SERVICES_TOO,
-    ProposeTool,
-    ToolText,
-    instructions_for,
-)
+from server.gateway.offers import BUILT_IN, ProposeTool, instructions_for
 from server.gateway.proposals.based_on import parse_based_on, with_based_on
 from server.gateway.proposals.plans import PlanTool, authorize_plan
 from server.gateway.proposals.publish_call import publish_call
@@ -89,7 +77,9 @@ from server.gateway.results import (
     status_result,
 )
 from server.gateway.sessions import session_in
+from server.gateway.texts.instructions import GENERAL_INSTRUCTIONS, INSTRUCTIONS, SERVICES_TOO, WRAPPED_TOO
 from server.gateway.texts.server_instructions import instructions_left_out, joined_instructions
+from server.gateway.texts.tool_texts import PROPOSE, PROVISION, QUERY, QUERY_WITHOUT_SITES, ToolText
 from server.gateway.texts.waiting import (
     UNATTENDED_WAIT_S,
     ContinueAsTask,
@@ -98,7 +88,7 @@ from server.gateway.texts.waiting import (
     next_step,
 )
 from server.gateway.truncation import fit_to_size_limit
-from server.gateway.wrapped import WRAPPED_TOO, WrappedProposeTool, WrappedQueryTool, server_instructions
+from server.gateway.wrapped import WrappedProposeTool, WrappedQueryTool, server_instructions
 from server.rate_limit import ConcurrencyLimiter
 
 __all__ = [

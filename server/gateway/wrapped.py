@@ -27,9 +27,9 @@ from server.gateway.arguments import (
 )
 from server.gateway.custom_arguments import ProposalOptions
 from server.gateway.errors import GatewayRefused, intake_refusal, standard_refusal
-from server.gateway.offers import ProposalCall, ProposeTool, ToolText
-from server.gateway.requests import ListedCall, PlanCall
-from server.gateway.texts.instructions import WRAPPED_TOO as WRAPPED_TOO
+from server.gateway.offers import ProposeTool
+from server.gateway.requests import ListedCall, PlanCall, ProposalCall
+from server.gateway.texts.tool_texts import ToolText
 
 _OPTIONS: Final[Mapping[str, Any]] = {
     "place": {"type": "string", "description": "Name of the target. query_command_status detail=detailed lists them."},

@@ -15,7 +15,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from execution.articles.publishing.saga import SEO_ARTICLE_PUBLISH_V3
+from execution.articles.publishing.earlier_versions import SEO_ARTICLE_PUBLISH_V3
 from execution.core.states import Blocker, ReviewKind
 from execution.engine.approval.revisions import renew_if_revised
 from execution.engine.observer import Observer

@@ -19,9 +19,8 @@ from capabilities.keys import OperatorKey, decode_operator_key, load_operator_ke
 from capabilities.passkeys import PREFIX
 from execution.core.command import Command
 from execution.core.principals import PERSON
-from execution.policy.approvers import Approver, Approvers, eligible_approvers
-from execution.policy.permissions import CONNECT_OWN_AGENT as CONNECT_OWN_AGENT
-from execution.policy.permissions import Action, Place, refusal
+from execution.policy.people import Approver, Approvers, eligible_approvers
+from execution.policy.permissions import CONNECT_OWN_AGENT, Action, Place, refusal
 from server.configuration.end_dates import without_ended_access
 from server.configuration.loader import (
     OPERATOR_KEY_VARIABLE,

@@ -7,7 +7,7 @@ from typing import Final
 
 from execution.core.command import Command
 from execution.core.principals import PERSON
-from execution.policy.approvers import Approver
+from execution.policy.people import Approver
 from execution.policy.permissions import Action, Place, reads_everything, refusal
 from execution.store.reads.reads import ReadRecord
 from server.configuration.settings import Settings

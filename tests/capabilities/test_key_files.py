@@ -28,7 +28,7 @@ from capabilities.keys import (
     save_private_key,
     sign_approval,
 )
-from execution.policy.approvers import Approver
+from execution.policy.people import Approver
 from tests.system.security.forge import EC_KEY, KEY, KEYS, KID, b64
 
 P = 2**255 - 19

@@ -9,7 +9,7 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 from opentelemetry.trace import StatusCode
 
 from execution import tracing
-from execution.core.command import fast_replace
+from execution.core.frozen import fast_replace
 from execution.tracing import trace_context_to_store, trace_id, work_span
 from tests.execution.core.rows import row
 

@@ -3,7 +3,7 @@
 import pytest
 
 from execution.intents.titles import tool_title
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 from server.intents.wrapped.undeclared import split_undeclared
 
 EDIT = {"type": "object", "properties": {"old": {}, "new": {}}}

@@ -13,10 +13,11 @@ from execution.core.states import State
 from execution.engine import orchestrator
 from execution.engine.scheduling.throttle import ThrottleRules
 from server.simulation.engine.actors import SimulatedActors
+from server.simulation.engine.bench import SimulationDatabase
 from server.simulation.engine.fault_profiles import scenario_with_outage
 from server.simulation.engine.loop import current_process
 from server.simulation.engine.network import OUTAGE_ERRORS, Outage, SimulatedNetwork
-from server.simulation.engine.run import Schedule, SimulationDatabase
+from server.simulation.engine.run import Schedule
 from server.simulation.engine.scenario import ApprovalBehaviour
 from tests.support.sampling import sampled
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from server.simulation.engine.bench import SimulationDatabase
 from server.simulation.engine.fault_profiles import scenario_for_seed
 from server.simulation.engine.journal_io import CommitSide
 from server.simulation.engine.monitors.witness import Invariant
@@ -18,7 +19,7 @@ from server.simulation.engine.report import (
     schedules_per_world,
     shrink_failure,
 )
-from server.simulation.engine.run import ScheduleResult, SimulationDatabase, run_scenario
+from server.simulation.engine.run import ScheduleResult, run_scenario
 from server.simulation.engine.scenario import CrashPoint, WorldKind, fault_free_scenario
 from server.simulation.engine.shrinker import describe_remaining_faults
 from tests.simulation.mutants import MUTANTS

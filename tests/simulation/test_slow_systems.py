@@ -13,8 +13,9 @@ from execution.core.outcomes import CannotTell
 from execution.engine.performer import Performer
 from execution.engine.scheduling.slow_systems import LookupTimes
 from execution.settings import EngineSettings
+from server.simulation.engine.bench import SimulationDatabase
 from server.simulation.engine.fault_profiles import scenario_with_outage
-from server.simulation.engine.run import Schedule, SimulationDatabase
+from server.simulation.engine.run import Schedule
 
 DEFAULTS = EngineSettings()
 

@@ -12,7 +12,8 @@ from execution.core.command import Approval, Review
 from execution.core.events import canonical
 from execution.core.states import Verdict
 from execution.policy import signed_acts
-from execution.policy.approvers import Approver, approval_statement
+from execution.policy.approvers import approval_statement
+from execution.policy.people import Approver
 from execution.store.commands.acts import OperatorAct
 from server.configuration.roles import OperatorVerb
 

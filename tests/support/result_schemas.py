@@ -5,7 +5,7 @@ import functools
 from jsonschema import Draft202012Validator
 from mcp.client.client import Client
 
-from server.gateway.offers import PROPOSE, QUERY
+from server.gateway.texts.tool_texts import PROPOSE, QUERY
 from server.gateway.tools import GatewayTools
 
 

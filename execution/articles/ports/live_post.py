@@ -8,7 +8,8 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, fields
 from typing import Any, Final, Self
 
-from execution.ports.reads import BASE_PREFIX, BASE_VERSION
+from execution.core.calls.tools import BASE_PREFIX
+from execution.ports.reads import BASE_VERSION
 
 _OMITTED_IF_EMPTY: Final = ("seo", "social", "custom_fields", "added_fields", "primary_category")
 

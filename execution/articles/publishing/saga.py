@@ -15,10 +15,12 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from execution.articles.publishing.earlier_versions import SEO_ARTICLE_PUBLISH_V1 as SEO_ARTICLE_PUBLISH_V1
-from execution.articles.publishing.earlier_versions import SEO_ARTICLE_PUBLISH_V2 as SEO_ARTICLE_PUBLISH_V2
-from execution.articles.publishing.earlier_versions import SEO_ARTICLE_PUBLISH_V3 as SEO_ARTICLE_PUBLISH_V3
-from execution.articles.publishing.earlier_versions import SEO_ARTICLE_PUBLISH_V4 as SEO_ARTICLE_PUBLISH_V4
+from execution.articles.publishing.earlier_versions import (
+    SEO_ARTICLE_PUBLISH_V1,
+    SEO_ARTICLE_PUBLISH_V2,
+    SEO_ARTICLE_PUBLISH_V3,
+    SEO_ARTICLE_PUBLISH_V4,
+)
 from execution.articles.publishing.edits.calls import EDITS_IN_GROUPS
 from execution.articles.publishing.edits.steps import (
     APPROVE_POST_OR_PART,
@@ -30,12 +32,7 @@ from execution.articles.publishing.edits.steps import (
 )
 from execution.articles.publishing.gates.fields import CHECK_POST_FIELDS
 from execution.articles.publishing.gates.pictures import PICTURE_GATES
-from execution.articles.publishing.planning.plan import (
-    PublishSettings,
-    plan_publication,
-    publishing_policy_hash,
-    risk_minimum,
-)
+from execution.articles.publishing.planning.plan import plan_publication, publishing_policy_hash, risk_minimum
 from execution.articles.publishing.site.draft_state import read_draft_state
 from execution.articles.publishing.site.links import CHECK_SITE_LINKS
 from execution.articles.publishing.site.search.field_effects import warnings_for_plans
@@ -55,6 +52,7 @@ from execution.articles.publishing.steps.terms import CHECK_TERMS, TAG_STEPS
 from execution.articles.publishing.steps.webhook import SEND_WEBHOOK_WITH_CORRECTIONS
 from execution.articles.publishing.undo.proposals import ArticleUndo
 from execution.articles.publishing.undo.written_values import read_article_values
+from execution.articles.settings import PublishSettings
 from execution.catalog import CatalogEntry
 from execution.core.definition import SagaDefinition
 from execution.intents.manual_tasks import FINISH_BY_HAND, TAKE_AWAY_BY_HAND

@@ -41,8 +41,9 @@ from execution.text.phrases import (
     with_review_hint,
 )
 from execution.text.plurals import list_first
+from execution.text.titles import shorten_title
 from execution.views.presenter import Findings, Presenter
-from execution.views.titles import SPOKEN_CHARS_MAX, shorten_title, undone_noun
+from execution.views.titles import SPOKEN_CHARS_MAX, undone_noun
 
 _PROBLEMS: Final = {
     "unknown_category": "A category does not exist on the site: {categories}. Remove it, or create it in WordPress.",

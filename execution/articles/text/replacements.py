@@ -29,8 +29,7 @@ from execution.articles.text.text_matches import (
     splices_for,
     splits_word,
 )
-from execution.articles.text.visible_text import DELIMITER, TextRun, fold, text_runs
-from execution.articles.text.visible_text import Span as Span
+from execution.articles.text.visible_text import DELIMITER, Span, TextRun, fold, text_runs
 
 MATCHES_MAX: Final = 200
 _BLOCK: Final = "<!-- wp:"

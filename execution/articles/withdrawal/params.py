@@ -17,12 +17,13 @@ from _remit.error_codes import ErrorCode
 from execution.articles.ports.live_post import LivePost
 from execution.articles.ports.site_parts import part_kind
 from execution.articles.publishing.params import PublishParams, article_resource
-from execution.articles.publishing.planning.plan import POST_TYPES, PublishSettings
+from execution.articles.publishing.planning.plan import POST_TYPES
 from execution.articles.publishing.steps.mail import NOTIFY
 from execution.articles.publishing.steps.monitoring import REGISTER
 from execution.articles.publishing.steps.records import RECORD
 from execution.articles.publishing.steps.webhook import SEND
 from execution.articles.purge_urls import fill_url_templates, live_url, url_origin
+from execution.articles.settings import PublishSettings
 from execution.articles.withdrawal.redirect import redirect_target
 from execution.bundled.frozen_params import frozen_fields, frozen_json, params_digest
 from execution.catalog import Plan, PreviousVersion

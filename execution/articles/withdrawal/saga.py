@@ -13,9 +13,10 @@ from functools import partial
 from typing import Any, Final
 
 from capabilities.scope import WITHDRAW_ACTION
-from execution.articles.publishing.planning.plan import PublishSettings, publishing_policy_hash, risk_minimum
+from execution.articles.publishing.planning.plan import publishing_policy_hash, risk_minimum
 from execution.articles.publishing.site.take_over import check_take_over
-from execution.articles.publishing.steps.wordpress import site_of
+from execution.articles.publishing.site.target import site_of
+from execution.articles.settings import PublishSettings
 from execution.articles.withdrawal.correction import SEND_CORRECTION, SEND_CORRECTION_WEBHOOK
 from execution.articles.withdrawal.params import WithdrawParams, plan_withdrawal
 from execution.articles.withdrawal.preview import WITHDRAWALS_IN_GROUPS, consequences_for_post

@@ -14,13 +14,14 @@ from typing import Final
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.site_extras import RedirectsPosts
 from execution.articles.publishing.params import article_resource, effect_key
+from execution.articles.publishing.site.target import site_of
 from execution.articles.publishing.steps.cache_purge import purge_step
 from execution.articles.publishing.steps.finishing import finishing_step, keyed_write
 from execution.articles.publishing.steps.monitoring import BY_KEY, check_key, monitoring_of, uses_shared_check
 from execution.articles.publishing.steps.monitoring import SYSTEM as MONITORING
 from execution.articles.publishing.steps.records import BY_ROW, publications_table
 from execution.articles.publishing.steps.records import SYSTEM as PUBLICATIONS
-from execution.articles.publishing.steps.wordpress import BY_ID, DRAFT_OPERATION, site_of
+from execution.articles.publishing.steps.wordpress import BY_ID, DRAFT_OPERATION
 from execution.articles.publishing.steps.wordpress import SYSTEM as WORDPRESS
 from execution.articles.purge_urls import BATCHES_MAX, urls_in_batch
 from execution.articles.withdrawal.params import WithdrawParams

@@ -7,9 +7,7 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.core import nested
-from execution.core.attempt_evidence import REBASED as REBASED
-from execution.core.attempt_evidence import is_refusal_unconfirmed as is_refusal_unconfirmed
-from execution.core.attempt_evidence import landed_receipt as landed_receipt
+from execution.core.attempt_evidence import REBASED, landed_receipt
 from execution.core.calls.attachments import AttachmentKind
 from execution.core.calls.batches import BATCH, is_batch, reported_progress, runs_in_batches
 from execution.core.calls.late_pivots import has_pivot_landed_late

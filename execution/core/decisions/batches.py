@@ -9,6 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from execution.core.attempt_evidence import landed_receipt
 from execution.core.calls.batches import (
     STOPPED_EARLY,
     batches_in,
@@ -19,13 +20,7 @@ from execution.core.calls.batches import (
     without_progress,
 )
 from execution.core.command import Attempt, SagaState
-from execution.core.decisions.apply import (
-    _consume_approval,
-    landed_receipt,
-    record_receipt,
-    settle_attempt,
-    void_approvals,
-)
+from execution.core.decisions.apply import _consume_approval, record_receipt, settle_attempt, void_approvals
 from execution.core.decisions.recheck import recheck_finished_saga
 from execution.core.next_action import UNSTARTED, DecisionContext, Next, clear_finished_blockers
 from execution.core.outcomes import Landed, LookupResult, Receipt

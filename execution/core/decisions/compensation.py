@@ -15,9 +15,10 @@ from typing import Any
 
 from _remit.error_codes import ErrorCode
 from execution.core import nested
+from execution.core.attempt_evidence import is_refusal_unconfirmed, landed_receipt
 from execution.core.calls.late_pivots import LANDED_LATE, has_pivot_landed_late
-from execution.core.command import Command, Review, SagaState, fast_replace
-from execution.core.decisions.apply import action_of, is_refusal_unconfirmed, landed_receipt, void_approvals
+from execution.core.command import Command, Review, SagaState
+from execution.core.decisions.apply import action_of, void_approvals
 from execution.core.decisions.batches import end_after_some_batches
 from execution.core.decisions.duplicates import removable_duplicates, removal_params
 from execution.core.decisions.late_pivot import end_with_late_pivot
@@ -26,6 +27,7 @@ from execution.core.decisions.stale_gates import pivot_done
 from execution.core.decisions.stopping import end_stopped_saga
 from execution.core.definition import Action, SagaDefinition, StepDefinition
 from execution.core.events import FactType
+from execution.core.frozen import fast_replace
 from execution.core.left_unknown import is_pivot_left_unknown, steps_left_unknown
 from execution.core.next_action import (
     UNSTARTED,

@@ -15,11 +15,12 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.core import nested
+from execution.core.attempt_evidence import landed_receipt
 from execution.core.calls.batches import SKIPPED_SOME, shortfall_of
 from execution.core.calls.losses import is_gone_step
 from execution.core.calls.lost_values import VALUES_LOST, has_lost_values
 from execution.core.command import Command, SagaState
-from execution.core.decisions.apply import gate_of, is_aborting, landed_receipt, throttle_name
+from execution.core.decisions.apply import gate_of, is_aborting, throttle_name
 from execution.core.decisions.compensation import (
     abandon_saga,
     compensate_children,

@@ -14,7 +14,6 @@ from _remit.error_codes import ErrorCode
 from execution.core.command import Attempt, Command, Review, SagaState
 from execution.core.decisions.apply import RULED_ABSENT, action_of
 from execution.core.definition import SagaDefinition
-from execution.core.left_unknown import INCONCLUSIVE_READINGS as INCONCLUSIVE_READINGS
 from execution.core.plans.groups import RESTORED
 from execution.core.states import (
     IN_DOUBT,

@@ -15,9 +15,9 @@ from execution.core import nested
 from execution.core.calls.readings import STATE_UNCLEAR, WRITE_NOT_SHOWN
 from execution.core.command import Command, Review, SagaState
 from execution.core.decisions.duplicates import must_keep_own_object, removable_duplicates
-from execution.core.decisions.restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED, STATE_NOT_RECORDED
+from execution.core.decisions.restored_steps import STATE_CHANGED, STATE_NOT_RECORDED
 from execution.core.follow_up import STEP_FAILED
-from execution.core.left_unknown import rules_out_and_rolls_back
+from execution.core.left_unknown import INCONCLUSIVE_READINGS, rules_out_and_rolls_back
 from execution.core.next_action import steps_to_compensate
 from execution.core.plans.groups import RESTORED
 from execution.core.principals import PERSON

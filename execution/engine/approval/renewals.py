@@ -18,7 +18,8 @@ from execution.core.decisions.schedules import RENEWS_UNTIL, long_schedule_of, s
 from execution.core.events import canonical
 from execution.core.plans.groups import APPROVAL_SUFFIX, link_of
 from execution.core.states import ApprovalState, Phase
-from execution.policy.approvers import Approvers, approval_problem
+from execution.policy.approvers import approval_problem
+from execution.policy.people import Approvers
 from execution.store.access import authority
 from execution.store.access.renewals import access_end_ms
 from execution.store.commands import registry

@@ -58,7 +58,6 @@ from execution.policy.approval_rules import (
 )
 from execution.policy.approvers import (
     RULE_PREFIX,
-    Approvers,
     approvers_needed,
     is_withdrawn,
     matches_shown_text,
@@ -66,6 +65,7 @@ from execution.policy.approvers import (
     withdrawal_queries,
 )
 from execution.policy.draft_rules import rule_subject, saves_draft
+from execution.policy.people import Approvers
 from execution.policy.resends import is_harmless_resend
 from execution.store.access import authority
 from execution.store.approvals import rule_usage

@@ -50,9 +50,9 @@ from execution.core.plans.projection import Projection, active_projection
 from execution.core.plans.readiness import WAIT_MAX_S
 from execution.core.plans.same_finding import same_finding
 from execution.core.quiescence import SEND_BUDGET_S
-from execution.core.request import Prepared
+from execution.core.request import Prepared, WrappedRequest
 from execution.core.stale_reads.replacements import Replacements, report_replacements
-from execution.intents.calls import AnyContext, BoundIntent, Hooks, WrappedRequest
+from execution.intents.calls import AnyContext, BoundIntent, Hooks
 from execution.intents.connectors.definition import (
     MEMO_CHARS_MAX,
     STATE_BYTES_MAX,

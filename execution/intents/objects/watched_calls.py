@@ -39,8 +39,8 @@ from execution.core.outcomes import (
     Unprepared,
     WriteOutcome,
 )
-from execution.core.request import Prepared
-from execution.intents.calls import AnyContext, BoundIntent, WrappedRequest, _failed_lookup, _seal_if_erasable
+from execution.core.request import Prepared, WrappedRequest
+from execution.intents.calls import AnyContext, BoundIntent, _failed_lookup, _seal_if_erasable
 from execution.intents.model import Check, Compensation, Result, Step
 from execution.intents.objects.restored_calls import find_restored_write, has_only_placeholders, read_for_restore
 from execution.intents.objects.saved_secrets import decrypted_values, protected_readings

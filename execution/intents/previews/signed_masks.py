@@ -9,11 +9,12 @@ from collections.abc import Callable
 from typing import Any
 
 from execution.core.calls.check_fields import PreviewData
+from execution.core.calls.refusals import CREDENTIAL_MASK
 from execution.core.outcomes import Receipt
 from execution.core.plans.same_finding import is_same_result
 from execution.intents.model import Context, Result
 from execution.intents.redaction import redact, secrets_of
-from execution.secrets.credentials import CREDENTIAL_MASK, without_nesting
+from execution.secrets.credentials import without_nesting
 
 
 def with_signed_masks(ctx: Context[Any, Any], describe: Callable[[], Result]) -> Result:

@@ -20,6 +20,7 @@ from _remit.error_codes import ErrorCode
 from execution.admission.reads import check_authority, read_restriction_scopes
 from execution.bus.signals import FAST_POLL_S, NEW_READ
 from execution.core.calls.media import join_media, split_media
+from execution.core.calls.refusals import MASK
 from execution.core.outcomes import CannotTell, FailureClass, Unprepared
 from execution.core.stale_reads.digests import pack_digests
 from execution.engine.context_switches import end_waiting_if_switch
@@ -28,7 +29,7 @@ from execution.engine.scheduling.throttle import SystemPaused
 from execution.intents.excerpts import safe_media
 from execution.intents.reads.deadlines import read_deadline
 from execution.intents.reads.recheck import run_recheck
-from execution.intents.redaction import MASK, REDACTED, contains_secret, without_credentials
+from execution.intents.redaction import REDACTED, contains_secret, without_credentials
 from execution.intents.user_code import UserCodeError, catch_user_errors
 from execution.ports import Ports
 from execution.ports.reads import BASE_VERSION, RESULT_BYTES_MAX, ReadFailed, ReadOperation, ReadRequest

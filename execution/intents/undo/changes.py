@@ -8,12 +8,12 @@ from typing import Any, Final, Protocol, runtime_checkable
 
 from execution.core.calls.changes import Change, ChangeAction, ChangeList
 from execution.core.calls.check_fields import PreviewData
+from execution.core.calls.signed_changes import PLAIN_KIND
 from execution.intents.previews.change_results import stored_changes
 from execution.intents.redaction import secrets_of
 from execution.intents.watch import UndoContext
 from execution.text.plurals import plural
-from execution.views.results.change_lists import PLAIN_KIND
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 
 _OPPOSITE: Final = {ChangeAction.CREATE: ChangeAction.DELETE, ChangeAction.DELETE: ChangeAction.CREATE}
 _TITLES: Final = {

@@ -12,15 +12,15 @@ from typing import TYPE_CHECKING, Final
 
 from sqlalchemy import Connection, Engine
 
-from execution.store.batches.jobs import RELEASE as RELEASE
-from execution.store.batches.jobs import SAVE as SAVE
-from execution.store.batches.jobs import TRIES_MAX as TRIES_MAX
-from execution.store.batches.jobs import UNDO as UNDO
-from execution.store.batches.jobs import CommitHooks as CommitHooks
-from execution.store.batches.jobs import ExceptionCapture as ExceptionCapture
-from execution.store.batches.jobs import Function as Function
-from execution.store.batches.jobs import StoreJob as StoreJob
-from execution.store.batches.jobs import apply_jobs, call_job, fail_jobs, store_error
+from execution.store.batches.jobs import (
+    CommitHooks,
+    ExceptionCapture,
+    StoreJob,
+    apply_jobs,
+    call_job,
+    fail_jobs,
+    store_error,
+)
 from execution.store.batches.schema_guard import refuse_if_migrated
 from execution.store.connection import READING
 from execution.store.sql.driver_errors import commit_error

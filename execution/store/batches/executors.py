@@ -15,7 +15,8 @@ from typing import Any, Final, Protocol
 
 from sqlalchemy import Engine
 
-from execution.store.batches.batch import BATCH_MAX, BatchWriter, StoreJob
+from execution.store.batches.batch import BATCH_MAX, BatchWriter
+from execution.store.batches.jobs import StoreJob
 from execution.store.errors import StoreClosed, StoreUnavailable
 
 WAITING_MAX: Final = 10_000

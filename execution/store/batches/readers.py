@@ -13,7 +13,8 @@ from typing import Final, TypeVar
 from sqlalchemy import URL, Connection, Engine
 from sqlalchemy.exc import DBAPIError
 
-from execution.store.batches.batch import BatchWriter, StoreJob
+from execution.store.batches.batch import BatchWriter
+from execution.store.batches.jobs import StoreJob
 from execution.store.drivers.engine import READERS_MAX, snapshot_engine
 from execution.store.drivers.sqlite_readers import SqliteReaders
 from execution.store.errors import StoreClosed, StoreUnavailable

@@ -24,7 +24,7 @@ from sqlalchemy.exc import ArgumentError
 from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
 from sqlalchemy.pool import StaticPool
 
-from execution.store.connection import READING as READING
+from execution.store.connection import READING
 from execution.store.errors import StoreUnavailable, StoreUnusable
 from execution.store.sql import statements
 from execution.store.sql.driver_errors import corruption_error

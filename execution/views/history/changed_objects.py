@@ -16,11 +16,11 @@ from execution.core.calls.attachments import full_receipt
 from execution.core.calls.changes import Change, ChangeAction, ChangeValue, field_json
 from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.read_back import NEW_KEYS
+from execution.core.calls.signed_changes import signed_changes
 from execution.core.command import SagaState, parse_receipt
 from execution.core.plans.groups import is_group
 from execution.store.objects.search import fold_text, with_plain_i
 from execution.text.whole_words import has_words
-from execution.views.results.change_lists import signed_changes
 
 _ROW: Final = "row"
 _TABLE_WORDS_MAX: Final = 3

@@ -43,9 +43,9 @@ from execution.store.commands import registry
 from execution.store.commands.groups import load_documents
 from execution.store.connection import Connection
 from execution.store.objects.undone import undone_by
+from execution.text.titles import shorten_title
 from execution.views.results.change_lists import is_undo
 from execution.views.results.readiness import wait_notes
-from execution.views.titles import shorten_title
 
 
 class CallState(StrEnum):

@@ -8,9 +8,7 @@ from typing import Final
 
 from execution.core.calls.changes import ChangeAction, ChangeList
 from execution.core.calls.shown_values import is_on_request
-from execution.core.calls.signed_changes import PLAIN_KIND as PLAIN_KIND
-from execution.core.calls.signed_changes import UNKNOWN as UNKNOWN
-from execution.core.calls.signed_changes import signed_changes as signed_changes
+from execution.core.calls.signed_changes import PLAIN_KIND, UNKNOWN
 from execution.core.plans.groups import Reversibility
 from execution.proposal import CallView
 from execution.text.plurals import plural

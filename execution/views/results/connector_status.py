@@ -13,6 +13,7 @@ from execution.core.calls.changes import ChangeList
 from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
 from execution.core.calls.refusals import READ_AGAIN
+from execution.core.calls.signed_changes import signed_changes
 from execution.core.calls.undo import undoes
 from execution.core.command import SagaState, parse_receipt
 from execution.core.plans.groups import Outcome, outcome_of
@@ -20,7 +21,7 @@ from execution.core.states import ApprovalState, CommandKind
 from execution.proposal import CommandView
 from execution.text.phrases import OffPage, phrase
 from execution.views.messages import WORKING
-from execution.views.results.change_lists import count_changes, signed_changes
+from execution.views.results.change_lists import count_changes
 from execution.views.results.tool_calls import is_connector_call
 
 _PREVIEWING: Final = "Remit is preparing the preview, and has changed nothing."

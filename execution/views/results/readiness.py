@@ -9,6 +9,7 @@ from typing import Any, Final
 from execution.catalog import Catalog
 from execution.core.calls.attachments import unsealed_saga
 from execution.core.calls.changes import ChangeAction
+from execution.core.calls.signed_changes import signed_changes
 from execution.core.command import SagaState, parse_receipt
 from execution.core.plans.groups import (
     Progress,
@@ -36,7 +37,6 @@ from execution.store.approvals.readiness import load_observation
 from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.store.objects.undone import undone_by
-from execution.views.results.change_lists import signed_changes
 from execution.views.results.tool_calls import is_connector_call
 
 _POLL_S: Final = 5.0

@@ -17,8 +17,8 @@ from execution.core.calls.tools import ELICITATION, REFUSED_REQUESTS, TOOL_ERROR
 from execution.core.command import SagaState, parse_receipt
 from execution.core.states import CommandKind, State
 from execution.proposal import CommandView, StatusMessage
+from execution.text.titles import undeclared_warning
 from execution.views.results.read_back import ACCEPTED, notices_of, step_fields
-from execution.views.titles import undeclared_warning
 
 _ASKED: Final = "tried to ask you a question (MCP elicitation), which Remit refused"
 _AFTER_QUESTION: Final = "The server may have cancelled the call, and Remit cannot tell if it changed anything."

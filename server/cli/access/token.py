@@ -50,15 +50,12 @@ from server.operations.access.limit_options import LimitOptions
 from server.setup.clients.config import (
     FILES,
     HEADERLESS,
-    TOKEN_VARIABLE,
     VARIABLE_TOKEN,
     ConnectionMode,
-    GatewayConnection,
-    McpHost,
     client_configuration,
     format_configuration,
 )
-from server.setup.clients.profiles import PROFILES, TokenSource
+from server.setup.clients.profiles import PROFILES, TOKEN_VARIABLE, GatewayConnection, McpHost, TokenSource
 
 if TYPE_CHECKING:
     from capabilities.details import IntentName
@@ -380,7 +377,7 @@ class TokenOutput:
         return remarks
 
     def _gateway_url(self, at: Installation) -> str | None:
-        from server.configuration.validation import is_safe_url
+        from server.configuration.urls import is_safe_url
 
         url = self.url or at.config.settings.http.url()
         if self.way is ConnectionMode.STDIO:

@@ -23,14 +23,14 @@ from execution.core.run_time import run_time_ms
 from execution.intents.previews.compare import is_unpredicted
 from execution.text.plurals import list_first
 from execution.text.timestamps import format_age
+from execution.text.titles import shorten_title
 from execution.views.plans.work_undo import WorkUndo
 from execution.views.results.change_lists import changes_of
 from execution.views.status import approval_view
-from execution.views.titles import shorten_title
 from server.cli.approvals import call_view
 from server.cli.approvals.allowing import Allowing
 from server.cli.output import render_fields, text_line
-from server.cli.quoting import quote_untrusted as quote_untrusted
+from server.cli.quoting import quote_untrusted
 from server.cli.work_undo import describe_period, render_request
 from server.gateway.results import format_time
 from server.operations.approvals.all_changes import cut_values_note, fields_of, signed_results

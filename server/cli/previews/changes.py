@@ -8,8 +8,9 @@ from typing import Any, Final
 from rich.console import RenderableType
 
 from execution.core.calls.changes import Change, ChangeAction, DecimalText
-from server.cli.approvals.view import quote_untrusted, render_summary
+from server.cli.approvals.view import render_summary
 from server.cli.output import text_line
+from server.cli.quoting import quote_untrusted
 from server.exits import CommandFailed
 from server.gateway.preview import ToolPreview
 from server.gateway.proposals.dry_runs import CheckedPreview

@@ -45,14 +45,8 @@ from server.configuration.isolation import isolated_home
 from server.configuration.roles import OperatorVerb
 from server.configuration.up_limits import UpLimits, last_start_options, load_limits, save_limits
 from server.exits import CommandFailed, ExitCode
-from server.setup.clients.config import (
-    FILES,
-    ConnectionMode,
-    GatewayConnection,
-    McpHost,
-    client_configuration,
-    format_configuration,
-)
+from server.setup.clients.config import FILES, ConnectionMode, client_configuration, format_configuration
+from server.setup.clients.profiles import GatewayConnection, McpHost
 
 if TYPE_CHECKING:
     from capabilities.issuer import DecisionRecord

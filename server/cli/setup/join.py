@@ -18,7 +18,8 @@ from _remit.platform import POSIX
 from server.cli.options import JsonOption
 from server.cli.output import Output
 from server.exits import CommandFailed, ExitCode
-from server.setup.clients.config import McpHost, format_configuration, stdio_configuration
+from server.setup.clients.config import format_configuration, stdio_configuration
+from server.setup.clients.profiles import McpHost
 
 if TYPE_CHECKING:
     from adapters.http.network import NetworkSettings

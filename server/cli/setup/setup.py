@@ -18,7 +18,6 @@ from server.cli.options import HomeOption, JsonOption
 from server.cli.output import Output, render_fields, render_table, text_line
 from server.cli.setup.new_home import warn_if_in_checkout
 from server.cli.version import installed_version
-from server.cli.version import version as version
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:

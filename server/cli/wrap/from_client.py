@@ -28,11 +28,11 @@ from server.cli.wrap.question import confirm_servers
 from server.configuration.loader import CONFIG_NAME, Config, existing_home, load_config, own_command
 from server.exits import CommandFailed, ExitCode
 from server.setup.authoring.workspace import usage_error
-from server.setup.clients.config import SERVER, ConnectionMode, GatewayConnection, McpHost, client_configuration
+from server.setup.clients.config import ConnectionMode, client_configuration
 from server.setup.clients.edits import AddedSetting
 from server.setup.clients.files import config_file_of
 from server.setup.clients.moved_entries import Connection, wrapped_connections, wrapped_systems
-from server.setup.clients.profiles import CLIENTS
+from server.setup.clients.profiles import CLIENTS, SERVER, GatewayConnection, McpHost
 from server.setup.clients.servers import ClientEntry, ClientFile, files_with_secrets, project_files
 from server.setup.wrapping import move_in
 from server.setup.wrapping.client_entry import ClientServer, resolve_entry

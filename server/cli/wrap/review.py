@@ -7,9 +7,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from _remit.error_codes import ErrorCode
+from adapters.upstream.calls import text_digest
 from execution.text.invisible_chars import escape_invisible
 from server.exits import CommandFailed, ExitCode
-from server.intents.declared.history import text_digest
 from server.intents.wrapped.file import INSTRUCTIONS_CHARS_MAX
 from server.setup.wrapping.choices import ToolChoice
 

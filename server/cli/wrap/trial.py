@@ -8,8 +8,9 @@ from typing import Final
 from rich.console import RenderableType
 
 from execution.core.calls.check_fields import PreviewData
-from server.cli.approvals.view import quote_untrusted, render_cautions, render_custom_intent, render_summary
+from server.cli.approvals.view import render_cautions, render_custom_intent, render_summary
 from server.cli.output import Output, text_line
+from server.cli.quoting import quote_untrusted
 from server.operations.approvals.approvals import CustomApprovalScreen
 from server.setup.authoring.trial import TrialReport
 

@@ -20,8 +20,8 @@ from server.exits import CommandFailed, ExitCode
 if TYPE_CHECKING:
     from server.configuration.loader import Config
     from server.runtime.installation import Installation
-    from server.setup.clients.config import McpHost
     from server.setup.clients.moved_entries import MovedEntries, MovedEntry
+    from server.setup.clients.profiles import McpHost
     from server.setup.installing.unwrap import Removal
 
 

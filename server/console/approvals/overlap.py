@@ -7,9 +7,9 @@ from functools import partial
 from typing import Any, Final
 
 from execution.core.calls.all_changes import unpack_keys
+from execution.core.calls.signed_changes import signed_changes
 from execution.store.approvals.signed_results import results_of_pending
 from execution.store.connection import Connection
-from execution.views.results.change_lists import signed_changes
 from server.operations.approvals import approvals
 from server.operations.approvals.all_changes import signed_results
 from server.runtime.installation import Installation

@@ -12,7 +12,7 @@ from itertools import groupby
 from typing import Any, Final, NamedTuple
 
 from execution.core.calls.changes import ChangeList
-from execution.intents.previews.compare import is_unpredicted as is_unpredicted
+from execution.intents.previews.compare import is_unpredicted
 from execution.text.invisible_chars import escape_invisible
 from server.console.layout.field_tables import FieldTable, ObjectDiff, field_tables, is_list_of_changes
 from server.console.layout.word_diff import DiffSpan, diff_spans

@@ -22,8 +22,8 @@ from execution.core.states import RejectionReason, ReviewKind
 from execution.proposal import CommandView
 from execution.store.access.authority import FROZEN_ALL, Restriction, RestrictionKind
 from execution.text.invisible_chars import escape_invisible
-from execution.text.phrases import step_label as step_label
-from execution.text.timestamps import format_duration as format_duration
+from execution.text.phrases import step_label
+from execution.text.timestamps import format_duration
 from execution.views.review_titles import REVIEW_TITLES
 
 _HIDDEN: Final = re.compile(r"&lt;U\+([0-9A-F]{4,6})&gt;")

@@ -6,8 +6,8 @@ from dataclasses import replace
 from typing import Final
 
 from execution.articles.ports.search import SOCIAL
+from execution.core.calls.tools import BASE_PREFIX
 from execution.core.events import canonical
-from execution.ports.reads import BASE_PREFIX
 from execution.proposal import Proposal
 from server.gateway.arguments import ProposePublish
 from server.gateway.errors import GatewayRefused, standard_refusal
@@ -21,7 +21,7 @@ _READ_FIRST: Final = (
 
 def with_edit(proposal: Proposal, arguments: ProposePublish) -> Proposal:
     """Make an edit's text changes its content, so that the size limit and erasure cover them. Raises GatewayRefused."""
-    from execution.articles.publishing.planning.edit_plan import CHANGES
+    from execution.articles.publishing.planning.edit_text import CHANGES
 
     values = dict(proposal.arguments)
     changes = {name: value for name in _TEXT_CHANGES if (value := values.pop(name, None))}

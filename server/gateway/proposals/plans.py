@@ -29,8 +29,9 @@ from server.gateway.arguments import (
 from server.gateway.callers import Caller
 from server.gateway.errors import GatewayRefused, about_call, intake_refusal, standard_refusal
 from server.gateway.gateway import AuthorizedProposal, Gateway
-from server.gateway.offers import PROPOSE, PROVISION, ProposeTool, ToolText
+from server.gateway.offers import ProposeTool
 from server.gateway.requests import ListedCall, PlanCall, ProposalCall
+from server.gateway.texts.tool_texts import PROPOSE, PROVISION, ToolText
 from server.gateway.wrapped import WrappedProposeTool
 
 NAME: Final = "propose_plan"

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from capabilities.details import GrantAction
-from execution.ports.reads import BASE_PREFIX
+from execution.core.calls.tools import BASE_PREFIX
 from server.gateway.arguments import ProposePublish, PublishOptions, parse_arguments
 from server.gateway.articles.edit_title import plan_title
 from server.gateway.errors import GatewayRefused, standard_refusal

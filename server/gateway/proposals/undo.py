@@ -32,10 +32,11 @@ from server.gateway.arguments import (
 from server.gateway.callers import Caller
 from server.gateway.errors import GatewayRefused, intake_refusal, standard_refusal
 from server.gateway.gateway import AuthorizedProposal, Gateway, may_see_command
-from server.gateway.offers import ProposeTool, ToolText
+from server.gateway.offers import ProposeTool
 from server.gateway.proposals.plans import _BUILT_IN_NAMES, _allows_any
 from server.gateway.requests import UndoCall
 from server.gateway.results import Approval, Preview
+from server.gateway.texts.tool_texts import ToolText
 
 NAME: Final = "propose_undo"
 _DESCRIPTION: Final = """\

@@ -33,7 +33,7 @@ from execution.intents.model import Check
 from execution.intents.user_code import UserCodeError, catch_user_errors
 from execution.ports import Ports
 from execution.proposal import IntakeRefused, Proposal
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 from server.intents.connectors.arguments import ToolModel, dump_arguments
 
 _CHANGED_MESSAGE: Final = "What it would change is no longer as the approver saw it, so nothing was written."

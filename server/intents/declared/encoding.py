@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 from urllib.parse import quote, unquote, urlencode
 
+from adapters.upstream.calls import DeclaredRequest
 from server.intents.declared.expressions import (
     BadValue,
     Expression,
@@ -20,7 +21,6 @@ from server.intents.declared.expressions import (
     template_references,
 )
 from server.intents.declared.requests.bodies import encode_body, encode_json, json_body
-from server.intents.declared.runtime import DeclaredRequest
 from server.intents.declared.schema import ArgumentTable, CallTable, SystemTable
 
 TARGET_CHARS_MAX: Final = 64_000

@@ -7,8 +7,6 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
-from adapters.upstream.calls import text_digest as text_digest
-
 
 def store_once(file: Path, text: str) -> str:
     """Durably store the text unless the file exists, and return what the file holds. Raises OSError."""

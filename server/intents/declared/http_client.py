@@ -12,13 +12,14 @@ from _remit.error_codes import ErrorCode
 from adapters.http.network import NetworkSettings
 from adapters.http.oauth import AccessTokens
 from adapters.http.responses import Reply
+from adapters.upstream.calls import SIGN_IN_NEEDED
+from adapters.upstream.responses import CallResponse
 from adapters.upstream.sign_ins import StoredSignIn
 from execution.core.outcomes import FailureClass, Unprepared, Unsent
 from execution.intents.redaction import register_secret
 from server.intents.declared.encoding import render_headers, render_url
 from server.intents.declared.expressions import Scope, render_text, root_names
-from server.intents.declared.messages import SIGN_IN_NEEDED
-from server.intents.declared.outcomes import CallResponse, reports_expired_token
+from server.intents.declared.outcomes import reports_expired_token
 from server.intents.declared.schema import SystemTable
 from server.intents.declared.tokens import DeclaredTokens
 

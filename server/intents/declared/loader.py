@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Final
 from pydantic import BaseModel, ValidationError
 
 from _remit import files
+from adapters.upstream.calls import SCHEMA_CHANGED
 from execution.intents.model import Check, Compensation, DefinitionError, Effect, Intent, Loop, Step, secret_fields
 from execution.intents.watch import WatchedIntent
 from server.configuration.loader import ConfigError
@@ -33,7 +34,7 @@ from server.intents.declared.previews.call_warnings import undo_warning_checks
 from server.intents.declared.previews.current import current_check
 from server.intents.declared.runtime import IntentRuntime
 from server.intents.declared.schema import Declaration, InvalidDeclaration
-from server.intents.declared.systems import SCHEMA_CHANGED, SystemConnections
+from server.intents.declared.systems import SystemConnections
 from server.intents.declared.validation import validate_declaration
 
 if TYPE_CHECKING:

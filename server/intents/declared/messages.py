@@ -2,8 +2,7 @@
 
 from typing import Final
 
-from adapters.upstream.calls import SCOPE_NEEDED
-from adapters.upstream.calls import SIGN_IN_NEEDED as SIGN_IN_NEEDED
+from adapters.upstream.calls import SCOPE_NEEDED, SIGN_IN_NEEDED
 
 _SEE_LOG: Final = "The worker's log names it."
 MESSAGES: Final = {

@@ -23,9 +23,9 @@ from execution.core.outcomes import (
     explanation_fields,
 )
 from execution.core.quiescence import SEND_BUDGET_S, Bounds
-from execution.core.request import Prepared
+from execution.core.request import Prepared, WrappedRequest
 from execution.core.retry import RetryPolicy
-from execution.intents.calls import LAG_S, WrappedRequest
+from execution.intents.calls import LAG_S
 from execution.intents.model import KEY_LIFETIME_S, Context, Result
 from execution.intents.redaction import secrets_of
 from execution.intents.watch import UndoContext

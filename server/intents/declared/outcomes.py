@@ -10,9 +10,7 @@ from typing import Final
 from _remit.error_codes import ErrorCode
 from adapters.upstream import graphql
 from adapters.upstream.error_shapes import looks_like_error
-from adapters.upstream.responses import RETRY_CODES
-from adapters.upstream.responses import CallResponse as CallResponse
-from adapters.upstream.responses import parse_json as parse_json
+from adapters.upstream.responses import RETRY_CODES, CallResponse
 from execution.core.calls.media import ToolOutput
 from execution.core.calls.read_back import ACCEPTED_FIELD, REMARK
 from execution.core.calls.tools import ELICITATION, REFUSED_REQUESTS, TOOL_ERROR

@@ -8,8 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from adapters.http.network import NetworkSettings
-from adapters.upstream.calls import DeclaredRequest as DeclaredRequest
-from adapters.upstream.calls import RequestSender as RequestSender
+from adapters.upstream.calls import RequestSender
 
 if TYPE_CHECKING:
     from server.intents.declared.schema import Declaration

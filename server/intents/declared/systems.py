@@ -19,8 +19,16 @@ from pydantic import BaseModel
 
 from _remit import hide_home
 from adapters.http.addresses import path_and_query
-from adapters.upstream.calls import SCHEMA_CHANGED as SCHEMA_CHANGED
-from adapters.upstream.calls import DeclaredRequest, RequestSender, ToolMismatch, ToolRequest, Upstream, with_query
+from adapters.upstream.calls import (
+    SIGN_IN_NEEDED,
+    DeclaredRequest,
+    RequestSender,
+    ToolMismatch,
+    ToolRequest,
+    Upstream,
+    with_query,
+)
+from adapters.upstream.responses import CallResponse
 from execution.core.outcomes import FailureClass, WriteOutcome
 from execution.core.request import Prepared
 from execution.intents.model import Secret
@@ -28,9 +36,8 @@ from server.configuration.loader import ConfigSecret
 from server.intents.declared import history
 from server.intents.declared.encoding import build_request, render_headers, render_url
 from server.intents.declared.expressions import BadValue, Scope, render_templates, render_text, template_references
-from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.declared.models import check_url, settings_scope
-from server.intents.declared.outcomes import CallResponse, UnusableLookup
+from server.intents.declared.outcomes import UnusableLookup
 from server.intents.declared.runtime import IntentRuntime
 from server.intents.declared.schema import CallTable, Declaration, InvalidDeclaration, SystemTable, ToolStepTable
 from server.intents.declared.schemas.changes import fits_both_schemas

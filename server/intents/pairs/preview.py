@@ -24,7 +24,7 @@ from execution.intents.redaction import mask_secrets, secrets_of
 from execution.intents.watch import for_journal
 from execution.plans.rollback_promises import NOT_READ
 from execution.text.plurals import plural
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 from server.intents.declared.expressions import BadValue, render_text
 from server.intents.declared.fields.references import plain_name, title_of, values_at
 from server.intents.declared.objects.partial_lists import PartialList

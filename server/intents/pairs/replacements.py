@@ -11,7 +11,7 @@ from typing import Any, Final
 from execution.core.calls.readings import CURRENT
 from execution.core.stale_reads.replacements import AgentRead, ReplacedValue, Replacements
 from execution.intents.redaction import mask_secrets
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 from server.intents.declared.expressions import BadValue
 from server.intents.declared.fields.references import ID_KEYS, ids_of, is_empty
 from server.intents.declared.fields.values import WrittenField

@@ -10,7 +10,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from execution.core.calls.readings import CURRENT, Reading, Readings
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 from server.intents.declared.expressions import BadValue, evaluate
 from server.intents.declared.fields.numeric_ids import spellings
 from server.intents.declared.fields.references import (

@@ -25,8 +25,8 @@ from execution.core.calls.undo import CHANGED_SINCE
 from execution.core.command import StepContext
 from execution.core.definition import CheckFinding
 from execution.core.outcomes import CannotTell, FailureClass, LookupResult, Present, Receipt, Unprepared
-from execution.core.request import Prepared
-from execution.intents.calls import AnyContext, WrappedRequest
+from execution.core.request import Prepared, WrappedRequest
+from execution.intents.calls import AnyContext
 from execution.intents.model import Check, Compensation, Result, Step
 from execution.intents.objects.saved_secrets import protected_readings
 from execution.intents.objects.watched_calls import saved_values, whole_receipt

@@ -15,7 +15,7 @@ from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.readings import CURRENT, TOO_LARGE_TO_READ, Reading, Readings
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.intents.redaction import mask_secrets, secrets_of
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 from server.intents.declared.expressions import BadValue, split_template
 from server.intents.declared.models import settings_scope
 from server.intents.declared.objects.partial_lists import PartialList, partial_inner_list, partial_list

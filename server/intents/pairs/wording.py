@@ -9,7 +9,7 @@ from typing import Final
 
 from execution.intents.redaction import mask_secrets
 from execution.text.diffs.lost_text import describe_loss
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 from server.intents.declared.fields.labels import listed
 from server.intents.declared.fields.members import omissions
 from server.intents.declared.fields.merges import may_remove

@@ -15,8 +15,8 @@ from typing import Any, Final
 
 import tomlkit
 
+from adapters.upstream.calls import text_digest
 from execution.core.events import canonical
-from server.intents.declared.history import text_digest
 from server.intents.profiles.arguments import (
     called_tools,
     fitting_part,

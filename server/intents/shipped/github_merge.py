@@ -14,7 +14,7 @@ from execution.core.calls.check_fields import TITLE_FIELD
 from execution.core.request import Prepared
 from execution.intents.model import Check, Conflict, Context, Intent, Result, Step
 from execution.intents.previews.change_results import LISTED_CHANGES_MAX
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 from server.configuration.loader import Config
 from server.intents.shipped.github import FileDiff, Settings, connect, read_version, show_files
 from server.intents.shipped.github_merge_state import MERGE_STATE, read_merge_state

@@ -18,7 +18,7 @@ from execution.core.outcomes import CannotTell
 from execution.intents.model import Context, Rejected, Result
 from execution.intents.previews.compare import own_result
 from execution.text.plurals import list_first
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 
 MERGE_STATE: Final = "merge_state"
 _NAMES_MAX: Final = 10

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from pydantic import BaseModel
 
 from _remit.error_codes import ErrorCode
+from adapters.upstream.calls import SCHEMA_CHANGED, text_digest
 from execution import catalog
 from execution.catalog import Place, Plan, PreviousVersion, ServerTool, ToolServer
 from execution.core.calls.order import WriteOrder
@@ -29,14 +30,13 @@ from execution.intents.user_code import UserCodeError
 from execution.intents.watch import UndoContext
 from execution.proposal import IntakeRefused, Proposal
 from server.intents.declared.expressions import BadValue, render_text, root_names
-from server.intents.declared.history import text_digest
 from server.intents.declared.loader import _build_intent
 from server.intents.declared.models import ToolArguments, settings_model, try_requests
 from server.intents.declared.previews.watch_preview import needs_preview
 from server.intents.declared.runtime import IntentRuntime
 from server.intents.declared.schema import CallTable, Declaration, require, suggest_spelling
 from server.intents.declared.schemas.tool_updates import ReviewedTools
-from server.intents.declared.systems import SCHEMA_CHANGED, SystemConnections
+from server.intents.declared.systems import SystemConnections
 from server.intents.declared.validation import validate_declaration
 from server.intents.deletions import names_deletion
 from server.intents.wrapped.file import STEP, WrappedFile, WrappedTool, locate_errors

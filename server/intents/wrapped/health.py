@@ -8,10 +8,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from _remit.error_codes import ErrorCode
+from adapters.upstream.calls import SCHEMA_CHANGED
 from execution.core.outcomes import Unprepared
 from server.intents.declared.schema import CallTable
 from server.intents.declared.schemas.changes import keeps_arguments
-from server.intents.declared.systems import SCHEMA_CHANGED, SystemConnection, SystemConnections
+from server.intents.declared.systems import SystemConnection, SystemConnections
 from server.intents.wrapped.file import WrappedTool
 
 if TYPE_CHECKING:

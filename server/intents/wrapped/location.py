@@ -20,7 +20,7 @@ from execution.intents.previews.compare import own_result
 from execution.intents.redaction import mask_secrets, secrets_of
 from execution.secrets.names import may_name_secret
 from execution.secrets.randomness import UUID, is_random
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 from server.intents.declared.expressions import Scope, condition_holds, evaluate
 from server.intents.declared.models import ToolArguments, arguments_scope, settings_scope
 from server.intents.declared.operations import DeclaredContext

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from adapters.upstream.calls import SCOPE_NEEDED
+from adapters.upstream.calls import SCHEMA_CHANGED, SCOPE_NEEDED, SIGN_IN_NEEDED
 from adapters.upstream.error_shapes import is_error_document
 from execution.catalog import Place
 from execution.core.outcomes import Unprepared
@@ -15,9 +15,8 @@ from execution.intents.redaction import secrets_of
 from execution.intents.user_code import UserCodeError
 from execution.ports import Ports
 from execution.ports.reads import ReadFailed, ReadOperation, ReadRequest
-from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.declared.models import settings_scope
-from server.intents.declared.systems import SCHEMA_CHANGED, SystemConnections, query_timeout_s
+from server.intents.declared.systems import SystemConnections, query_timeout_s
 from server.intents.wrapped.file import WrappedTool
 
 _NOT_STARTING: Final = (

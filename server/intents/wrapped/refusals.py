@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from execution.core.calls.refusals import CUT_TEXT, REFUSALS, has_cut_text
+from execution.core.calls.refusals import CREDENTIAL_MASK, CUT_TEXT, REFUSALS, has_cut_text
 from execution.intents.model import secret_fields
-from execution.intents.redaction import CREDENTIAL_MASK, masks_in
+from execution.intents.redaction import masks_in
 from execution.proposal import IntakeRefused
 from server.intents.declared.expressions import BadValue, condition_holds
 from server.intents.wrapped.file import WrappedFile, WrappedTool

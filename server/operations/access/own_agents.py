@@ -14,7 +14,7 @@ from capabilities.issuer import DecisionRecord, RiskClass, TokenRequest
 from capabilities.resources import AGENT_PREFIX, QueryScope
 from execution.core.plans.groups import CALLS_MAX
 from execution.core.principals import PERSON, person_in_name
-from execution.policy.approvers import Approver
+from execution.policy.people import Approver
 from execution.policy.permissions import Action, Place, refusal
 from execution.ports.reads import UNPUBLISHED_SCOPE
 from server.configuration.roles import OperatorRole

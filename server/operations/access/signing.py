@@ -20,8 +20,8 @@ from execution.admin.operations import REASON_CHARS_MAX
 from execution.core.events import canonical
 from execution.core.principals import PERSON
 from execution.policy import signed_acts
-from execution.policy.approvers import Approvers
 from execution.policy.fence import command_scopes
+from execution.policy.people import Approvers
 from execution.policy.restrictions import ENDING, IMPOSING, OF_ONE_COMMAND, is_automatic_act
 from execution.store.commands.acts import OperatorAct, newest_ms, operator_of, record, set_refusal
 from execution.store.connection import Connection

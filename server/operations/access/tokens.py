@@ -37,7 +37,8 @@ from execution.core.events import canonical
 from execution.core.identity import resource_name
 from execution.core.windows import FreezeWindows
 from execution.policy import signed_acts
-from execution.policy.approvers import Approvers
+from execution.policy.people import Approvers
+from execution.policy.permissions import CONNECT_OWN_AGENT
 from execution.ports.reads import UNPUBLISHED_SCOPE
 from execution.store.access import authority
 from execution.store.commands.acts import OperatorAct, acts_on_subject, find
@@ -58,7 +59,7 @@ from server.operations.access.read_grants import (
     offered_reads,
     reads_within,
 )
-from server.permissions.operators import CONNECT_OWN_AGENT, known_operators
+from server.permissions.operators import known_operators
 from server.permissions.person_limits import PersonLimits
 from server.runtime.installation import Installation
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 from pydantic import BaseModel
 
 from execution.catalog import Catalog, CatalogEntry
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 from server.operations.approvals.argument_schemas import schema_alternatives
 from server.operations.approvals.call_screen import CustomApprovalScreen
 from server.operations.approvals.request import RequestScreen

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from execution.core.calls.changes import Change, ChangeAction
 from execution.core.calls.check_fields import PreviewData
-from execution.core.calls.signed_changes import is_exception
-from execution.views.results.change_lists import UNKNOWN, count_changes
+from execution.core.calls.signed_changes import UNKNOWN, is_exception
+from execution.views.results.change_lists import count_changes
 from server.operations.approvals.call_screen import CustomApprovalScreen
 from server.operations.approvals.step_text import condition_sentences
 from server.operations.approvals.summaries.list_highlights import argument_highlights

@@ -7,8 +7,9 @@ from typing import Final
 from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.store.objects.search import OPEN
+from execution.text.titles import shorten_title
 from execution.views.search import SearchCriteria, search, search_words
-from execution.views.titles import command_title, quoted_title, shorten_title
+from execution.views.titles import command_title, quoted_title
 
 _CANDIDATES_MAX: Final = 100
 

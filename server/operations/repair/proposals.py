@@ -13,7 +13,8 @@ from execution.core.command import Command, SagaState
 from execution.core.events import canonical
 from execution.core.follow_up import step_link_of
 from execution.core.identity import ARTICLE
-from execution.policy.approvers import approvers_needed, proposers
+from execution.policy.approvers import approvers_needed
+from execution.policy.people import proposers
 from execution.policy.permissions import Action
 from execution.proposal import AcceptedProposal, IntakeRefused, Proposal, Proposer
 from execution.store.access import authority

@@ -6,9 +6,9 @@ import re
 from typing import Final, NamedTuple, assert_never
 
 from execution.core.calls.tools import wrapped_tool_name
-from execution.core.decisions.restored_steps import INCONCLUSIVE_READINGS, STATE_CHANGED
+from execution.core.decisions.restored_steps import STATE_CHANGED
 from execution.core.follow_up import step_link_of
-from execution.core.left_unknown import rules_out_and_rolls_back
+from execution.core.left_unknown import INCONCLUSIVE_READINGS, rules_out_and_rolls_back
 from execution.core.next_action import steps_to_compensate
 from execution.core.plans.groups import RESTORED
 from execution.core.reviews.abandonment import Abandonment, abandonment_of

@@ -21,10 +21,10 @@ from execution.core.states import AttemptCause, AttemptSettlement, CommandKind, 
 from execution.proposal import CommandView
 from execution.text.phrases import for_people, join_phrases, phrase, timestamp
 from execution.text.plurals import list_first
+from execution.text.titles import shorten_title
 from execution.views.plans.groups import CallState
 from execution.views.review_case import LastLookup, ReviewCase
 from execution.views.step_titles import reviewed_title
-from execution.views.titles import shorten_title
 from server.intents.declared.previews.summaries import fill_in_summary
 from server.operations.approvals.step_text import step_summary
 from server.operations.history.lookup import find_status

@@ -20,6 +20,7 @@ from _remit.error_codes import ErrorCode
 from execution.admin.operations import OperationRefused
 from execution.core.outcomes import CannotTell, Foreign, Landed, Present
 from execution.core.states import ReviewKind, Verdict
+from execution.intents.faults import InjectedFault
 from execution.intents.model import Intent
 from execution.proposal import IntakeRefused
 from server.exits import CommandFailed, ExitCode
@@ -36,7 +37,6 @@ from server.setup.authoring.probe import (
     LOST_THEN_REJECTED,
     FaultProbe,
     FaultScenario,
-    InjectedFault,
     ObservedWrite,
     empty_write_records,
 )

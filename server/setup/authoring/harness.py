@@ -36,7 +36,8 @@ from execution.intents.faults import CONNECTION_LOST, InjectedFault, Intercepted
 from execution.intents.model import Intent, Result
 from execution.intents.redaction import mask_secrets, secrets_of
 from execution.policy import signed_acts
-from execution.policy.approvers import Approver, approval_statement
+from execution.policy.approvers import approval_statement
+from execution.policy.people import Approver
 from execution.ports import Ports
 from execution.proposal import CommandView, Proposer
 from execution.settings import EngineSettings

@@ -30,8 +30,7 @@ from execution.core.outcomes import (
 )
 from execution.core.request import Prepared
 from execution.intents.calls import AnyContext, Hooks
-from execution.intents.faults import CONNECTION_LOST, InterceptedRequest, Send
-from execution.intents.faults import InjectedFault as InjectedFault
+from execution.intents.faults import CONNECTION_LOST, InjectedFault, InterceptedRequest, Send
 from execution.intents.model import Compensation, Effect, Intent, Step
 from execution.intents.user_code import UserCodeError, call_user_code
 from execution.intents.watch import upload_steps

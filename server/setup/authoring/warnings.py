@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from adapters.upstream.calls import SCHEMA_CHANGED
 from execution.intents.model import Effect, Intent, Step
 from server.intents.declared.expressions import template_references
 from server.intents.declared.operations import DeclaredOperation
-from server.intents.declared.systems import SCHEMA_CHANGED
 from server.intents.wrapped.compiler import TURNED_OFF
 
 

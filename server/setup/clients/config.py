@@ -14,12 +14,12 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import Any, Final
 
-from server.setup.clients.profiles import INPUT as INPUT
-from server.setup.clients.profiles import PROFILES, TokenSource
-from server.setup.clients.profiles import SERVER as SERVER
-from server.setup.clients.profiles import TOKEN_VARIABLE as TOKEN_VARIABLE
-from server.setup.clients.profiles import GatewayConnection as GatewayConnection
-from server.setup.clients.profiles import McpHost as McpHost
+from server.setup.clients.profiles import (
+    PROFILES,
+    GatewayConnection,
+    McpHost,
+    TokenSource,
+)
 
 
 class ConnectionMode(StrEnum):

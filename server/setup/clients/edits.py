@@ -14,8 +14,8 @@ from pydantic import BaseModel
 from _remit.error_codes import ErrorCode
 from server.exits import CommandFailed
 from server.setup.clients import setting_text
-from server.setup.clients.config import McpHost
 from server.setup.clients.documents import Table, list_at, table_at
+from server.setup.clients.profiles import McpHost
 from server.setup.clients.servers import ClientFile
 
 

@@ -26,8 +26,8 @@ from _remit.platform import POSIX
 from capabilities.keyfile import PRIVATE_MODE, create_private_file, replace_file
 from server.configuration.loader import folder_from_environment
 from server.exits import CommandFailed, ExitCode
-from server.setup.clients.config import SERVER, McpHost, _windows_launcher
-from server.setup.clients.profiles import PROFILES, UserFolders
+from server.setup.clients.config import _windows_launcher
+from server.setup.clients.profiles import PROFILES, SERVER, McpHost, UserFolders
 from server.setup.clients.wsl import windows_folder
 
 BYTES_MAX: Final = 256 * 1024 * 1024

@@ -9,7 +9,7 @@ from typing import Final
 
 from capabilities.errors import KeyFileError
 from capabilities.keyfile import PRIVATE_MODE, replace_file
-from server.setup.clients.config import McpHost
+from server.setup.clients.profiles import McpHost
 
 FOLDER: Final = "installed-clients"
 

@@ -22,9 +22,9 @@ from capabilities.keyfile import PRIVATE_MODE, replace_file
 from server.configuration.loader import Config, ConfigError
 from server.exits import CommandFailed
 from server.intents.loading import server_text
-from server.setup.clients.config import McpHost
 from server.setup.clients.documents import Table
 from server.setup.clients.edits import AddedSetting, add_setting, with_shared_containers
+from server.setup.clients.profiles import McpHost
 from server.setup.clients.servers import ClientFile
 
 RECORD: Final = "secrets/client-entries.json"

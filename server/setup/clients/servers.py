@@ -25,7 +25,6 @@ from _remit import files
 from _remit.error_codes import ErrorCode
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from server.exits import CommandFailed
-from server.setup.clients.config import SERVER, McpHost
 from server.setup.clients.documents import Table, list_at, table_at
 from server.setup.clients.files import (
     _BOM,
@@ -36,7 +35,7 @@ from server.setup.clients.files import (
     _with_member,
     config_file_of,
 )
-from server.setup.clients.profiles import PROFILES, guess_client
+from server.setup.clients.profiles import PROFILES, SERVER, McpHost, guess_client
 
 TOML_HEADER: Final = re.compile(r"^[ \t]*\[.*\][ \t]*(#.*)?$", re.MULTILINE)
 _COMMENT: Final = r"//[^\r\n]*|/\*.*?\*/"

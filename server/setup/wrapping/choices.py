@@ -11,13 +11,14 @@ from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from typing import Any, Final
 
+from adapters.upstream.calls import text_digest
 from execution.core.events import canonical
-from server.intents.declared.history import text_digest
 from server.intents.declared.schema import suggest_spelling
 from server.intents.declared.schemas.changes import in_reviewed_order
+from server.intents.tool_words import split_words
 from server.setup.authoring.workspace import usage_error
 from server.setup.wrapping.source import SourceTool
-from server.setup.wrapping.suggestions import controls_browser, split_words, suggest, without_output_files
+from server.setup.wrapping.suggestions import controls_browser, suggest, without_output_files
 
 NAME_CHARS_MAX: Final = 52
 """Models accept 64 characters, and clients add a prefix such as `mcp__remit__`."""

@@ -8,9 +8,9 @@ from typing import Final
 
 from execution.secrets.credentials import find_secrets
 from execution.secrets.names import assigns_secret_name, mentions_secret
+from server.intents.tool_words import split_words
 from server.setup.authoring.workspace import usage_error
 from server.setup.wrapping.source import literal_template, required_variable
-from server.setup.wrapping.suggestions import split_words
 from server.setup.wrapping.url_secrets import has_path_token, is_plain_url
 
 _PLAIN_NAME: Final = re.compile(

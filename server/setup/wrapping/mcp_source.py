@@ -20,14 +20,13 @@ from mcp import ClientSession, MCPError
 from mcp_types import Tool
 
 from adapters.http.network import NetworkSettings
-from adapters.upstream.calls import SCOPE_NEEDED, with_query
+from adapters.upstream.calls import SCOPE_NEEDED, SIGN_IN_NEEDED, with_query
 from adapters.upstream.mcp_client import McpServerConnection, schema_digest
 from adapters.upstream.programs import launchers_in, programs_named_in
 from execution.core.outcomes import Unprepared
 from server.configuration.isolation import isolated_home
 from server.configuration.loader import Config, _lasting_folder
 from server.exits import CommandFailed
-from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.loading import load_server
 from server.intents.places import places_of
 from server.intents.wrapped.health import is_only_for_app

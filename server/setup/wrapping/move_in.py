@@ -18,11 +18,10 @@ from _remit.files import FileError
 from capabilities.keyfile import PRIVATE_MODE
 from server.exits import CommandFailed
 from server.setup.backup.backup import _unused_path
-from server.setup.clients.config import SERVER, McpHost
 from server.setup.clients.edits import AddedSetting, is_present, remove_setting
 from server.setup.clients.files import config_file_of
 from server.setup.clients.moved_entries import ClientTable, MovedEntries, MovedEntry, wrap_lock
-from server.setup.clients.profiles import CLIENTS
+from server.setup.clients.profiles import CLIENTS, SERVER, McpHost
 from server.setup.clients.servers import ClientEntry, ClientFile
 
 

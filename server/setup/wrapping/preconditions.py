@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from server.setup.wrapping.suggestions import split_words
+from server.intents.tool_words import split_words
 
 Words = tuple[str, ...]
 _VERSIONS: Final = ("checksum", "digest", "etag", "hash", "rev", "revision", "sha", "version")

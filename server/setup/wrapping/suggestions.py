@@ -13,8 +13,15 @@ from typing import Any, Final
 
 from execution.core.events import canonical
 from execution.secrets.names import Naming, naming_of
-from server.intents.tool_words import ADDRESS_WORDS, CODE_WORDS, are_browser_tools, input_words, named_inputs, word_set
-from server.intents.tool_words import split_words as split_words
+from server.intents.tool_words import (
+    ADDRESS_WORDS,
+    CODE_WORDS,
+    are_browser_tools,
+    input_words,
+    named_inputs,
+    split_words,
+    word_set,
+)
 from server.setup.wrapping.source import SourceTool
 from server.setup.wrapping.switches import seems_to_switch
 

@@ -19,9 +19,10 @@ from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.views.status import build_status
 from server.simulation.engine.fakes.git_cache_webhook import HOOK
-from server.simulation.engine.fleet import SimulatedDeployment, SimulatedGateway
+from server.simulation.engine.fleet import SimulatedDeployment
 from server.simulation.engine.monitors.status import StatusSample
 from server.simulation.engine.operators import OPERATOR, SimulatedOperators
+from server.simulation.engine.participants import SimulatedGateway
 from server.simulation.engine.scenario import (
     ARTICLE,
     BLOG,

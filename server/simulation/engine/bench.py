@@ -7,8 +7,7 @@ from typing import Any, TypeVar
 
 from execution.store import schema
 from execution.store.commands import artifacts
-from execution.store.connection import Connection
-from execution.store.drivers.engine import READING
+from execution.store.connection import READING, Connection
 from execution.store.opening import open_store
 from execution.store.sql.statements import CompiledQuery
 from server.simulation.engine.scenario import IMAGE

@@ -9,9 +9,8 @@ from functools import partial
 from typing import Final
 from zoneinfo import ZoneInfo
 
-from execution.articles.publishing.planning.plan import PublishSettings
 from execution.articles.publishing.saga import publish_intent
-from execution.articles.settings import SiteRules
+from execution.articles.settings import PublishSettings, SiteRules
 from execution.articles.withdrawal import saga
 from execution.catalog import Catalog
 from execution.core.retry import RetryPolicy

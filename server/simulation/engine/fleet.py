@@ -24,8 +24,7 @@ from server.simulation.engine.journal_io import CommitSide, SimulatedDisk, simul
 from server.simulation.engine.loop import SimulatedProcess, VirtualLoop
 from server.simulation.engine.network import STALLS_S
 from server.simulation.engine.operators import APPROVERS
-from server.simulation.engine.participants import AuditActor
-from server.simulation.engine.participants import SimulatedGateway as SimulatedGateway
+from server.simulation.engine.participants import AuditActor, SimulatedGateway
 from server.simulation.engine.seeded_machine import SeededJitter, VirtualClock, seeded_random
 
 BACK_S: Final = 1.0

@@ -14,8 +14,9 @@ from random import Random
 from typing import Final, Protocol
 
 from execution.core.unit_of_work import CommitUnit
-from execution.store.batches.batch import BatchWriter, StoreJob
+from execution.store.batches.batch import BatchWriter
 from execution.store.batches.executors import run_batch
+from execution.store.batches.jobs import StoreJob
 from execution.store.errors import StoreUnavailable, UnknownCommit
 from execution.store.writer import Store
 from server.simulation.engine.loop import SimulatedProcess, VirtualLoop

@@ -20,7 +20,8 @@ from execution.core.states import ApprovalState, AttemptSettlement, Blocker, Rev
 from execution.core.unit_of_work import CommitUnit
 from execution.engine.approval.reauthorization import authorization_texts, steps_left
 from execution.policy import signed_acts
-from execution.policy.approvers import Approver, approval_statement
+from execution.policy.approvers import approval_statement
+from execution.policy.people import Approver
 from execution.policy.restrictions import ENDING, IMPOSING
 from execution.store.commands.acts import OperatorAct, newest_ms, record
 from execution.store.commands.registry import load_saga_if

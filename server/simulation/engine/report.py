@@ -14,6 +14,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any, Final
 
+from server.simulation.engine.bench import SimulationDatabase
 from server.simulation.engine.descriptions import INVARIANTS
 from server.simulation.engine.fault_profiles import scenario_for_seed
 from server.simulation.engine.intents.calls import CallSchedule, CallWorld
@@ -22,7 +23,7 @@ from server.simulation.engine.intents.plans import PlanSchedule
 from server.simulation.engine.intents.schedule import IntentSchedule, ScheduledWorld
 from server.simulation.engine.intents.world import IntentWorld
 from server.simulation.engine.monitors.witness import Invariant, Violation
-from server.simulation.engine.run import ScheduleResult, SimulationDatabase, run_scenario
+from server.simulation.engine.run import ScheduleResult, run_scenario
 from server.simulation.engine.scenario import Scenario, WorldKind
 from server.simulation.engine.shrinker import describe_remaining_faults, shrink_scenario
 

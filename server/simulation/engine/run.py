@@ -18,10 +18,7 @@ from execution.core.states import IN_DOUBT, Blocker, CommandKind
 from execution.store.commands import journal
 from execution.store.connection import Connection
 from server.simulation.engine.actors import SimulatedActors
-from server.simulation.engine.bench import SimulationDatabase as SimulationDatabase
-from server.simulation.engine.environment import QUOTAS as QUOTAS
-from server.simulation.engine.environment import SETTINGS as SETTINGS
-from server.simulation.engine.environment import SHOP_IDS as SHOP_IDS
+from server.simulation.engine.bench import SimulationDatabase
 from server.simulation.engine.fleet import ProcessFleet, SimulatedDeployment
 from server.simulation.engine.invariants.final_state import check_final_state
 from server.simulation.engine.invariants.late_effects import LateEffectAudit

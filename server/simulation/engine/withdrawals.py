@@ -7,7 +7,7 @@ from functools import partial
 from typing import Final
 
 from execution.admission.repeat import operator_proposer
-from execution.articles.publishing.saga import SEO_ARTICLE_PUBLISH_V1
+from execution.articles.publishing.earlier_versions import SEO_ARTICLE_PUBLISH_V1
 from execution.articles.withdrawal.saga import withdrawal_proposal
 from execution.articles.withdrawal.steps import UNPUBLISH
 from execution.core.command import SagaState

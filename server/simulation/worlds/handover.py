@@ -20,8 +20,8 @@ from capabilities.revocation import RevocationKind, RevocationScope
 from execution.admin.operations import OperationRefused, Operations
 from execution.admission.intake import Intake
 from execution.catalog import Catalog, CatalogEntry, Place, ToolServer
+from execution.core.attempt_evidence import landed_receipt
 from execution.core.command import Review, SagaState
-from execution.core.decisions.apply import landed_receipt
 from execution.core.states import ReviewKind, State, Verdict
 from execution.core.unit_of_work import CommitUnit
 from execution.intents.clients import Clients

@@ -17,12 +17,13 @@ from typing import Final
 from urllib.parse import parse_qsl
 
 from adapters.http.responses import Reply
+from adapters.upstream.calls import DeclaredRequest
 from execution.core.outcomes import WriteOutcome
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.intents.model import Secret
 from server.intents.declared.loader import parse_declared_intent
-from server.intents.declared.runtime import DeclaredRequest, IntentRuntime
+from server.intents.declared.runtime import IntentRuntime
 from server.simulation.engine.intents.world import FinishedProposal, IntentWorld
 from server.simulation.sandbox import wire
 from server.simulation.sandbox.provisioning import FakeProvisioningServices, Row

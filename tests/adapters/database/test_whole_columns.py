@@ -13,7 +13,8 @@ from adapters.database.rows.changes import Overlay
 from adapters.database.rows.masking import all_without_secrets, without_secrets
 from adapters.database.tools import SqlStatement
 from execution.core.calls.all_changes import pack
-from execution.intents.redaction import MASK, mask_secrets
+from execution.core.calls.refusals import MASK
+from execution.intents.redaction import mask_secrets
 from remit import CREDENTIAL_MASK, Change, ChangeAction
 from tests.adapters.database.writing import Writer, hiding, numbers
 

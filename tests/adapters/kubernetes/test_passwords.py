@@ -9,7 +9,7 @@ import pytest
 from adapters.kubernetes.objects.changed_passwords import NEW_VALUE_MASK, like_saved
 from adapters.kubernetes.objects.content import LAST_APPLIED
 from adapters.kubernetes.objects.passwords import mask_rows, mask_text, mask_value
-from execution.intents.redaction import CREDENTIAL_MASK
+from execution.core.calls.refusals import CREDENTIAL_MASK
 from tests.adapters.kubernetes.custom_kinds import create_custom
 from tests.adapters.kubernetes.shop import TOOLS, config_map, containers, deployment, direct, fields, manifest
 from tests.support.connectors import call, connected

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from execution.articles.publishing.saga import SEO_ARTICLE_PUBLISH_V1, SEO_ARTICLE_PUBLISH_V2
+from execution.articles.publishing.earlier_versions import SEO_ARTICLE_PUBLISH_V1, SEO_ARTICLE_PUBLISH_V2
 from execution.articles.withdrawal.saga import ARTICLE_WITHDRAW_V1
 from execution.bundled.provisioning.saga import SERVICE_PROVISION_V1
 from execution.core.definition import SagaDefinition, StepDefinition

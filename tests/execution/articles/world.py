@@ -6,9 +6,9 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from execution.articles.ports.wordpress import PublicPage, Rendering
-from execution.articles.publishing.planning.plan import PublishSettings, plan_publication
-from execution.articles.publishing.saga import SEO_ARTICLE_PUBLISH_V1
-from execution.articles.settings import SiteRules
+from execution.articles.publishing.earlier_versions import SEO_ARTICLE_PUBLISH_V1
+from execution.articles.publishing.planning.plan import plan_publication
+from execution.articles.settings import PublishSettings, SiteRules
 from execution.catalog import Plan, PreviousVersion
 from execution.core.command import StepContext
 from execution.core.definition import SagaDefinition

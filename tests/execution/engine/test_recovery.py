@@ -17,12 +17,11 @@ from execution.articles.publishing.saga import SEO_ARTICLE_PUBLISH_V5
 from execution.articles.publishing.steps.mail import NOTIFY
 from execution.catalog import Catalog
 from execution.core.definition import CheckFinding, CheckGate
-from execution.core.states import CommandKind, State, Verdict
+from execution.core.states import CANCELLED, NOT_RUN, CommandKind, State, Verdict
 from execution.engine.after_restore import mark_all_outcomes_unknown
 from execution.engine.orchestrator import run_saga
 from execution.proposal import CommandView
 from execution.store.access import authority
-from execution.views.summary import CANCELLED, NOT_RUN
 from server.app import SystemClock, UlidGenerator, open_installation
 from server.configuration.loader import load_config
 from server.gateway.records import StoreRecords

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
+from execution.articles.publishing.site.target import PUBLISH
 from execution.articles.publishing.steps.mail import NOTIFY
-from execution.articles.publishing.steps.wordpress import PUBLISH
 from execution.core.decisions.outage import Pause
 from execution.core.states import Verdict
 from execution.engine.after_restore import mark_all_outcomes_unknown

@@ -6,7 +6,8 @@ import json
 
 import pytest
 
-from execution.secrets.credentials import CREDENTIAL_MASK, mask_credentials
+from execution.core.calls.refusals import CREDENTIAL_MASK
+from execution.secrets.credentials import mask_credentials
 from server.setup.wrapping.suggestions import credential_risk
 
 KEY = base64.b64encode(hashlib.sha512(b"key").digest()).decode()

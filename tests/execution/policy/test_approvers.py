@@ -16,7 +16,8 @@ from execution.core.definition import ApprovalGate
 from execution.core.outcomes import CannotTell
 from execution.engine.gates import approval_subject
 from execution.engine.performer import Performer
-from execution.policy.approvers import Approver, Approvers, approval_statement
+from execution.policy.approvers import approval_statement
+from execution.policy.people import Approver, Approvers
 from execution.ports import Ports
 from tests.support.engine.tampering import OLIVIA, plant, refused, tampered
 from tests.support.operators import Known, key_of, signed

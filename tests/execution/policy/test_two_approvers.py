@@ -15,7 +15,8 @@ from capabilities.keys import OperatorKey, sign_approval
 from execution.admin.operations import OperationRefused, Operations
 from execution.core.command import Approval
 from execution.core.states import Verdict
-from execution.policy.approvers import Approver, Approvers, approval_statement
+from execution.policy.approvers import approval_statement
+from execution.policy.people import Approver, Approvers
 from execution.policy.risk import RiskMinimum
 from tests.support.engine.tampering import plant, refused, tampered
 from tests.support.operators import Known, key_of, signed

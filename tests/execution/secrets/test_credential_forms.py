@@ -9,7 +9,8 @@ from cryptography.hazmat.primitives.asymmetric import ed25519
 from hypothesis import given
 from hypothesis import strategies as st
 
-from execution.secrets.credentials import CREDENTIAL_MASK, contains_credential, mask_credentials
+from execution.core.calls.refusals import CREDENTIAL_MASK
+from execution.secrets.credentials import contains_credential, mask_credentials
 from tests.support.credentials import ENCODED_KEY, KEY, KEY_LINES, KUBECONFIG, PUBLIC_KEY, pem
 
 SSH_KEY = pem(ed25519.Ed25519PrivateKey.from_private_bytes(bytes(range(32))), serialization.PrivateFormat.OpenSSH)

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from execution.core.decisions.apply import REBASED
+from execution.core.attempt_evidence import REBASED
 from execution.core.states import (
     ApprovalState,
     AttemptSettlement,

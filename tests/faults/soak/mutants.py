@@ -8,9 +8,9 @@ from typing import Final
 
 import pytest
 
+from server.simulation.engine.bench import SimulationDatabase
 from server.simulation.engine.monitors.witness import Invariant
 from server.simulation.engine.report import world_name
-from server.simulation.engine.run import SimulationDatabase
 from tests.faults.soak.keeping import Kept
 from tests.simulation.mutants import MUTANTS
 

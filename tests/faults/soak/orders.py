@@ -11,7 +11,8 @@ from dataclasses import dataclass
 from capabilities import base64url
 from capabilities.keys import sign_approval
 from execution.bus.memory import MemoryBus
-from execution.policy.approvers import Approver, approval_statement
+from execution.policy.approvers import approval_statement
+from execution.policy.people import Approver
 from execution.store.commands import registry
 from server.app import Installation, open_installation
 from server.configuration.loader import load_config

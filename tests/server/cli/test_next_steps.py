@@ -7,9 +7,8 @@ import pytest
 
 from server.cli.next_steps import after_start
 from server.configuration.loader import load_config
-from server.setup.clients.config import McpHost
 from server.setup.clients.installed import record_installation
-from server.setup.clients.profiles import CLIENTS
+from server.setup.clients.profiles import CLIENTS, McpHost
 from tests.support.desk import Desk
 
 

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from execution.articles.publishing.saga import SEO_ARTICLE_PUBLISH_V1
+from execution.articles.publishing.earlier_versions import SEO_ARTICLE_PUBLISH_V1
 from server.app import throttle_rules
 from server.configuration.loader import parse_settings
 

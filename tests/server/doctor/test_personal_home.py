@@ -11,9 +11,9 @@ import pytest
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.runtime.conditions.reporting import clear_change, report_change
-from server.setup.clients.config import McpHost
 from server.setup.clients.files import config_file_of
 from server.setup.clients.installed import record_installation
+from server.setup.clients.profiles import McpHost
 from server.setup.installing.user_service import service_for
 from tests.adapters.database.wrapping import change
 from tests.server.setup.wrapping.conftest import WrapDesk

@@ -9,6 +9,7 @@ from unittest.mock import patch
 
 import pytest
 
+from adapters.upstream.calls import text_digest
 from execution.core.events import FactType
 from execution.store.fleet import intent_files
 from execution.store.fleet.intent_files import IntentFile
@@ -18,7 +19,6 @@ from server.cli.main import main
 from server.configuration.loader import load_config
 from server.gateway.tools import IncomingToolCall
 from server.intents import sharing
-from server.intents.declared.history import text_digest
 from tests.server.intents.declared.conftest import api as api
 from tests.stage.processes import Forked, wait_until
 from tests.support.administration import approve, issue

@@ -10,9 +10,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from execution.admission.intake import Intake
-from execution.articles.publishing.planning.plan import PublishSettings
 from execution.articles.publishing.saga import publish_intent
-from execution.articles.settings import SiteRules
+from execution.articles.settings import PublishSettings, SiteRules
 from execution.catalog import Catalog
 from execution.proposal import IntakeRefused
 from execution.store.opening import open_store

@@ -29,8 +29,7 @@ from execution.admin.operations import Operations
 from execution.admission.intake import Intake
 from execution.admission.repeat import build_repeat_proposal, operator_proposer
 from execution.articles.publishing import saga as publish_article
-from execution.articles.publishing.planning.plan import PublishSettings
-from execution.articles.settings import SiteRules
+from execution.articles.settings import PublishSettings, SiteRules
 from execution.articles.withdrawal import saga as withdraw_article
 from execution.articles.withdrawal.saga import withdrawal_proposal
 from execution.bundled.provisioning import saga as provision_service
@@ -50,8 +49,8 @@ from execution.ports import Ports
 from execution.proposal import AcceptedProposal, CommandView, Proposal, Proposer
 from execution.settings import EngineSettings
 from execution.store.access import authority
-from execution.store.batches.batch import StoreJob
 from execution.store.batches.executors import ThreadExecutor
+from execution.store.batches.jobs import StoreJob
 from execution.store.commands import artifacts, journal, registry
 from execution.store.incarnation import establish_identity
 from execution.store.opening import open_store

@@ -5,8 +5,8 @@ import base64
 import pytest
 
 from execution.articles.ports.live_post import LivePost
-from execution.articles.publishing.planning.plan import PublishSettings, plan_publication
-from execution.articles.settings import SiteRules
+from execution.articles.publishing.planning.plan import plan_publication
+from execution.articles.settings import PublishSettings, SiteRules
 from execution.catalog import PreviousVersion
 from execution.proposal import Proposal
 from server.console.app import console_app

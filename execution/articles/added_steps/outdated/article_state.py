@@ -9,9 +9,9 @@ from typing import Any, Final
 from execution.admission.history import load_object_state
 from execution.articles.added_steps.preview import arguments_before_results, load_article_values
 from execution.catalog import AddedStepSupport, Catalog
+from execution.core.attempt_evidence import is_refusal_unconfirmed
 from execution.core.calls.attachments import document_digest
 from execution.core.command import Command, SagaState, StepContext, parse_params, parse_receipt
-from execution.core.decisions.apply import is_refusal_unconfirmed
 from execution.core.events import canonical
 from execution.core.follow_up import has_reached_steps, is_step_run, step_link_of
 from execution.core.outcomes import Receipt

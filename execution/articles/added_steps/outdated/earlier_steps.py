@@ -6,9 +6,9 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from execution.articles.added_steps.outdated.article_state import predates_restore
+from execution.core.attempt_evidence import is_refusal_unconfirmed
 from execution.core.calls.tools import has_tool_error
 from execution.core.command import Command, SagaState
-from execution.core.decisions.apply import is_refusal_unconfirmed
 from execution.core.events import FactType
 from execution.core.follow_up import frozen_step_names, has_reached_steps, has_steps_to_run
 from execution.core.plans.added_steps import Occasion, StepProgress

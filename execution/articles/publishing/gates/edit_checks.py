@@ -10,7 +10,8 @@ from execution.articles.ports.post_fields import TEXTS, changed_fields
 from execution.articles.publishing.gates.checks import article_findings
 from execution.articles.publishing.params import PublishParams, article_of, base_content
 from execution.articles.publishing.planning.edit_summary import label_of
-from execution.articles.publishing.steps.wordpress import draft_receipt, site_of
+from execution.articles.publishing.site.target import site_of
+from execution.articles.publishing.steps.wordpress import draft_receipt
 from execution.articles.text.json_ld.documents import find_scripts
 from execution.articles.text.lint import lint
 from execution.articles.text.markup_loss import lost_markup

@@ -41,20 +41,18 @@ from execution.articles.publishing.site.consequences import consequences_of_writ
 from execution.articles.publishing.site.deleted_posts import found_no_trace
 from execution.articles.publishing.site.links import gate_warnings
 from execution.articles.publishing.site.new_categories import SLUG_NOTE, with_new_category_in_url
-from execution.articles.publishing.site.target import rebased_version, resolved_params
+from execution.articles.publishing.site.target import PUBLISH, rebased_version, resolved_params, site_of
 from execution.articles.publishing.site.verification import changes_of_signed_text, unstored_markup
 from execution.articles.publishing.site.visibility import visibility_notes
 from execution.articles.publishing.steps.featured_image import look_at_image
 from execution.articles.publishing.steps.saved_text import article_as_saved
 from execution.articles.publishing.steps.wordpress import (
     DRAFT_CHANGED,
-    PUBLISH,
     compare_target,
     draft_marker,
     draft_receipt,
     look_up_draft,
     revised_draft,
-    site_of,
     target_post,
 )
 from execution.articles.purge_urls import live_url

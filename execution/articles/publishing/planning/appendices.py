@@ -14,7 +14,8 @@ from execution.articles.publishing.content.sources import find_sources, with_sou
 from execution.articles.text.elements import spans_outside, without_elements
 from execution.articles.text.json_ld.documents import find_scripts, removed_types
 from execution.articles.text.notices import notice_listing
-from execution.articles.text.replacements import Span, append_html, in_style_of
+from execution.articles.text.replacements import append_html, in_style_of
+from execution.articles.text.visible_text import Span
 
 _FINDERS: Final = {"sources": find_sources, "structured_data": find_scripts}
 _REPLACED: Final = "The new structured data also replaces that of the type {}. To keep it, send both in one @graph."

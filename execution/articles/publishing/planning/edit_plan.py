@@ -20,8 +20,7 @@ from execution.articles.ports.post_fields import FOOTNOTES, field_hashes
 from execution.articles.ports.site_parts import MEDIA, PART_NAMES, TERM_KINDS, UNSAVABLE, part_kind, writable_fields
 from execution.articles.publishing.content.content import render
 from execution.articles.publishing.params import PublishParams, artifact_ref
-from execution.articles.publishing.planning.edit_text import CHANGES as CHANGES
-from execution.articles.publishing.planning.edit_text import EditedText, edited_text, with_kept_markup
+from execution.articles.publishing.planning.edit_text import CHANGES, EditedText, edited_text, with_kept_markup
 from execution.articles.text.advice import layout_notes
 from execution.catalog import Plan, PreviousVersion
 from execution.core.events import canonical

@@ -25,13 +25,13 @@ from execution.articles.text.notices import ContentNotice, quote_excerpt
 from execution.articles.text.replacements import (
     EditedHtml,
     ReplacementRefused,
-    Span,
     TextReplacement,
     apply_replacements,
     check_markup,
     prepend_html,
 )
 from execution.articles.text.search import TextSearch, searchable_text
+from execution.articles.text.visible_text import Span
 from execution.catalog import NOTHING_DERIVED
 from execution.core.calls.refusals import CUT_TEXT
 from execution.core.events import canonical

@@ -27,18 +27,17 @@ from execution.articles.publishing.content.content import (
     render,
 )
 from execution.articles.publishing.content.data_urls import extract_images
-from execution.articles.publishing.content.picture_plan import ALT_CHARS_MAX as ALT_CHARS_MAX
 from execution.articles.publishing.content.picture_plan import PicturePlanner
 from execution.articles.publishing.params import PublishMode, PublishParams, artifact_ref
 from execution.articles.publishing.planning.appendices import with_appendices
-from execution.articles.publishing.planning.edit_plan import CHANGES, plan_edit
+from execution.articles.publishing.planning.edit_plan import plan_edit
+from execution.articles.publishing.planning.edit_text import CHANGES
 from execution.articles.publishing.planning.edit_undo import plan_undo
 from execution.articles.publishing.planning.field_plan import proposed_fields
 from execution.articles.publishing.planning.proposal_notes import proposal_notes
 from execution.articles.publishing.site.links import site_links
 from execution.articles.purge_urls import planned_purge_entries
-from execution.articles.settings import PublishSettings as PublishSettings
-from execution.articles.settings import SiteRules as SiteRules
+from execution.articles.settings import PublishSettings, SiteRules
 from execution.articles.text.advice import NOT_A_DRAFT, layout_notes
 from execution.articles.text.as_written.quotes import curl_plain_text
 from execution.articles.text.json_ld.claims import claim_warnings

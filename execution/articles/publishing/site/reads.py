@@ -6,8 +6,7 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
 from execution.articles.ports.site_parts import TERM_KINDS
-from execution.core.calls.tools import GET_POST as GET_POST
-from execution.core.calls.tools import LIST as LIST
+from execution.core.calls.tools import GET_POST, LIST
 from execution.core.outcomes import require_value
 from execution.core.read_scope import reusing_reads
 from execution.ports import Ports

@@ -14,8 +14,7 @@ from urllib.parse import unquote, urlsplit
 
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.site_extras import KeepsKeyStrategy
-from execution.articles.publishing.params import CHECK_FIELDS, DRAFT, PublishMode, PublishParams
-from execution.articles.publishing.params import FIND_POST as FIND_POST
+from execution.articles.publishing.params import CHECK_FIELDS, DRAFT, FIND_POST, PublishMode, PublishParams
 from execution.articles.publishing.site.take_over import has_path
 from execution.articles.text.advice import NOT_A_DRAFT
 from execution.core.command import StepContext

@@ -9,8 +9,9 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from execution.articles.publishing.params import PublishParams
+from execution.articles.publishing.site.target import PUBLISH
 from execution.articles.publishing.steps.finishing import finishing_step
-from execution.articles.publishing.steps.wordpress import PUBLISH, publication_receipt
+from execution.articles.publishing.steps.wordpress import publication_receipt
 from execution.articles.purge_urls import BATCHES_MAX, fill_url_templates, live_url, urls_in_batch
 from execution.core.command import StepContext
 from execution.core.definition import Action, LookupContract, StepDefinition

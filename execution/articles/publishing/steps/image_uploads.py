@@ -13,10 +13,11 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.articles.publishing.content.pictures import NOT_UPLOADED, Picture, picture_in_slot
-from execution.articles.publishing.params import INLINE_IMAGE, article_resource, artifact_ref, step_marker
+from execution.articles.publishing.params import DRAFT, INLINE_IMAGE, article_resource, artifact_ref, step_marker
 from execution.articles.publishing.site.deleted_posts import accept_missing_with_receipt
+from execution.articles.publishing.site.target import site_of
 from execution.articles.publishing.steps.kept_drafts import is_draft_public, kept_draft_result, was_kept
-from execution.articles.publishing.steps.wordpress import DRAFT, SYSTEM, TRASH_DRAFT, site_of
+from execution.articles.publishing.steps.wordpress import SYSTEM, TRASH_DRAFT
 from execution.core.command import StepContext
 from execution.core.definition import Action, LookupContract, StepDefinition
 from execution.core.outcomes import CannotTell, Foreign, LookupResult, Present, Receipt, Unsent, require_value

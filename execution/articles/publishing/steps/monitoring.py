@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from execution.articles.publishing.params import PublishParams
+from execution.articles.publishing.site.target import PUBLISH
 from execution.articles.publishing.steps.finishing import finishing_step, keyed_write
-from execution.articles.publishing.steps.wordpress import PUBLISH, publication_receipt
+from execution.articles.publishing.steps.wordpress import publication_receipt
 from execution.articles.purge_urls import live_url
 from execution.core.command import StepContext
 from execution.core.definition import LookupContract, StepDefinition

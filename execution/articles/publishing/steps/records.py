@@ -9,9 +9,10 @@ from typing import Final
 
 from _remit.error_codes import ErrorCode
 from execution.articles.publishing.params import article_resource
+from execution.articles.publishing.site.target import PUBLISH
 from execution.articles.publishing.steps.draft_revision import approved_params
 from execution.articles.publishing.steps.finishing import finishing_step, keyed_write
-from execution.articles.publishing.steps.wordpress import PUBLISH, draft_marker, draft_receipt, publication_receipt
+from execution.articles.publishing.steps.wordpress import draft_marker, draft_receipt, publication_receipt
 from execution.core.command import StepContext
 from execution.core.definition import Action, LookupContract, StepDefinition
 from execution.core.outcomes import Foreign, LookupResult, Present, require_value

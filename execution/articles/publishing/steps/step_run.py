@@ -11,8 +11,9 @@ from typing import Any, Final
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.live_post import LivePost
 from execution.articles.publishing.params import artifact_ref
-from execution.articles.publishing.planning.plan import PublishSettings, risk_minimum
+from execution.articles.publishing.planning.plan import risk_minimum
 from execution.articles.publishing.steps.edited_values import description_of
+from execution.articles.settings import PublishSettings
 from execution.catalog import CatalogEntry, Plan, PreviousVersion, StatusWording
 from execution.core.calls.attachments import document_digest
 from execution.core.command import StepContext

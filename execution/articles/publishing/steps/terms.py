@@ -26,6 +26,7 @@ from execution.articles.ports.terms import SiteTerms, TermMatch, tag_receipt
 from execution.articles.publishing.params import (
     ATTACH_TAGS,
     CHECK_FIELDS,
+    DRAFT,
     NEW_CATEGORIES,
     TERMS,
     PublishParams,
@@ -34,8 +35,9 @@ from execution.articles.publishing.params import (
 )
 from execution.articles.publishing.planning.plan import COUNTS
 from execution.articles.publishing.site.new_categories import NAME_CHARS_MAX, CategoryRefused, categories_to_create
+from execution.articles.publishing.site.target import PUBLISH, site_of
 from execution.articles.publishing.steps.finishing import finishing_step
-from execution.articles.publishing.steps.wordpress import BY_ID, DRAFT, PUBLISH, SYSTEM, publication_receipt, site_of
+from execution.articles.publishing.steps.wordpress import BY_ID, SYSTEM, publication_receipt
 from execution.core.command import StepContext
 from execution.core.definition import Action, CheckFinding, CheckGate, LookupContract, StepDefinition
 from execution.core.events import canonical

@@ -15,8 +15,8 @@ from typing import Final
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.site_extras import DELETED, DeletesDrafts
 from execution.articles.publishing.content.content import plain_text
-from execution.articles.publishing.params import DRAFT as DRAFT
 from execution.articles.publishing.params import (
+    DRAFT,
     PublishMode,
     PublishParams,
     article_of,
@@ -30,9 +30,14 @@ from execution.articles.publishing.site.former_address import with_former_addres
 from execution.articles.publishing.site.replaced_post import with_replaced_post
 from execution.articles.publishing.site.search.guard import with_search_guard
 from execution.articles.publishing.site.search.stale_head import with_second_save, with_stale_head
-from execution.articles.publishing.site.target import NEW_POST, is_deleted, rebased_version, resolved_params
-from execution.articles.publishing.site.target import PUBLISH as PUBLISH
-from execution.articles.publishing.site.target import site_of as site_of
+from execution.articles.publishing.site.target import (
+    NEW_POST,
+    PUBLISH,
+    is_deleted,
+    rebased_version,
+    resolved_params,
+    site_of,
+)
 from execution.articles.publishing.site.verification import with_public_page, with_rendering
 from execution.articles.publishing.steps.draft_uploads import prepare_trashing
 from execution.articles.publishing.steps.finishing import finishing_step

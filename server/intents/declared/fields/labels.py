@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from execution.text.plurals import list_first
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 
 _NAMES_MAX: Final = 6
 _NAME_CHARS_MAX: Final = 40

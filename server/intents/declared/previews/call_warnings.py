@@ -11,7 +11,7 @@ from execution.core.plans.undo_projection import active_undo_projection
 from execution.intents.model import Check, Result
 from execution.intents.previews.compare import own_result
 from execution.text.plurals import list_first
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 from server.intents.declared.expressions import Scope, condition_holds, evaluate
 from server.intents.declared.objects.watch import DeclaredWatch, object_name
 from server.intents.declared.operations import DeclaredContext, _expression_scope

@@ -21,7 +21,7 @@ from execution.intents.model import Check, Result
 from execution.intents.objects.write_guard import part_digests
 from execution.intents.previews.compare import compare, describe_write, edit_digest, own_result, require_safe_write
 from execution.intents.redaction import mask_secrets, secrets_of
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 from server.intents.declared.expressions import (
     BadValue,
     Scope,

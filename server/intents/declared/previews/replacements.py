@@ -16,7 +16,7 @@ from execution.core.plans.planned_objects import Untouched
 from execution.core.stale_reads.replacements import AgentRead, ReplacedValue, Replacements
 from execution.intents.redaction import mask_secrets, secrets_of
 from execution.text.diffs.text_pairs import texts_in
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 from server.intents.declared.encoding import build_request
 from server.intents.declared.expressions import BadValue, Scope, render_templates
 from server.intents.declared.fields.steady import steady

@@ -15,7 +15,7 @@ from execution.intents.model import Result
 from execution.intents.objects.write_guard import state_field
 from execution.intents.previews.compare import own_result
 from execution.intents.redaction import mask_secrets, secrets_of
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 from server.intents.declared.expressions import Scope, evaluate
 from server.intents.declared.objects.changes import changes_field, moves_of, watched_changes
 from server.intents.declared.objects.watch import DeclaredWatch, as_saved, object_name

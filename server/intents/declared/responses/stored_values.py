@@ -9,8 +9,8 @@ from itertools import zip_longest
 from typing import Any, Final
 
 from execution.core.calls.read_back import DIFFERS, NOT_STORED, READ_BACK, STORED
+from execution.core.calls.refusals import CREDENTIAL_MASK
 from execution.intents.excerpts import excerpt
-from execution.secrets.credentials import CREDENTIAL_MASK
 from execution.secrets.fields import is_secret_field, may_be_secret_field
 
 _MASKED: Final = re.compile(r"(?i)\*\*|••|xxxx|\.\.\.|…|redacted|filtered|hidden|masked|encrypted")

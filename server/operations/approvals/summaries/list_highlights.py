@@ -11,8 +11,8 @@ from typing import Any, Final
 from execution.core.calls.changes import Change, ChangeAction, DecimalText
 from execution.core.calls.list_summary import Item, is_irregularity, odd_choices, recognizable, summarize_items
 from execution.proposal import CallView
+from execution.text.titles import shorten_title
 from execution.views.results.change_lists import changes_of
-from execution.views.titles import shorten_title
 from server.operations.approvals.summaries.unusual_calls import changed_lines
 
 _SENTENCES_MAX: Final = 6

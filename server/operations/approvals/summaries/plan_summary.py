@@ -17,8 +17,8 @@ from execution.core.calls.call_risks import counted
 from execution.core.calls.changes import Change, ChangeAction
 from execution.core.calls.list_summary import is_irregularity
 from execution.proposal import CallView
+from execution.text.titles import shorten_title
 from execution.views.results.change_lists import PAST, changes_of, count_changes, describe_reversibility, is_undo
-from execution.views.titles import shorten_title
 from server.operations.approvals.html_text import readable_lines
 from server.operations.approvals.summaries.list_highlights import compare_calls
 from server.operations.approvals.summaries.plan_highlights import Highlight, plan_highlights

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from execution.core.calls.changes import Change, ChangeAction, field_json
 from execution.text.plurals import list_first
-from execution.views.titles import shorten_title
+from execution.text.titles import shorten_title
 from server.operations.approvals.summaries.list_highlights import assigned_values, flattened
 from server.operations.approvals.summaries.unusual_calls import changed_lines
 

@@ -11,8 +11,8 @@ from typing import Final
 from execution.core.calls.changes import Change, ChangeAction
 from execution.core.calls.risk_kinds import Risk, RiskKind
 from execution.proposal import CallView
+from execution.text.titles import shorten_title
 from execution.views.results.change_lists import changes_of
-from execution.views.titles import shorten_title
 
 SIMILAR_CALLS_MIN: Final = 5
 RARE_SHARE: Final = 20

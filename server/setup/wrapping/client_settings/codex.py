@@ -7,8 +7,8 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from server.setup.clients.config import SERVER
 from server.setup.clients.edits import AddedSetting
+from server.setup.clients.profiles import SERVER
 from server.setup.clients.servers import ClientEntry, ClientFile
 from server.setup.wrapping.client_settings.hooks import check_hooks
 from server.setup.wrapping.client_settings.model import Limit, Search, Settings, Tool, folders_down_to, identifier

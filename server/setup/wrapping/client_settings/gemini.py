@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import Final
 
 from server.configuration.loader import folder_from_environment
-from server.setup.clients.config import SERVER
 from server.setup.clients.edits import AddedSetting
+from server.setup.clients.profiles import SERVER
 from server.setup.clients.servers import ClientEntry, ClientFile
 from server.setup.wrapping.client_settings import model
 from server.setup.wrapping.client_settings.hooks import check_hooks

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from server.setup.clients.config import SERVER
+from server.setup.clients.profiles import SERVER
 from server.setup.wrapping.client_settings.model import ANY_REMIT_TOOL, TEXT_BYTES_MAX, Search, Settings, Tool
 
 ToolNames = Callable[[str, str], Sequence[str]]

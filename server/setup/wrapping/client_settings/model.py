@@ -14,8 +14,8 @@ import yaml
 
 from _remit import files
 from server.exits import CommandFailed
-from server.setup.clients.config import McpHost
 from server.setup.clients.files import config_file_of
+from server.setup.clients.profiles import McpHost
 from server.setup.clients.servers import ClientEntry, ClientFile
 
 MODES: Final = ("read", "ask", "off")

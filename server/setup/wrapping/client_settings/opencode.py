@@ -11,10 +11,10 @@ from typing import Any, Final, NamedTuple
 from _remit.error_codes import ErrorCode
 from server.configuration.loader import environment_variable, folder_from_environment
 from server.exits import CommandFailed
-from server.setup.clients.config import SERVER
 from server.setup.clients.documents import list_at
 from server.setup.clients.edits import AddedSetting, add_setting, is_present
 from server.setup.clients.files import _to_strict_json
+from server.setup.clients.profiles import SERVER
 from server.setup.clients.servers import ClientEntry, ClientFile
 from server.setup.wrapping.client_settings import model
 from server.setup.wrapping.client_settings.model import ANY_REMIT_TOOL, Limit, Search, Settings, Tool, identifier

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import Final, Protocol
 
 from server.exits import CommandFailed
-from server.setup.clients.config import McpHost
 from server.setup.clients.edits import AddedSetting, is_present
+from server.setup.clients.profiles import McpHost
 from server.setup.clients.servers import ClientEntry, ClientFile
 from server.setup.wrapping.client_settings import claude_code, codex, gemini, opencode
 from server.setup.wrapping.client_settings.model import Restrictions, Search

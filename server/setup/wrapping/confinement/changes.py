@@ -21,10 +21,9 @@ from server.configuration.isolation import isolated_home
 from server.configuration.known_homes import existing_homes
 from server.configuration.loader import CONFIG_NAME, Config, state_folder
 from server.exits import CommandFailed
-from server.setup.clients.config import McpHost
 from server.setup.clients.edits import AddedSetting, is_present, remove_setting
 from server.setup.clients.moved_entries import MovedEntries, wrap_lock
-from server.setup.clients.profiles import PROFILES
+from server.setup.clients.profiles import PROFILES, McpHost
 from server.setup.clients.servers import ClientFile
 from server.setup.installing.database_files import sqlite_files
 from server.setup.wrapping.confinement.claude_code import ClaudeCode

@@ -10,9 +10,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final, Literal
 
-from server.setup.clients.config import McpHost
 from server.setup.clients.documents import Table, list_at, table_at
 from server.setup.clients.edits import AddedSetting
+from server.setup.clients.profiles import McpHost
 from server.setup.clients.servers import ClientFile
 from server.setup.wrapping.client_settings.claude_code import managed_folder, project_settings, user_folder
 from server.setup.wrapping.confinement.model import documents, escape_brackets, why_no_path

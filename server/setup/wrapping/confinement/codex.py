@@ -7,10 +7,10 @@ from copy import deepcopy
 from pathlib import Path
 from typing import Final
 
-from server.setup.clients.config import McpHost
 from server.setup.clients.documents import Table, table_at
 from server.setup.clients.edits import AddedSetting
 from server.setup.clients.files import config_file_of
+from server.setup.clients.profiles import McpHost
 from server.setup.clients.servers import ClientFile
 from server.setup.wrapping.client_settings import codex
 from server.setup.wrapping.confinement.model import documents, escape_brackets, why_no_path

@@ -10,8 +10,8 @@ from typing import Any, Final, Protocol
 
 from _remit.files import FileError
 from server.exits import CommandFailed
-from server.setup.clients.config import McpHost
 from server.setup.clients.edits import AddedSetting
+from server.setup.clients.profiles import McpHost
 from server.setup.clients.servers import ClientFile
 
 _NO_SPELLING: Final = re.compile(r"[*?\\{}\x00-\x1f\ud800-\udfff]")

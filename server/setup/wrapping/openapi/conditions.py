@@ -6,11 +6,11 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
+from server.intents.tool_words import split_words
 from server.setup.wrapping.openapi.document import OpenApiDocument, UnsupportedOperation
 from server.setup.wrapping.openapi.operations import ApiOperation, reads_above
 from server.setup.wrapping.openapi.schemas import fields_of
 from server.setup.wrapping.preconditions import Words, expected_field
-from server.setup.wrapping.suggestions import split_words
 
 
 def precondition_keys(operation: ApiOperation, arguments: Mapping[str, Any], required: list[str]) -> dict[str, Any]:

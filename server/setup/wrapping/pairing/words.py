@@ -9,7 +9,7 @@ from typing import Final
 from server.intents.deletions import DELETING_VERBS
 from server.intents.pairs.nouns import singular
 from server.intents.pairs.verbs import ADDING_VERBS, UPDATING_VERBS, USING_VERBS
-from server.setup.wrapping.suggestions import split_words
+from server.intents.tool_words import split_words
 
 
 def word_set(text: str) -> frozenset[str]:

@@ -26,7 +26,8 @@ from execution.intents.calls import AnyContext
 from execution.intents.clients import Clients
 from execution.intents.compiler import compile_intent
 from execution.policy import signed_acts
-from execution.policy.approvers import Approver, approval_statement
+from execution.policy.approvers import approval_statement
+from execution.policy.people import Approver
 from execution.policy.signed_undos import UNDO
 from execution.ports import Ports
 from execution.store.commands import journal

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from execution.articles.publishing.saga import SEO_ARTICLE_PUBLISH_V1
+from execution.articles.publishing.earlier_versions import SEO_ARTICLE_PUBLISH_V1
 from execution.articles.publishing.steps.git_archive import (
     ARCHIVE_CONTENT_VERSION,
     OPEN_ARCHIVE_PULL_REQUEST,

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
+from execution.articles.publishing.earlier_versions import SEO_ARTICLE_PUBLISH_V1
 from execution.articles.publishing.gates.gates import HUMAN_APPROVAL, VALIDATE_PUBLICATION
-from execution.articles.publishing.saga import SEO_ARTICLE_PUBLISH_V1
 from execution.articles.publishing.steps.featured_image import UPLOAD_FEATURED_IMAGE
 from execution.articles.publishing.steps.git_archive import OPEN_ARCHIVE_PULL_REQUEST
 from execution.articles.publishing.steps.mail import SEND_NOTIFICATION, publication_mail

@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from execution.articles.publishing.saga import SEO_ARTICLE_PUBLISH_V1
+from execution.articles.publishing.earlier_versions import SEO_ARTICLE_PUBLISH_V1
+from execution.articles.publishing.site.target import PUBLISH
 from execution.articles.publishing.steps.cache_purge import PURGE_STEPS
-from execution.articles.publishing.steps.wordpress import PUBLISH
 from execution.articles.purge_urls import (
     BATCHES_MAX,
     fill_url_templates,

@@ -8,9 +8,8 @@ from typing import Any
 import pytest
 
 from execution.articles.publishing.params import PublishMode, PublishParams
-from execution.articles.publishing.planning.plan import PublishSettings
 from execution.articles.publishing.saga import publish_intent
-from execution.articles.settings import SiteRules
+from execution.articles.settings import PublishSettings, SiteRules
 from execution.catalog import PreviousVersion
 from execution.core.events import canonical
 from execution.proposal import IntakeRefused

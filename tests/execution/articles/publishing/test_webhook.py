@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
+from execution.articles.publishing.site.target import PUBLISH
 from execution.articles.publishing.steps.mail import SEND_NOTIFICATION
 from execution.articles.publishing.steps.webhook import SEND_WEBHOOK
-from execution.articles.publishing.steps.wordpress import PUBLISH
 from execution.core.definition import StepDefinition
 from execution.core.outcomes import Receipt, Unprepared
 from execution.core.states import EffectClass, ResendPolicy

@@ -5,12 +5,12 @@ from typing import Any
 
 import pytest
 
-from execution.articles.publishing.saga import SEO_ARTICLE_PUBLISH_V1
+from execution.articles.publishing.earlier_versions import SEO_ARTICLE_PUBLISH_V1
+from execution.articles.publishing.site.target import PUBLISH
 from execution.articles.publishing.steps.mail import NOTIFY
 from execution.articles.publishing.steps.monitoring import REGISTER, REGISTER_MONITORING
 from execution.articles.publishing.steps.records import RECORD, RECORD_PUBLICATION
 from execution.articles.publishing.steps.webhook import SEND
-from execution.articles.publishing.steps.wordpress import PUBLISH
 from execution.articles.withdrawal import params
 from execution.articles.withdrawal.correction import SEND_CORRECTION, SEND_CORRECTION_WEBHOOK
 from execution.articles.withdrawal.saga import ARTICLE_WITHDRAW_V1, WITHDRAWAL_APPROVAL

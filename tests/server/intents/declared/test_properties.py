@@ -9,10 +9,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from adapters.http.responses import NoReply, Reply
+from adapters.upstream.responses import CallResponse
 from execution.core.outcomes import Absent, CannotTell, FailureClass, Landed, Lost, Refused, Unprepared
 from remit import Context
 from server.intents.declared.loader import parse_declared_intent
-from server.intents.declared.outcomes import CallResponse, classify_write_response, is_found
+from server.intents.declared.outcomes import classify_write_response, is_found
 from server.intents.declared.runtime import IntentRuntime
 from server.intents.declared.schema import OUTCOMES, ReadTable, SystemTable, WriteTable
 

@@ -10,12 +10,12 @@ import pytest
 from mcp.shared.auth import OAuthClientInformationFull
 
 from adapters.http.network import DIRECT
+from adapters.upstream.calls import SIGN_IN_NEEDED
 from adapters.upstream.sign_ins import StoredSignIn
 from execution.core.outcomes import Unsent
 from remit.testing import Harness, Hooks, WrappedRequest
 from server.exits import CommandFailed
 from server.intents.declared.loader import parse_declared_intent
-from server.intents.declared.messages import SIGN_IN_NEEDED
 from server.intents.declared.runtime import IntentRuntime
 from server.setup.wrapping import sign_in as _sign_in
 from tests.support.desk import Desk

@@ -8,9 +8,10 @@ from execution.core.calls.call_risks import SignedCall, call_risks
 from execution.core.calls.changes import Change, ChangeAction, ChangeList
 from execution.core.calls.check_fields import DIFF_FIELD, PreviewData
 from execution.core.calls.shown_values import ON_REQUEST
+from execution.core.calls.signed_changes import signed_changes
 from execution.proposal import CallView
 from execution.text.diffs.lost_text import describe_loss
-from execution.views.results.change_lists import plan_sum, signed_changes
+from execution.views.results.change_lists import plan_sum
 from server.operations.approvals.summaries.plan_summary import summarize_plan
 
 

@@ -7,8 +7,8 @@ import pytest
 
 from execution.intents.redaction import mask_secrets
 from server.exits import CommandFailed
-from server.setup.clients.config import McpHost
 from server.setup.clients.moved_entries import Connection
+from server.setup.clients.profiles import McpHost
 from server.setup.clients.servers import ClientFile
 from server.setup.wrapping.client_entry import resolve_entry
 from server.setup.wrapping.client_source import secrets_of, server_name

@@ -7,8 +7,9 @@ from pathlib import Path
 import pytest
 
 from server.exits import CommandFailed
-from server.setup.clients.config import ConnectionMode, GatewayConnection, McpHost, client_configuration
+from server.setup.clients.config import ConnectionMode, client_configuration
 from server.setup.clients.files import config_file_of, install
+from server.setup.clients.profiles import GatewayConnection, McpHost
 
 REACH = GatewayConnection(
     remit=("/opt/my tools/remit",), url="http://127.0.0.1:1/mcp", home=Path("/h"), token_file=Path("/h/é")

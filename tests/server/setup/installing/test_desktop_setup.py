@@ -15,8 +15,8 @@ import pytest
 from server.cli.run import up_protection
 from server.configuration.loader import ConfigError, load_config
 from server.exits import CommandFailed
-from server.setup.clients.config import McpHost
 from server.setup.clients.files import config_file_of
+from server.setup.clients.profiles import McpHost
 from server.setup.installing import user_service
 from server.setup.installing.macos_privacy import privacy_warnings
 from tests.support.availability import require_service

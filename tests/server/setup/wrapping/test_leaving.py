@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from server.setup.clients.config import McpHost
 from server.setup.clients.edits import AddedSetting, add_setting, remove_setting
+from server.setup.clients.profiles import McpHost
 from server.setup.clients.servers import ClientFile
 from tests.server.setup.wrapping.client_account import USER_FILES, new_account  # noqa: F401 (a fixture)
 

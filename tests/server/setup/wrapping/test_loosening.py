@@ -13,8 +13,8 @@ from server.configuration.loader import load_config
 from server.console.app import console_app
 from server.jobs.alerts import digest
 from server.jobs.loosening import ModeWatch
-from server.setup.clients.config import McpHost
 from server.setup.clients.files import config_file_of
+from server.setup.clients.profiles import McpHost
 from server.setup.installing import user_service
 from tests.server.console.visitor import COOKIE, Visitor
 from tests.server.setup.wrapping.selections import key_file

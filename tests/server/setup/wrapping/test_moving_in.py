@@ -6,8 +6,8 @@ from unittest import mock
 import pytest
 from mcp_types import Tool
 
-from server.setup.clients.config import McpHost
 from server.setup.clients.files import config_file_of
+from server.setup.clients.profiles import McpHost
 from server.setup.clients.servers import ClientFile
 from server.setup.wrapping.mcp_source import _source_tool
 from server.setup.wrapping.source import ToolSource
