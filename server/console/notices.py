@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -28,6 +29,7 @@ from server.jobs.alerts.waiting import describe_change
 from server.jobs.bot_status import list_bots
 from server.operations.access.access import agents_access
 from server.runtime.conditions.current import current_conditions
+from server.setup.pending_defaults import pending_defaults
 
 _EXPIRED_SHOWN: Final = 10
 
@@ -56,6 +58,7 @@ async def load_notices(visit: OperatorRequest) -> list[Notice]:
     if visit.viewer.sees_all:  # these can be about any system or person
         notices += await _system_problems(visit)
         notices += await _ending_agents(visit)
+        notices += await _pending_defaults(visit)
     notices += await _ending_bots(visit)
     notices += await _reminders(visit)
     return sorted(notices, key=lambda notice: not notice.is_urgent)
@@ -109,6 +112,11 @@ async def _ending_agents(visit: OperatorRequest) -> list[Notice]:
         for access in await agents_access(visit.at)
         if access.is_due
     ]
+
+
+async def _pending_defaults(visit: OperatorRequest) -> list[Notice]:
+    found = await asyncio.to_thread(pending_defaults, visit.at.config)
+    return [Notice(headline=each.headline, detail=each.step) for each in found]
 
 
 async def _ending_bots(visit: OperatorRequest) -> list[Notice]:

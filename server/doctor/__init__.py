@@ -136,6 +136,7 @@ def _checks_without_journal(home: Path) -> tuple[tuple[CheckResult, ...], Config
     checked += label_symptoms("clients", check_client_entries(config))
     checked += label_symptoms("clients", check_confinement(config))
     checked += label_symptoms("service", check_service(config))
+    checked += label_symptoms("defaults", _check_defaults(config))
     try:
         database = config.journal
     except ConfigError as error:
@@ -196,6 +197,13 @@ def _check_configuration(config: Config) -> Iterator[Symptom]:
     if settings.engine.time_scale != 1.0:
         detail = f"every wait is multiplied by {settings.engine.time_scale:g}"
         yield Symptom(code="time_is_hurried", severity=Severity.NOTE, detail=detail, fix="Remove [engine] time_scale.")
+
+
+def _check_defaults(config: Config) -> Iterator[Symptom]:
+    from server.setup.pending_defaults import pending_defaults  # `startup_checks` does not need it
+
+    for each in pending_defaults(config):
+        yield Symptom(code="safer_default_available", severity=Severity.NOTE, detail=each.headline, fix=each.step)
 
 
 def _check_sandbox_timings(config: Config) -> Iterator[Symptom]:

@@ -1,0 +1,17 @@
+"""Lists the safer defaults that this home lacks. The inbox and `remit doctor` show the step for each."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Final
+
+from server.configuration.loader import Config
+from server.runtime.conditions.pending_default import PendingDefault
+
+FINDERS: Final[list[Callable[[Config], Iterable[PendingDefault]]]] = []
+"""They run whenever the inbox is refreshed, so they read only local files. Each finds nothing after its step."""
+
+
+def pending_defaults(config: Config) -> list[PendingDefault]:
+    """Return the steps that this home's operator has yet to take."""
+    return [each for find in FINDERS for each in find(config)]
