@@ -13,6 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from adapters.upstream.calls import text_digest
 from capabilities.errors import KeyFileError
 from capabilities.keyfile import read_private_file
 from execution.store.fleet import intent_files
@@ -71,7 +72,7 @@ async def upload_intent_files(config: Config, store: Store) -> None:
     if (key := read_key(ensure_key(config.home).parents[1])) is None:
         raise PermissionError(f"{config.home / KEY_FILE} must hold a key, belong to this user and have mode 0600")
     texts = {path: (config.home / FOLDER / path).read_bytes().decode(errors="replace") for path in paths}
-    intact = (path for path in paths if path.endswith((".schema", f"/{history.text_digest(texts[path])}.toml")))
+    intact = (path for path in paths if path.endswith((".schema", f"/{text_digest(texts[path])}.toml")))
     own = {_signed_file(config, key, path, texts[path]) for path in intact}
     if new := own - set(await store.read(intent_files.load)):
         await store.transact(lambda conn: intent_files.save(conn, new))

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Final
 from pydantic import BaseModel, ValidationError
 
 from _remit import files
-from adapters.upstream.calls import SCHEMA_CHANGED
+from adapters.upstream.calls import SCHEMA_CHANGED, text_digest
 from execution.intents.model import Check, Compensation, DefinitionError, Effect, Intent, Loop, Step, secret_fields
 from execution.intents.watch import WatchedIntent
 from server.configuration.loader import ConfigError
@@ -78,7 +78,7 @@ def parse_declared_intent(
 ) -> Intent:
     """Compile a declaration without any I/O. Raises ConfigError."""
     try:
-        return _build_intent(_parse_declaration(tomllib.loads(text)), history.text_digest(text), runtime, older)
+        return _build_intent(_parse_declaration(tomllib.loads(text)), text_digest(text), runtime, older)
     except tomllib.TOMLDecodeError as error:
         raise ConfigError(source, f"invalid TOML: {error}", syntax_fix(text, error)) from None
     except RecursionError:

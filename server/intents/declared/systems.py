@@ -26,6 +26,7 @@ from adapters.upstream.calls import (
     ToolMismatch,
     ToolRequest,
     Upstream,
+    text_digest,
     with_query,
 )
 from adapters.upstream.responses import CallResponse
@@ -253,7 +254,7 @@ class SystemConnection:
     def _first_seen_tool_digest(self, tool: str, current: str) -> str:
         if self._runtime.history is None:
             return self._digests.setdefault(tool, current)
-        return history.store_once(self._runtime.history / self._intent / f"{history.text_digest(tool)}.schema", current)
+        return history.store_once(self._runtime.history / self._intent / f"{text_digest(tool)}.schema", current)
 
     def _http_upstream(self) -> Upstream[DeclaredRequest]:
         if self._http is None:

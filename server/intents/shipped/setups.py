@@ -9,8 +9,8 @@ from typing import Final, Literal
 
 from pydantic import Field
 
+from adapters.upstream.calls import text_digest
 from server.configuration.loader import Config
-from server.intents.declared import history
 from server.intents.declared.schema import DeclarationTable, ReadTable
 from server.intents.loading import CONNECTOR_KEY, GROUP, SHIPPED
 
@@ -82,7 +82,7 @@ class Setup(DeclarationTable):
         if self.intents:
             return None
         text = (FOLDER / f"{self.name}.toml").read_text("utf-8")
-        return f"{_STAMP}{history.text_digest(text)}\n{text}"
+        return f"{_STAMP}{text_digest(text)}\n{text}"
 
 
 def shipped_names() -> list[str]:
@@ -115,4 +115,4 @@ def is_shipped_section(config: Config, name: str) -> bool:
 def is_edited(text: str) -> bool:
     """Whether a home's copy of a shipped file differs from what Remit wrote."""
     first_line, _, rest = text.partition("\n")
-    return first_line != f"{_STAMP}{history.text_digest(rest)}"
+    return first_line != f"{_STAMP}{text_digest(rest)}"

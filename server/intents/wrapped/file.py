@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from pydantic import BaseModel, ValidationError
 
+from adapters.upstream.calls import text_digest
 from server.configuration.loader import ConfigError
 from server.intents.declared import history, schema
 from server.intents.declared.expressions import Reference
@@ -150,7 +151,7 @@ class WrappedTool:
 
     @property
     def version(self) -> str:
-        return history.text_digest(self.text)
+        return text_digest(self.text)
 
     def declared_arguments(self, arguments: Mapping[str, Any]) -> dict[str, Any]:
         return split_undeclared(self.input_schema.document, arguments)[0]
@@ -379,7 +380,7 @@ def _parse_tool(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) ->
         declaration=declaration,
         text=text,
         directory=head.get("directory", ""),
-        connection=history.text_digest("\n".join(toml_lines(head, sort=True))),
+        connection=text_digest("\n".join(toml_lines(head, sort=True))),
         used=validate_declaration(declaration.model_copy(update={"key": roots})),
     )
 

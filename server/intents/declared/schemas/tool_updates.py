@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from adapters.upstream.calls import text_digest
 from adapters.upstream.responses import CallResponse, parse_json
 from server.intents.declared import history
 from server.intents.declared.schema import CallTable, UndoTable
@@ -62,7 +63,7 @@ class ReviewedTools:
     def _file(self, digest: str) -> Path | None:
         if self._folder is None:
             return None
-        return self._folder / f"{history.text_digest(f'output {digest}')}.schema"
+        return self._folder / f"{text_digest(f'output {digest}')}.schema"
 
 
 @dataclass(frozen=True)
