@@ -109,6 +109,11 @@ class ClientProfile:
         """Return the configuration file for all of the user's projects. It requires `has_user_file`."""
         raise ValueError("this host has no standard configuration file")
 
+    def redirect_url(self, document: Document, port: object, *, is_registered: bool) -> str | None:
+        """Return the OAuth redirect URL of an entry that names at most its port. None means any local URL."""
+        port = port or (self.oauth_port if is_registered else None)
+        return self.oauth_redirect_url.format(port=port) if port else None
+
     def recognizes(self, path: Path, document: Document) -> bool:
         """Whether a file that the user named looks like this client's."""
         return False
@@ -295,6 +300,12 @@ class Opencode(ClientProfile):
             if os.access(path, os.R_OK) and b'"mcp"' in path.read_bytes():
                 return path
         return existing[0] if existing else folder / "opencode.json"
+
+    def redirect_url(self, document: Document, port: object, *, is_registered: bool) -> str | None:
+        """Version 2, which a file shows by its keys, has another path and no fixed port."""
+        if table_at(document, ("mcp", "servers")) or {"permissions", "policies"} & document.keys():
+            return f"http://127.0.0.1:{port}/callback" if port else None
+        return super().redirect_url(document, port, is_registered=is_registered)
 
     def recognizes(self, path: Path, document: Document) -> bool:
         return path.stem == "opencode" or any(map(self._is_server, table_at(document, ("mcp",)).values()))

@@ -85,5 +85,4 @@ def _redirect_url(file: ClientFile, found: Mapping[str, str]) -> str | None:
     if url := found.get("redirect_url") or file.document.get("mcp_oauth_callback_url"):
         return str(url)
     port = found.get("port") or file.document.get("mcp_oauth_callback_port")
-    port = port or (file.profile.oauth_port if found.get("client_id") else None)
-    return file.profile.oauth_redirect_url.format(port=port) if port else None
+    return file.profile.redirect_url(file.document, port, is_registered=bool(found.get("client_id")))

@@ -18,9 +18,11 @@ from server.setup.clients.profiles import SERVER
 from server.setup.clients.servers import ClientEntry, ClientFile
 from server.setup.wrapping.client_settings import model
 from server.setup.wrapping.client_settings.model import ANY_REMIT_TOOL, Limit, Search, Settings, Tool, identifier
+from server.setup.wrapping.client_settings.opencode_policies import add_policies
 
 _NAMES: Final = ("opencode.json", "opencode.jsonc")
 _USER_NAMES: Final = ("config.json", *_NAMES)
+_SERVER_TABLES: Final = (("mcp",), ("mcp", "servers"))
 _MODES: Final = {"allow": "read", "ask": "ask"}
 _AGENT_FOLDERS: Final = ("agent", "agents", "mode", "modes")
 
@@ -54,9 +56,10 @@ def _limit_despite(setting: AddedSetting, search: Search) -> Limit | None:
     edited = ClientFile(setting.file, setting.client)
     if not is_present(edited, setting):
         add_setting(edited, setting)
-    folders = _folders(search)
+    projects = _project_folders(search.here)
+    folders = _folders(search, projects)
     layers = []
-    for layer in _layers(search, folders):
+    for layer in _layers(search, projects, folders):
         is_edited = str(layer.source) == str(setting.file)
         layers.append(Settings(layer.source, edited.document, search.found) if is_edited else layer)
     definitions = _agents(search, layers, folders).get(_default_agent(layers), [])
@@ -68,13 +71,19 @@ def _default_agent(layers: Sequence[Settings]) -> str:
 
 
 def find_restrictions(search: Search) -> None:
-    folders = _folders(search)
-    layers = _layers(search, folders)
-    search.check_uncovered(layers, *search.entry.table)
-    tables = [layer.within(*search.entry.table, search.entry.name) for layer in layers]
-    switches = [table for table in tables if table.get("enabled") is not None]
-    if switches and switches[-1].get("enabled") is False:
-        search.note_disabled(search.here, switches[-1].source)
+    """Version 2 also reads the folders above a repository. Either version may be in use, so both count."""
+    _find_in_folders(search, _project_folders(search.here))
+    _find_in_folders(search, [*reversed(search.here.parents), search.here])
+
+
+def _find_in_folders(search: Search, projects: Sequence[Path]) -> None:
+    folders = _folders(search, projects)
+    layers = _layers(search, projects, folders)
+    for table in _SERVER_TABLES:
+        search.check_uncovered(layers, *table)
+    _check_switches(search, layers)
+    user, *_, managed = folders
+    add_policies(search, layers, [search.read(folder / name) for folder in (user, managed) for name in _NAMES[::-1]])
     if not search.file.project:  # an entry of the user is also used where this project's rules do not apply
         search.found.add_policy(partial(_limit, _rules(layers[: len(_USER_NAMES)]), search.entry.name))
     common = _rules(layers)
@@ -91,9 +100,18 @@ def find_restrictions(search: Search) -> None:
         search.found.add_obstacle(sentence, partial(_would_loosen, search, [*common, *_rules(definitions)]))
 
 
-def _folders(search: Search) -> list[Path]:
+def _check_switches(search: Search, layers: Sequence[Settings]) -> None:
+    """Version 1 has the key `enabled`, and version 2 has `disabled`."""
+    entries = [layer.within(*table, search.entry.name) for layer in layers for table in _SERVER_TABLES]
+    for key, is_off in (("enabled", False), ("disabled", True)):
+        switches = [entry for entry in entries if entry.get(key) is not None]
+        if switches and switches[-1].get(key) is is_off:
+            search.note_disabled(search.here, switches[-1].source)
+
+
+def _folders(search: Search, projects: Sequence[Path]) -> list[Path]:
     """Return the folders that can hold settings and agents, in the order in which they are merged."""
-    own = [folder / ".opencode" for folder in (*_project_folders(search.here), Path.home())]
+    own = [folder / ".opencode" for folder in (*projects, Path.home())]
     custom = folder_from_environment("OPENCODE_CONFIG_DIR")
     return [search.user_file.parent, *own, *filter(None, [custom]), model.SYSTEM_FOLDER / "opencode"]
 
@@ -104,11 +122,11 @@ def _project_folders(project: Path) -> list[Path]:
     return folders if (folders[0] / ".git").exists() else [*reversed(project.parents), project]
 
 
-def _layers(search: Search, folders: Sequence[Path]) -> list[Settings]:
+def _layers(search: Search, projects: Sequence[Path], folders: Sequence[Path]) -> list[Settings]:
     user, *others, managed = folders
     paths = [user / name for name in _USER_NAMES]
     paths += filter(None, [folder_from_environment("OPENCODE_CONFIG")])
-    paths += [folder / name for folder in (*_project_folders(search.here), *others) for name in _NAMES]
+    paths += [folder / name for folder in (*projects, *others) for name in _NAMES]
     layers = [search.read(path) for path in dict.fromkeys([*paths, search.file.path])]
     layers.append(_from_variable(search, "OPENCODE_CONFIG_CONTENT", "{}"))
     layers += [search.read(managed / name) for name in _NAMES]
@@ -160,7 +178,7 @@ def _merged_rules(layers: Sequence[Settings]) -> list[_Rule]:
 def _listed_rules(layer: Settings) -> Iterator[_Rule]:
     """Version 2 writes its rules as a list."""
     for rule in layer.tables("permissions"):
-        if rule.get("resource") in (None, "*"):
+        if model.matches_wildcard(str(rule.get("resource") or "*"), "*"):
             yield _Rule(str(rule.get("action")), _mode_of(rule.get("effect")), str(layer.source))
 
 

@@ -208,6 +208,13 @@ def test_comments_leave_and_return_with_their_servers(account, path, names):
             "http://127.0.0.1:19876/mcp/oauth/callback",
             (),
         ),
+        (
+            "opencode.json",
+            '{"mcp": {"servers": {"s": {"type": "remote", "url": "https://example.org", '
+            '"oauth": {"client_id": "id", "scope": "a b", "callback_port": 3118}}}}}',
+            "http://127.0.0.1:3118/callback",
+            (),
+        ),
     ],
 )
 def test_each_client_has_its_own_oauth_keys(account, monkeypatch, path, content, redirect, unsupported):

@@ -22,6 +22,13 @@ def policy(decision, priority, **keys):
     return f'[[rule]]\ndecision = "{decision}"\npriority = {priority}\n{"".join(lines)}'
 
 
+def statement(action, resource, effect="deny"):
+    return {"action": action, "resource": resource, "effect": effect}
+
+
+ASKS_FOR_NOTES = {"permission": {"web_get_notes": "ask"}}
+
+
 def hook(event, matcher, command="true"):
     return {"hooks": {event: [{"matcher": matcher, "hooks": [{"type": "command", "command": command}]}]}}
 
@@ -70,6 +77,19 @@ CARRIED_OVER = {
     "opencode: globs": (
         {"tools": {"web_get*": False, "web_get_time": True}},
         {"opencode.json": {"permission": {"web_get_n?tes": "ask", "bash": {"rm *": "deny"}}}},
+    ),
+    "opencode: policies": (
+        ASKS_FOR_NOTES
+        | {"policies": [statement("tool.use", "web_get_*:*"), statement("tool.use", "web_get_n*", "allow")]},
+        {"../etc/opencode/opencode.json": {"policies": [statement("tool.use", "web_get_time:*", "allow")]}},
+    ),
+    "opencode: a policy that a project cannot lift": (
+        ASKS_FOR_NOTES | {"experimental": {"policies": [statement("permission", "web_get_salaries:*")]}},
+        {"opencode.json": {"policies": [statement("tool.use", "*", "allow"), statement("provider.use", "*")]}},
+    ),
+    "opencode: a policy above the repository": (
+        ASKS_FOR_NOTES,
+        {"../opencode.json": {"experimental": {"policies": [statement("tool.use", "*_salaries:*")]}}},
     ),
     "opencode: default agent": (
         {"permission": {"web_*": "ask", "web_get_time": "allow"}},
@@ -124,6 +144,13 @@ NOT_CARRIED_OVER = {
     ),
     "gemini: allow list of a project": (None, {".gemini/settings.json": {"mcp": {"allowed": ["web"]}}}, '"remit"'),
     "opencode: agent": ({"agent": {"review": {"permission": {"web_save": "deny"}}}}, {}, "review"),
+    "opencode: allowed servers": (
+        {"policies": [statement("mcp.use", "*"), statement("mcp.use", "web", "allow")]},
+        {},
+        '"remit"',
+    ),
+    "opencode: policy of unknown meaning": ({"policies": [statement("integration.use", "*")]}, {}, "2.2.3"),
+    "opencode: wrong type": ({"policies": statement("tool.use", "*")}, {}, "policies"),
     "opencode: allow list": ({"permission": {"*": "deny", "web_*": "allow"}}, {}, '"remit"'),
 }
 
@@ -158,6 +185,10 @@ def test_a_person_can_give_up_a_hook_but_is_not_offered_a_denied_tool(account, m
         ("codex", None, None, {".codex/config.toml": "[mcp_servers.web]\nenabled = false"}),
         ("gemini", ".gemini/settings.json", None, {"~/.gemini/settings.json": {"mcp": {"excluded": ["Web"]}}}),
         ("opencode", None, None, {"opencode.jsonc": {"mcp": {"web": {"enabled": False}}}}),
+        ("opencode", None, None, {"opencode.jsonc": {"mcp": {"web": {"disabled": True}}}}),
+        ("opencode", None, None, {"opencode.jsonc": {"mcp": {"servers": {"web": {"disabled": True}}}}}),
+        ("opencode", None, {"policies": [statement("mcp.use", "w*")]}, {}),
+        ("opencode", None, None, {"opencode.json": {"policies": [statement("integration.use", "mcp:web")]}}),
     ],
 )
 def test_a_server_that_another_scope_disables_is_not_even_started(account, client, path, extra, files):
