@@ -54,6 +54,7 @@ TESTS = (
     "tests/server/console/test_passkeys.py",
     "tests/server/console/test_refused_requests.py",
     "tests/server/operations/people/test_ended_access.py",
+    "tests/server/operations/people/test_ended_invitations.py",
     "tests/server/operations/people/test_two_approvers.py",
     "tests/server/permissions",
     "tests/server/operations/rules",
