@@ -17,7 +17,7 @@ def shorten_title(title: str, chars_max: int = TITLE_CHARS_MAX) -> str:
     """Fit text on one line, without invisible characters. Both ends are kept, because paths differ at either."""
     if len(title) > 20 * chars_max:
         title = title[: 10 * chars_max] + title[-10 * chars_max :]
-    visible = "".join(" " if unicodedata.category(each) in ("Cc", "Cf") else each for each in title)
+    visible = "".join(" " if unicodedata.category(each) in ("Cc", "Cf", "Cs") else each for each in title)
     line, tail = " ".join(visible.split()).rstrip("."), chars_max // 3
     return line if len(line) <= chars_max else f"{line[: chars_max - tail - 1]}…{line[-tail:]}"
 

@@ -7,7 +7,7 @@ import pytest
 from tests.server.intents.declared.conftest import api as api
 from tests.server.setup.wrapping.conftest import desk as desk
 from tests.server.setup.wrapping.profiled import approved, plan, serving, undo
-from tests.support.wrapping.one_resource import PAIR, Zone, edit, merged, page_of, wrap_zone
+from tests.support.wrapping.one_resource import CURRENT, PAIR, Zone, edit, merged, page_of, wrap_zone
 
 pytestmark = pytest.mark.slow
 DELETE = "dns_edit", {"id": 1}
@@ -82,3 +82,25 @@ async def test_the_history_does_not_present_a_guess_as_what_was_written(desk, ap
         audited = await desk.asks("audit")
         history = await desk.asks("history", "--csv", as_json=False)
     assert (audited.code, said in history.stdout) == (0, True), (audited, history)
+
+
+@pytest.mark.parametrize("field", ["name", "comment"])
+async def test_a_lone_surrogate_does_not_hinder_a_write_of_another_field(desk, api, field):
+    earlier = {"id": 1, "name": "Zone", "ttl": 60} | {field: "Cut in an emoji \ud83d"}
+    zone = Zone(api, earlier)
+    await wrap_zone(desk, api, pair=PAIR)
+    async with serving(desk) as agent:
+        done = await agent.run(*edit(ttl=70))
+        assert done["state"] == "SUCCESS"
+        assert done["verified"]
+        await undo(agent, done)
+    assert zone.stored == earlier
+
+
+@pytest.mark.parametrize("keys", [{"pair": PAIR}, {"current": CURRENT}], ids=["pair", "current"])
+async def test_a_text_with_a_lone_surrogate_can_be_corrected(desk, api, keys):
+    zone = Zone(api, {"id": 1, "name": "Cut in an emoji \ud83d"})
+    await wrap_zone(desk, api, **keys)
+    async with serving(desk) as agent:
+        assert (await agent.run(*edit(name="Whole")))["state"] == "SUCCESS"
+    assert zone.stored["name"] == "Whole"
