@@ -2,10 +2,10 @@
 
 import pytest
 
-from adapters.kubernetes.connection.client import Response
 from execution.intents.model import Rejected
 from tests.adapters.kubernetes.shop import config_map, deployment, direct, manifest
 from tests.support.connectors import connected
+from tests.support.kubernetes.calls import serve_log
 from tests.support.lossy_reads import System, check_long_text, check_secret
 
 
@@ -80,12 +80,31 @@ async def test_reads_keep_to_the_allowed_namespaces(cluster, namespace):
     ids=["short", "many lines", "long line"],
 )
 async def test_a_log_keeps_its_end(tools, body, end, is_complete):
-    async def respond(*arguments, **options):  # the test cluster has no node that could serve a log
-        return Response(status=200, body=body)
-
-    tools.client.http.request = respond
+    serve_log(tools, body.splitlines())
     read = await tools.read("logs", name="web", lines=2)
     assert (read["log"].endswith(end), len(read["log"]) < 50_000, read["is_complete"]) == (True, True, is_complete)
+
+
+@pytest.mark.parametrize(
+    ("filler", "record_bytes"), [("ok", 16_384), ("request {}", 1_000)], ids=["equal lines", "small records"]
+)
+async def test_a_search_is_not_complete_if_a_long_line_has_displaced_others(tools, filler, record_bytes):
+    lines = [filler.format(number) for number in range(49_998 if record_bytes > 1_000 else 49_980)]
+    lines += ["x" * 20_000]
+    lines[:0] = ["ok"] * 2_000 + ["ERROR"] if filler == "ok" else ["ERROR"]
+    serve_log(tools, lines, record_bytes=record_bytes)
+    found = await tools.read("logs", name="web", contains="error")
+    assert found["matches"] == 0
+    assert found["is_complete"] is False
+
+
+async def test_a_log_that_may_have_been_rotated_is_not_complete(tools):
+    serve_log(tools, ["served"], begins="2025-01-01T09:00:00.5Z")
+    for arguments in ({}, {"contains": "error"}):
+        found = await tools.read("logs", name="web", **arguments)
+        assert found["is_complete"] is False
+        assert "2025-01-01T09:00:00" in found["note"]
+    assert (await tools.read("logs", name="web", contains="error", since_seconds=60))["is_complete"]
 
 
 @pytest.mark.parametrize(("annotated", "chosen"), [("app", "app"), ("removed", "proxy"), (None, "proxy")])

@@ -1,5 +1,7 @@
 """Arguments, expected refusals and intercepted requests for direct calls of the Kubernetes tools."""
 
+import json
+
 import pytest
 
 from adapters.kubernetes.connection.client import Response
@@ -22,11 +24,19 @@ def allow_only(tools, shop, *rules):
     wait_until(lambda: shop.cluster.admin.get(shop.path("pods"), headers=token).status_code == 403, timeout_s=60)
 
 
-def serve_log(tools, lines, bytes_max=10**9):
-    """The test cluster has no node that could serve a log."""
+def serve_log(tools, lines, bytes_max=10**9, *, record_bytes=16_384, begins="2025-01-01T00:00:01.123456789Z"):
+    """The test cluster has no node that could serve a log. A node stores a long line as several records."""
+    whole = [each if isinstance(each, bytes) else each.encode() for each in lines]
+    records = [(line + b"\n")[at : at + record_bytes] for line in whole for at in range(0, len(line) + 1, record_bytes)]
+    status = {"name": "web", "state": {"running": {"startedAt": "2025-01-01T00:00:00Z"}}}
 
-    async def respond(method, path, query, **options):
-        body = "".join(f"{line}\n" for line in lines[-int(query["tailLines"]) :]).encode()
+    async def respond(method, path, query=None, **options):
+        if not path.endswith("/log"):
+            return Response(status=200, body=json.dumps({"status": {"containerStatuses": [status]}}).encode())
+        body = b"".join(records[-int(query.get("tailLines", 0)) :])
+        if "timestamps" in query:
+            body = b"".join(f"{begins} ".encode() + line for line in body.splitlines(keepends=True))
+        body = body[: int(query.get("limitBytes", len(body)))]
         if len(body) > bytes_max:
             raise Rejected("too_large", "")
         return Response(status=200, body=body)
