@@ -192,6 +192,11 @@ class Expression:
         return [*left.terms(), *right.terms()]
 
     @property
+    def path(self) -> Reference:
+        """Its names if it is only a path such as `results.read.owner`, and otherwise nothing."""
+        return _dotted_names(self._tree)
+
+    @property
     def is_literal(self) -> bool:
         return bool(self._tree["type"] == "literal")
 

@@ -29,6 +29,7 @@ from server.intents.declared.objects.changes import named_changes, value_change,
 from server.intents.declared.objects.renames import RENAMED, has_left_path
 from server.intents.declared.objects.watch import DeclaredWatch, missing_value
 from server.intents.declared.operations import DeclaredContext, DeclaredOperation, _expression_scope
+from server.intents.declared.requests.undo_nulls import with_earlier_nulls
 from server.intents.declared.schema import Declaration, UndoTable
 
 _INHERITED: Final = ("system", "timeout_s", "max_run_s", "lag_s")
@@ -140,8 +141,6 @@ class DeclaredInverse:
         return Footprint(objects=objects, always_stays=stays, has_conditions=has_conditions)
 
     def describe(self, index: int, ctx: DeclaredContext) -> tuple[str, Any]:
-        from server.intents.declared.requests.undo_nulls import with_earlier_nulls  # only workers get here
-
         scope = _expression_scope(self.declaration, ctx)
         table = with_earlier_nulls(self.tables[index], self.declaration.steps[0], scope)
         if table.tool:

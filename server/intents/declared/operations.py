@@ -46,6 +46,7 @@ from server.intents.declared.models import arguments_scope, settings_scope
 from server.intents.declared.outcomes import UnusableLookup, classify_write_response, is_found, result_of
 from server.intents.declared.paging import candidate_scopes
 from server.intents.declared.requests.bodies import ASCII_JSON
+from server.intents.declared.requests.undo_nulls import KEPT_NULLS, restored_fields, with_earlier_nulls
 from server.intents.declared.responses.jobs import JobProgress, JobRules, starts_job
 from server.intents.declared.schema import CheckTable, Declaration, LookupTable, StepTable, WriteTable
 from server.intents.declared.systems import SystemConnections
@@ -118,8 +119,6 @@ class DeclaredOperation:
             headers[write.idempotency_header] = "${key}"
         if write.expected_version and "expected_version" not in root_names(write.templates()):
             headers["If-Match"] = "${expected_version}"
-        from server.intents.declared.requests.undo_nulls import with_earlier_nulls  # only workers get here
-
         call = with_earlier_nulls(write, self.step, scope).model_copy(update={"headers": headers})
         classify = partial(
             classify_write_response,
@@ -245,7 +244,7 @@ class DeclaredOperation:
         left = ctx.results.get(self.step.name) if self.write is not self.step else None
         if self.write.expected_version and rebased and not (left and left.version == rebased):
             expected = int(rebased) if isinstance(expected, int) and rebased.isdecimal() else rebased
-        return {**scope, "expected_version": expected}
+        return {**scope, "expected_version": expected, KEPT_NULLS: restored_fields(self.declaration, self.step.name)}
 
     def _finds_lost_write(self) -> bool:
         follows_result = self.write is self.step and bool(self.step.results_in_lookup)
@@ -292,11 +291,21 @@ async def run_check(declaration: Declaration, check: CheckTable, ctx: DeclaredCo
     if not (value and (check.result or check.html)):
         return bool(value)
     result = result_of(check.result, scope, check.name, secrets_of(ctx.settings))
+    result = replace(result, data={**result.data, **_empty_fields(declaration, check, ctx, scope)})
     if check.html is None:
         return result
     from server.intents.declared.requests.media import stored_article  # only such intents load this
 
     return replace(result, data={**result.data, **await stored_article(check, ctx, scope)})
+
+
+def _empty_fields(declaration: Declaration, check: CheckTable, ctx: DeclaredContext, scope: Scope) -> dict[str, None]:
+    """Return a null for each value that will be put back, and that the object lacks. Many servers omit empty fields."""
+    names = restored_fields(declaration, check.name) & check.result.keys()
+    signed = ctx.results.get(check.name)
+    if signed is not None:  # the check must find what an earlier release signed
+        names &= signed.data.keys()
+    return {name: None for name in names if evaluate(check.result[name], scope) is None}
 
 
 async def check_tools_unchanged(declaration: Declaration, ctx: DeclaredContext) -> bool:

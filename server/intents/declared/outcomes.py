@@ -26,6 +26,7 @@ from server.intents.declared.expressions import (
     reads_any_name,
     render_templates,
 )
+from server.intents.declared.requests.undo_nulls import KEPT_NULLS, is_null_member
 from server.intents.declared.responses import jobs
 from server.intents.declared.responses.stored_values import dropped_by_response
 from server.intents.declared.schema import OUTCOMES, ReadTable, Rule, StepTable, SystemTable, ToolStepTable, WriteTable
@@ -148,6 +149,9 @@ def is_found(read: ReadTable, system: SystemTable, scope: Scope, response: CallR
 def result_of(fields: Mapping[str, str], scope: Scope, fallback_id: str, secrets: Collection[str] = ()) -> Result:
     """Evaluate result fields. `data` has them with their JSON types, and never has the fallback ID. Raises BadValue."""
     data = {name: value for name, source in fields.items() if (value := evaluate(source, scope)) is not None}
+    for name in scope.get(KEPT_NULLS, ()):
+        if name in fields and is_null_member(fields[name], scope):
+            data[name] = None
     data = safe_fields(data, secrets)
     found, url, version = (as_text(data.get(name, ""), f"result.{name}") for name in ("id", "url", "version"))
     result = Result(found or fallback_id, url=url, version=version, data=data)
