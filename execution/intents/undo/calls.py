@@ -139,12 +139,17 @@ class UndoBinding(BoundIntent):
             return await super()._run_check(check, ports, context)
         ctx, earlier, _ = await self._load(check.name, ports, context)
         mask_notes(ctx)
+        projection = active_undo_projection()
+        is_next = not projection.undone  # otherwise the objects will change first, and the check runs again then
         try:
-            verdict = await self.guard(ports, earlier).check(active_undo_projection())
+            verdict = await self.guard(ports, earlier).check(projection)
         except Unprepared as error:
             return _failed_lookup(error)
         if isinstance(verdict, CannotTell):
             return verdict
+        if verdict.is_unchanged and is_next and verdict.expected and (reason := self._obstacle(ctx, verdict.expected)):
+            where = earlier.params["object_id"]
+            return (CheckFinding(code=CHANGED_SINCE, where=where, detail=check.message, message=reason),)
         if not verdict.is_unchanged:
             detail = verdict.detail or check.message
             self._report_edit(ctx, verdict.expected)
@@ -166,6 +171,10 @@ class UndoBinding(BoundIntent):
 
             preview = replace(preview, findings_json=findings_to_json([Finding(RiskKind.UNGUARDED, _UNGUARDED)]))
         return own_result(ctx, replace(preview, state_digest=state).stored()).receipt()
+
+    def _obstacle(self, ctx: UndoContext, now: Readings) -> str:
+        """Return why the undo may harm a value that the original call did not write, or an empty string."""
+        return ""
 
     def _warns_of_unseen_uses(self, ctx: UndoContext) -> bool:
         signed = ctx.results.get(ctx.step)

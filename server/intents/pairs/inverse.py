@@ -153,6 +153,10 @@ class PairInverse:
         arguments = _undo_arguments(state, ctx) if index == _OWN_TOOL else state.call.arguments
         return {"args": arguments, "before": state.item}
 
+    def repeats_write(self, ctx: UndoContext) -> bool:
+        """Whether the undo calls the write's own tool, with arguments that Remit has worked out."""
+        return ctx.calls == (_OWN_TOOL,)
+
     def reversing_call(self, ctx: UndoContext) -> PairedCall | None:
         """Return the original call, with the arguments of its undo if that repeats the tool."""
         state = self.state(ctx.args, ctx.before)

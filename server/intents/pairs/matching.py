@@ -206,7 +206,7 @@ class _Matcher:
             return None
         groups = [name for name in FIELD_GROUPS if isinstance(self._item.get(name), dict)]
         places = [name for name in groups if name in path] or ["", *groups]
-        for spelling in _spellings(path[-1], self._call.pair.noun):
+        for spelling in field_spellings(path[-1], self._call.pair.noun):
             for place in places:
                 members = self._item[place] if place else self._item
                 names = [name for name in members if plain_name(name) == spelling]
@@ -240,7 +240,7 @@ class _Matcher:
     def match_report(self, report: Report) -> None:
         values = {"title": report.title, **report.values}
         for path in list(self.found.unread):
-            if names := [name for name in _spellings(path[-1], self._call.pair.noun) if name in values]:
+            if names := [name for name in field_spellings(path[-1], self._call.pair.noun) if name in values]:
                 self._add(path, self.found.unread.pop(path), path[-1], (), values[names[0]])
                 self.found.fields[-1] = replace(self.found.fields[-1], is_from_report=True)
 
@@ -317,7 +317,7 @@ def _is_encoded_text(value: Any) -> bool:
     return bool(text) and REPLACEMENT_CHARACTER not in text
 
 
-def _spellings(argument: str, noun: str) -> Iterator[str]:
+def field_spellings(argument: str, noun: str) -> Iterator[str]:
     """Yield the plain names that a read may use for an argument, the closest first."""
     name = snake_case(argument)
     yield plain_name(name)

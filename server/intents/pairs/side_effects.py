@@ -43,8 +43,8 @@ def side_effects(earlier: ObjectState, now: ObjectState) -> SideEffects:
     if not all(each.sources for each in written):  # the write replaces all that the read shows
         return found
     found.unsent = _changed_without_being_sent(earlier, now)
-    before = _other_fields(earlier, written)
-    after = _other_fields(now, written)
+    before = other_fields(earlier, written)
+    after = other_fields(now, written)
     judge = _LossJudge(earlier, now)
     for label in sorted(before.keys() | after.keys()):
         old = with_ids_as(str, before.get(label), label)
@@ -106,7 +106,7 @@ def _omitted_values(state: ObjectState) -> dict[str, Any]:
     return values
 
 
-def _other_fields(state: ObjectState, written: list[WrittenField]) -> dict[str, Any]:
+def other_fields(state: ObjectState, written: list[WrittenField]) -> dict[str, Any]:
     """Return the fields that the call does not set. Those of a group such as `fields` count one by one."""
     item = in_compared_order(state.item, state.call.terms)
     ignored = state.call.pair.ignore

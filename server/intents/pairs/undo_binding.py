@@ -38,6 +38,7 @@ from execution.ports import Ports
 from server.intents.declared.fields.labels import listed
 from server.intents.declared.objects.watch import CHANGED
 from server.intents.pairs.inverse import PairInverse
+from server.intents.pairs.later_values import endangered_fields
 from server.intents.pairs.observation import with_observation
 from server.intents.pairs.read_back import ReadBack
 from server.intents.pairs.watch import PairWatch
@@ -52,6 +53,21 @@ class PairedUndoBinding(UndoBinding):
 
     def _sides(self, ctx: UndoContext, now: Readings) -> tuple[Any, Any] | None:
         return self.inverse.sides(ctx, now)
+
+    def _obstacle(self, ctx: UndoContext, now: Readings) -> str:
+        """The author of a declared undo has said what to send."""
+        read_back = self.watch.read_back(ctx, ctx.before, now)
+        if not self.inverse.repeats_write(ctx) or read_back is None or read_back.side_effects() is None:
+            return ""
+        assert read_back.earlier is not None and read_back.now is not None
+        labels = endangered_fields(read_back.earlier, read_back.now, ctx.results.values())
+        if not labels:
+            return ""
+        reason = (
+            f"Someone has set {listed(labels)} since this command. Its undo does not send that, and the server may "
+            "erase it. Change the values back with a new call that includes it."
+        )
+        return mask_secrets(reason, secrets_of(ctx.settings))
 
     def _describe_change(self, ctx: UndoContext, now: Readings | None) -> Result:
         """A waiting undo must get the diff that it has signed."""

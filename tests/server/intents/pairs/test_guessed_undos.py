@@ -10,6 +10,7 @@ from server.intents.pairs import inverse, wording
 from server.intents.pairs.planned import EarlierCalls
 from server.intents.pairs.responses import find_object
 from server.intents.pairs.restore import plan_restore
+from server.intents.pairs.undo_binding import PairedUndoBinding
 from tests.server.setup.wrapping.conftest import desk as desk
 from tests.server.setup.wrapping.profiled import approved, serving, undo
 from tests.support.wrapping.office import FRONT_MATTER, terminal_page
@@ -57,14 +58,41 @@ async def test_such_an_undo_is_not_sent_if_an_earlier_release_accepted_it(desk, 
     assert (ended["state"], ended["error_code"]) == ("FAILED", "not_undoable")
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("note", ["plain.md", "jam.md"], ids=["new", "added again"])
+@pytest.mark.parametrize("is_proposed", [False, True])
+async def test_an_undo_does_not_erase_what_a_colleague_has_added(desk, office, note, is_proposed):
+    theirs = {"fm": FRONT_MATTER, "content": "New", "title": "Jam"}
+    async with serving(desk) as agent:
+        done = await agent.run("office_write_note", {"path": note, "content": "New"})
+        if is_proposed:
+            waiting = await agent.settled(await agent.send("propose_undo", {"command_id": done["command_id"]}))
+        office.set(notes={note: theirs})
+        ended = await (approved(agent, waiting) if is_proposed else undo(agent, done))
+    assert office.state()["notes"][note] == theirs
+    assert ended["error_code"] == "changed_since"
+    assert "`fm`" in json.dumps(ended)
+
+
+@pytest.mark.slow
+async def test_an_addition_stops_no_undo_if_the_write_has_kept_other_fields(desk, tracker):
+    async with serving(desk) as agent:
+        earlier = tracker.issue(1)["body"]
+        done = await agent.run(*update(1, body="New"))
+        tracker.edit(1, other={"note": "Theirs"})
+        await undo(agent, done)
+    assert tracker.issue(1)["body"] == earlier
+
+
 @pytest.mark.parametrize("loses_response", [False, True])
 @pytest.mark.slow
-async def test_an_undos_loss_is_reported_like_a_writes(desk, office, loses_response):
+async def test_an_undos_loss_is_reported_like_a_writes(desk, office, loses_response, monkeypatch):
     password = "hunter2-Zq8vN3xLw7"
     added = {"owner": "Bernadette", "login": f"DB_PASSWORD={password}"}
     async with serving(desk) as agent:
         done = await agent.run("office_write_note", {"path": "plain.md", "content": "New"})
         office.set(notes={"plain.md": {"fm": added, "content": "New"}}, exits_after_write=loses_response)
+        monkeypatch.setattr(PairedUndoBinding, "_obstacle", lambda *_: "")  # as if added after the last check
         undone = await undo(agent, done)
         assert (undone.get("error_code"), undone["verified"]) == ("values_lost", False), undone
         assert ("`fm`" in undone["say_to_user"], "Bernadette" in json.dumps(undone)) == (True, True), undone
