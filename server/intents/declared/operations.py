@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import math
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -48,7 +49,8 @@ from server.intents.declared.paging import candidate_scopes
 from server.intents.declared.requests.bodies import ASCII_JSON
 from server.intents.declared.requests.undo_nulls import KEPT_NULLS, restored_fields, with_earlier_nulls
 from server.intents.declared.responses.jobs import JobProgress, JobRules, starts_job
-from server.intents.declared.schema import CheckTable, Declaration, LookupTable, StepTable, WriteTable
+from server.intents.declared.schema import CheckTable, Declaration, LookupTable, StepTable, ToolStepTable, WriteTable
+from server.intents.declared.schemas.json_schema import JsonSchema
 from server.intents.declared.systems import SystemConnections
 
 TIMEOUT_S: Final = 20.0
@@ -105,6 +107,9 @@ class DeclaredOperation:
 
     async def prepare(self, ctx: DeclaredContext) -> Prepared:
         write, scope = self.write, self._template_variables(ctx)
+        if write.request and isinstance(self.step, ToolStepTable) and self.step.reviewed_schema:
+            schema = JsonSchema("input_schema", json.dumps(self.step.reviewed_schema))
+            scope = {**scope, "args": schema.with_long_integers(scope["args"])}
         if self.declaration.arguments_of_type("picture"):
             from server.intents.declared.requests.media import with_files  # only such intents load this
 

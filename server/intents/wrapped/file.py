@@ -337,7 +337,9 @@ def _parse_tool(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) ->
     for key in ("description", "input_schema"):
         require(isinstance(table.get(key), str), key, "is missing or is not a string", f"Set {key} = '''...'''.")
     require(table.get("tool") or table.get("request"), "", "has nothing to call", 'Add tool = "NAME" or a request.')
-    input_schema = JsonSchema("input_schema", table["input_schema"], trusts_defaults="tool" in table)
+    input_schema = JsonSchema(
+        "input_schema", table["input_schema"], trusts_defaults="tool" in table, takes_long_strings="request" in table
+    )
     is_read = table["mode"] == "read"
     each_time = _switch(table, "run_each_time")
     require(not (each_time and "key" in table), "run_each_time", "cannot be combined with key", "Remove one of them.")

@@ -6,7 +6,9 @@ import json
 import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from functools import cached_property, partial
+from copy import deepcopy
+from functools import cached_property, partial, reduce
+from operator import getitem
 from typing import Any, Final
 
 from capabilities.strict_json import canonical
@@ -15,6 +17,7 @@ from server.intents.declared.schema import InvalidDeclaration, require
 
 MESSAGE_CHARS_MAX: Final = 400
 _DO_NOT_INVENT: Final = ". If the task gives no value for it, ask the user instead of inventing one"
+_LONG_INTEGER: Final = re.compile(r"-?[1-9][0-9]{15,19}")
 _MAPS: Final = ("properties", "patternProperties", "$defs", "definitions", "dependentSchemas", "dependencies")
 _DATA: Final = ("const", "default", "enum", "example", "examples")
 _MAY_REFUSE_NULL: Final = ("type", "enum", "const", "$ref", "$dynamicRef", "allOf", "anyOf", "oneOf", "not", "if")
@@ -25,11 +28,13 @@ class JsonSchema:
 
     With `trusts_defaults`, a required property may be left out if it has a default. MCP servers that generate their
     schemas list such properties as required, and fill them in themselves. `"nullable": true` allows null,
-    as in OpenAPI 3.0, whatever the keywords beside it say.
+    as in OpenAPI 3.0, whatever the keywords beside it say. With `takes_long_strings`, an integer of 16 digits or more
+    may be a string.
     """
 
-    def __init__(self, key: str, text: str, *, trusts_defaults: bool = False) -> None:
+    def __init__(self, key: str, text: str, *, trusts_defaults: bool = False, takes_long_strings: bool = False) -> None:
         self._key = key
+        self._takes_long_strings = takes_long_strings
         self._has_nullable = '"nullable"' in text
         self._keywords: dict[str, Any] = {"pattern": _check_pattern}
         if trusts_defaults:
@@ -67,7 +72,8 @@ class JsonSchema:
         from referencing.exceptions import Unresolvable
 
         try:
-            error = best_match(filter(None, [self._first_error(value)]))
+            checked = self.with_long_integers(value) if self._takes_long_strings else value
+            error = best_match(filter(None, [self._first_error(checked)]))
         except re.error:  # a name pattern that Python cannot read is left to the system
             return value
         except (RecursionError, Unresolvable, OverflowError):
@@ -79,6 +85,22 @@ class JsonSchema:
         advice = _DO_NOT_INVENT if advise and error.validator == "required" else ""
         problem = f"{path and f'`{path}`: '}{message[:MESSAGE_CHARS_MAX]}"
         raise ValueError(join_phrases((problem, ForAgent(advice)), ""))
+
+    def with_long_integers(self, value: Any) -> Any:
+        """Return the value with an integer for each long one that was sent as a string, as JavaScript must."""
+        if not _LONG_INTEGER.search(repr(value)):
+            return value
+        converted = deepcopy(value)
+        with suppress(re.error, RecursionError):
+            errors = list(self._validator_for_draft.iter_errors(value))
+            while errors:
+                error = errors.pop()
+                errors += error.context
+                is_long = isinstance(error.instance, str) and _LONG_INTEGER.fullmatch(error.instance)
+                if is_long and error.validator == "type" and "integer" in error.validator_value and error.absolute_path:
+                    *parents, last = error.absolute_path
+                    reduce(getitem, parents, converted)[last] = int(error.instance)
+        return converted
 
     def nested_at(self, pointer: str) -> dict[str, Any]:
         """Return a copy for use at that JSON pointer of another schema, with its local references adjusted."""

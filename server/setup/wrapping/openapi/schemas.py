@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from server.intents.declared.fields.references import ID_KEYS, TYPE_KEYS, plain_name, snake_case
+from server.intents.declared.fields.references import ID_KEYS, TYPE_KEYS, as_list, plain_name, snake_case
 from server.setup.wrapping.openapi.document import OpenApiDocument
 
 INLINED_MAX: Final = 50
@@ -26,6 +26,7 @@ _KEYWORDS: Final[dict[str, tuple[type, ...]]] = {
     **dict.fromkeys(("const", "default"), (str, int, float, bool)),
     "enum": (list,),
 }
+_SUBSCHEMAS: Final = ("items", "additionalProperties", "allOf", "anyOf")
 _LIMIT: Final = re.compile(r"(min|max)(imum|Length|Items|Properties)|exclusiveM(in|ax)imum")
 
 
@@ -60,6 +61,31 @@ def json_schema(document: OpenApiDocument, schema: dict[str, Any], *, keeps_ids:
         definition = converter.convert(document.resolve({"$ref": reference}), place)
         definitions[converter.names[reference, place.kept, place.required]] = definition
     return {**converted, "$defs": definitions}
+
+
+def with_typed_choices(schema: Any) -> Any:
+    """Give a converted schema's choices its type. As written, `type: string, enum: [1, 2]` allows nothing."""
+    if isinstance(schema, list):
+        return list(map(with_typed_choices, schema))
+    if not isinstance(schema, dict):
+        return schema
+    typed = schema | {name: with_typed_choices(schema[name]) for name in _SUBSCHEMAS if name in schema}
+    for name in ("properties", "$defs"):
+        if name in schema:
+            typed[name] = {key: with_typed_choices(member) for key, member in schema[name].items()}
+    if isinstance(schema.get("enum"), list) and isinstance(schema.get("type"), str | list):
+        types = as_list(schema["type"])
+        typed["enum"] = [_as_type(each, types) for each in schema["enum"]]
+        if "default" in schema:
+            typed["default"] = _as_type(schema["default"], types)
+    return typed
+
+
+def _as_type(value: Any, types: list[Any]) -> Any:
+    if isinstance(value, str):
+        return value if "string" in types else _unquoted(value)
+    is_text_only = set(types) - {"null"} == {"string"}
+    return json.dumps(value) if is_text_only and isinstance(value, int | float) else value
 
 
 def with_unchecked_body(schema: Mapping[str, Any], *, is_json: bool) -> dict[str, Any]:
@@ -190,7 +216,7 @@ def _schema_constraints(schema: dict[str, Any]) -> dict[str, Any]:
     named = schema.get("type")
     types = [each for each in _TYPES if each in (named if isinstance(named, list) else [named])]
     own: dict[str, Any] = {"type": types if types[1:] else types[0]} if types else {}
-    schema = schema | {name: _unquoted_limit(schema[name]) for name in schema if _LIMIT.fullmatch(name)}
+    schema = schema | {name: _unquoted(schema[name]) for name in schema if _LIMIT.fullmatch(name)}
     own |= {name: schema[name] for name, kinds in _KEYWORDS.items() if type(schema.get(name)) in kinds}
     for exclusive, inclusive in (("exclusiveMinimum", "minimum"), ("exclusiveMaximum", "maximum")):
         if schema.get(exclusive) is True and inclusive in own:
@@ -202,7 +228,7 @@ def _schema_constraints(schema: dict[str, Any]) -> dict[str, Any]:
     return own
 
 
-def _unquoted_limit(value: Any) -> Any:
+def _unquoted(value: Any) -> Any:
     if isinstance(value, str) and re.fullmatch(r"true|false|-?(0|[1-9]\d{0,29})(\.\d+)?", value.strip(), re.ASCII):
         return json.loads(value)
     return value

@@ -20,7 +20,7 @@ from server.setup.wrapping.openapi.examples import body_doubt
 from server.setup.wrapping.openapi.files import file_keys
 from server.setup.wrapping.openapi.inverses import guess_inverse, is_shown_by_parent, list_in_owner
 from server.setup.wrapping.openapi.operations import FORM, JSON, MULTIPART, PLACEHOLDER, ApiOperation
-from server.setup.wrapping.openapi.schemas import fields_of, json_schema
+from server.setup.wrapping.openapi.schemas import fields_of, json_schema, with_typed_choices
 from server.setup.wrapping.openapi.slashes import reserved_beginnings
 from server.setup.wrapping.source import SourceTool, literal_template
 from server.setup.wrapping.suggestions import suggests_change
@@ -90,7 +90,7 @@ def tool_for_operation(operation: ApiOperation, credentials: Collection[tuple[st
         builder.refinements["listed_by_owner"] = listed_at
     schema = json_schema(operation.document, builder.schema())
     refined = json_schema(operation.document, builder.schema(), keeps_ids=True) if body else schema
-    refined = _without_advice_to_encode(refined, builder.path_arguments)
+    refined = _without_advice_to_encode(with_typed_choices(refined), builder.path_arguments)
     if refined != schema:
         builder.refinements["input_schema"] = refined
     return SourceTool(
@@ -277,6 +277,8 @@ class _ToolBuilder:
             if not _is_credential_parameter(name, self._document.resolve(each))
         }
         required = [name for name in required if name in fields]
+        table = "form" if kind == FORM else "multipart"
+        as_json = {}
         for name, field in fields.items():
             value, many = (
                 _member_expression("args.body", name),
@@ -287,11 +289,11 @@ class _ToolBuilder:
                 self._set_template("files", name, _as_template_placeholder(value))
             else:
                 encoding = encodings.get(name) or {}
-                self._set_template(
-                    "form" if kind == FORM else "multipart",
-                    name,
-                    _as_template_placeholder(self._list_expression(value, field, encoding)),
-                )
+                self._set_template(table, name, _as_template_placeholder(self._list_expression(value, field, encoding)))
+                if _asks_for_json(encoding):
+                    as_json[name] = _as_template_placeholder(_json_field_expression(value, kind))
+        if as_json:
+            self.refinements[table] = self.call[table] | as_json
         self._add_argument("body", _closed_object_schema(fields, required), self._body)
 
     def _add_argument(self, name: str, schema: Any, source: Mapping[str, Any]) -> None:
@@ -323,6 +325,17 @@ class _ToolBuilder:
         if "${" in name or (table == "headers" and not re.fullmatch(r"[\w.-]+", name, re.ASCII)):
             raise UnsupportedOperation(f'"{name[:64]}" is not a valid parameter name')
         self.call.setdefault(table, {})[name] = template
+
+
+def _asks_for_json(encoding: Mapping[str, Any]) -> bool:
+    """A style takes precedence over the content type."""
+    first = str(encoding.get("contentType", "")).partition(",")[0]
+    return _is_json_media_type(_bare_media_type(first)) and encoding.keys().isdisjoint(("style", "explode"))
+
+
+def _json_field_expression(value: str, kind: str) -> str:
+    """A multipart body has one part for each member of a list, and sends an object or a list in a part as JSON."""
+    return f"to_string({value})" if kind == FORM else f"type({value}) == 'array' && [{value}] || {value}"
 
 
 def _is_reserved_header(name: str) -> bool:

@@ -2,6 +2,7 @@
 
 import json
 import tomllib
+from urllib.parse import parse_qsl
 
 import pytest
 
@@ -46,6 +47,34 @@ paths:
       operationId: patchRelease
       summary: Change a release
       requestBody: {content: {application/merge-patch+json: {schema: {type: object}}}}
+  /orders:
+    get:
+      operationId: listOrders
+      parameters:
+        - {name: after, in: query, schema: {type: integer}}
+        - {name: level, in: query, schema: {type: string, enum: [1, 2]}}
+        - {name: size, in: query, schema: {type: integer, enum: ["10", "20"]}}
+    post:
+      operationId: createOrder
+      requestBody:
+        content:
+          application/json:
+            schema: {properties: {items: {type: array, items: {type: integer}}, reference: {type: string}}}
+  /filters:
+    post:
+      operationId: createFilter
+      requestBody:
+        content:
+          application/x-www-form-urlencoded:
+            schema: {properties: {rule: {type: object}, ids: {type: array}}}
+            encoding: {rule: {contentType: application/json}, ids: {contentType: application/json}}
+    put:
+      operationId: replaceFilter
+      requestBody:
+        content:
+          multipart/form-data:
+            schema: {properties: {ids: {type: array}}}
+            encoding: {ids: {contentType: application/json}}
   /incidents:
     post:
       operationId: createIncident
@@ -154,3 +183,21 @@ def test_an_invisible_character_that_breaks_a_description_is_named(tmp_path, tex
     (tmp_path / "api").write_text(text)
     done = Desk(tmp_path / "home").remit("wrap", "shop", "--openapi", str(tmp_path / "api"), "--yes")
     assert cause in done.document["error"]["fix"]
+
+
+async def test_json_in_a_form_long_ids_and_choices_of_the_wrong_type(api, desk):
+    api.routes |= dict.fromkeys(("GET /orders", "POST /orders", "POST /filters", "PUT /filters"), (200, {}))
+    long_id = str(2**60 + 1)
+    async with session(desk) as s:
+        await s.call("query_shop_list_orders", arguments={"after": long_id, "level": "2", "size": 10})
+        assert (await s.call("query_shop_list_orders", arguments={"level": "3"}))["code"] == "invalid_argument"
+        for tool, body in [
+            ("create_order", {"items": [long_id, 7], "reference": long_id}),
+            ("create_filter", {"rule": {"a": [1]}, "ids": []}),
+            ("replace_filter", {"ids": [1, 2]}),
+        ]:
+            await s.run(f"propose_shop_{tool}", arguments={"body": body})
+    assert api.sent("GET /orders")[0].query == {"after": long_id, "level": "2", "size": "10"}
+    assert json.loads(api.sent("POST /orders")[0].body) == {"items": [2**60 + 1, 7], "reference": long_id}
+    assert dict(parse_qsl(api.sent("POST /filters")[0].body)) == {"rule": '{"a":[1]}', "ids": "[]"}
+    assert "application/json\r\n\r\n[1,2]\r\n" in api.sent("PUT /filters")[0].body
