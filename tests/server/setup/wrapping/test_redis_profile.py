@@ -41,6 +41,21 @@ async def test_an_undo_is_exact_or_the_page_says_why_there_is_none(desk):
             await check_replacing_a_set(desk, trial, redis)
 
 
+async def test_a_set_that_removes_an_expiry_is_warned_of(desk):
+    with servers.redis() as redis:
+        async with wrapped(desk, System(command=servers.redis_mcp(redis), jobs=())) as trial:
+            redis("SET", "session", "old", "EX", 9_000)
+            redis("SET", "banner", "old")
+            for arguments, is_warned in [
+                ({"key": "session", "value": "new"}, True),
+                ({"key": "session", "value": "new", "expiration": 9_000}, False),
+                ({"key": "banner", "value": "new"}, False),
+                ({"key": "missing", "value": "new"}, False),
+            ]:
+                status = await trial.propose(("set", arguments))
+                assert ("removes its expiry" in text(await trial.operator.proposal(status))) == is_warned, arguments
+
+
 async def check_case(trial, redis, key, case):
     (command, *words), tool, arguments, reason = case
     redis(command, key, *words)
