@@ -12,6 +12,8 @@ import json
 import math
 import re
 from collections.abc import Callable
+from contextlib import suppress
+from decimal import Decimal, InvalidOperation
 from typing import Final, NoReturn, TypeAlias
 
 JsonValue: TypeAlias = "bool | int | float | str | list[JsonValue] | dict[str, JsonValue] | None"
@@ -41,11 +43,14 @@ def loads(
     values_max: int | None = None,
     allow_floats: bool = False,
     allow_big_integers: bool = False,
+    exact_floats: bool = False,
 ) -> JsonValue:
     """Parse `raw` or raise StrictJsonError. Numbers with a fraction or exponent pass only with `allow_floats`.
 
     `allow_big_integers` keeps integers of up to 80 characters exactly, for values that are only passed on.
+    `exact_floats` refuses a number that would lose digits as a float.
     """
+    parse_float = exact_float if exact_floats else _finite_float
     if len(raw) > bytes_max:
         raise StrictJsonError("too large")
     _check_structure(raw, depth_max, values_max)
@@ -55,7 +60,7 @@ def loads(
             text,
             object_pairs_hook=_reject_duplicate_keys,
             parse_int=_big_integer if allow_big_integers else _bounded_integer,
-            parse_float=_finite_float if allow_floats else _json_hook_that_rejects("fraction or exponent"),
+            parse_float=parse_float if allow_floats else _json_hook_that_rejects("fraction or exponent"),
             parse_constant=_json_hook_that_rejects("NaN or Infinity"),
         )
     except StrictJsonError:
@@ -127,6 +132,15 @@ def _finite_float(digits: str) -> float:
     if len(digits) > _FLOAT_CHARS_MAX or not math.isfinite(value := float(digits)):
         raise StrictJsonError("number out of range")
     return value
+
+
+def exact_float(digits: str) -> float:
+    """Parse a number, or raise StrictJsonError if it would be rounded. Some programs print floats with 17 digits."""
+    value = _finite_float(digits)
+    with suppress(InvalidOperation):
+        if Decimal(digits) in (Decimal(repr(value)), Decimal(f"{value:.17g}")):
+            return value
+    raise StrictJsonError("a number has more digits than a 64-bit float holds; round it, or send it as a string")
 
 
 def _json_hook_that_rejects(what: str) -> Callable[[str], NoReturn]:

@@ -260,6 +260,7 @@ def parse_message(raw: bytes) -> Message:
             values_max=MESSAGE_VALUES_MAX,
             allow_floats=True,
             allow_big_integers=True,
+            exact_floats=True,
         )
     except StrictJsonError as error:
         if str(error) == strict_json.TOO_MANY_VALUES:

@@ -141,3 +141,11 @@ def test_segments_principals_and_ids_are_validated() -> None:
     assert not is_id("cmd_01kb9zq3m4n5p6q7r8s9t0v1w2", "dec")
     assert not is_id("cmd_01kb9zq3m4n5p6q7r8s9t0v1wi", "cmd")
     assert not is_id("cmd_01kb9zq3m4n5p6q7r8s9t0v1w2\n", "cmd")
+
+
+def test_exact_floats_refuses_digits_that_would_be_lost() -> None:
+    for raw in (b"0.1", b"1.500000000000000000000", b"0.10000000000000001", b"1e22"):
+        assert loads(raw, allow_floats=True, exact_floats=True) == float(raw)
+    for raw in (b"1234567.123456789012", b"1e-999"):
+        with pytest.raises(StrictJsonError, match="string"):
+            loads(raw, allow_floats=True, exact_floats=True)

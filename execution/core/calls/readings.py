@@ -30,6 +30,7 @@ class Reading:
     missing: why `value` is not known, to complete "The earlier value was not saved because …".
     encrypted: stands for a value with a secret in the journal. `execution.intents.objects.saved_secrets` makes and
         opens it.
+    digits: a note of the numbers in `value` that have lost digits as floats, in a form that the intent chooses.
     """
 
     value: Any = None
@@ -37,6 +38,7 @@ class Reading:
     object: str = ""
     missing: str = ""
     encrypted: Mapping[str, Any] | None = None
+    digits: str = ""
 
     @classmethod
     def of(cls, value: Any, name: str = "") -> Reading:
@@ -77,6 +79,8 @@ def to_document(readings: Readings) -> dict[str, Any]:
 def _stored_fields(reading: Reading) -> dict[str, Any]:
     """The approval of an undo signs a digest of these fields, so a plain reading must not gain any."""
     fields = {"value": reading.value, "digest": reading.digest, "object": reading.object, "missing": reading.missing}
+    if reading.digits:
+        fields["digits"] = reading.digits
     return fields | {"encrypted": reading.encrypted} if reading.encrypted else fields
 
 

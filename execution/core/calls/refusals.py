@@ -24,6 +24,7 @@ NOT_UTF8: Final = "text_not_utf8"
 MASK_WRITTEN_BACK: Final = "mask_replaces_secret"
 CUT_TEXT: Final = "cut_text"
 TWO_SPELLINGS: Final = "two_names_for_one_object"
+NUMBER_ROUNDED: Final = "number_rounded"
 CONTEXT_SWITCHED: Final = ErrorCode.CONTEXT_SWITCHED
 
 REFUSALS: Final = {
@@ -42,6 +43,10 @@ REFUSALS: Final = {
     CUT_TEXT: (
         "The new text is only the part that a read showed of a longer text, so this call would lose the rest. Change "
         "only the passage that differs, for example with an edit, or read every part or page and send the whole text."
+    ),
+    NUMBER_ROUNDED: (
+        "A stored number has more digits than a 64-bit float holds, and this call would write it back rounded. Leave "
+        "that field out, or send the exact number as a string."
     ),
     TWO_SPELLINGS: (
         "An earlier call of the plan reaches the same object, or moves its folder, under another name. Spell the path "

@@ -30,7 +30,7 @@ def encrypted(ports: Ports, root_id: str, reading: Reading, undo: InversePlan | 
     envelope: dict[str, Any] = {_CIPHERTEXT: ports.cipher.encrypt(text, root_id)}
     if undo is not None:
         envelope[_UNDO] = asdict(undo)
-    return replace(reading.without_value(_ENCRYPTED), encrypted=envelope)
+    return replace(reading.without_value(_ENCRYPTED), encrypted=envelope, digits=reading.digits)
 
 
 def protected_readings(intent: Intent, readings: Readings, ctx: AnyContext, ports: Ports) -> Readings:
@@ -63,7 +63,7 @@ def decrypted(ports: Ports, root_id: str, readings: Readings) -> Readings:
     for name, each in readings.items():
         if each.encrypted and ports.cipher is not None:
             text = ports.cipher.decrypt(each.encrypted[_CIPHERTEXT], root_id)
-            opened[name] = Reading(value=json.loads(text), digest=each.digest, object=each.object)
+            opened[name] = Reading(value=json.loads(text), digest=each.digest, object=each.object, digits=each.digits)
     return opened
 
 

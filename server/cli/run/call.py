@@ -14,6 +14,7 @@ import typer
 from _remit import files
 from _remit.collector import end_start_up
 from _remit.error_codes import ErrorCode
+from capabilities.strict_json import exact_float
 from execution.text.invisible_chars import escape_invisible
 from server.cli.options import HomeOption, JsonOption
 from server.cli.output import Output, render_table, text_line
@@ -89,7 +90,7 @@ def _parse_arguments(text: str) -> dict[str, Any]:
     if text == "-":
         text = files.decode(files.read_stream(sys.stdin.buffer, "stdin", bytes_max=_INPUT_BYTES_MAX), "stdin")
     try:
-        parsed = json.loads(text)
+        parsed = json.loads(text, parse_float=exact_float)
     except (ValueError, RecursionError) as error:
         raise CommandFailed(
             ErrorCode.USAGE, f"The arguments are not valid JSON: {error}", fix, ExitCode.USAGE

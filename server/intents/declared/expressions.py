@@ -22,6 +22,9 @@ from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
 from server.intents.declared.functions.state import StateFunctions
 from server.intents.declared.functions.undo import UndoFunctions
+from server.intents.declared.long_numbers import (
+    encode_exactly,
+)
 
 Scope = Mapping[str, Any]
 Reference = tuple[str, ...]
@@ -68,6 +71,10 @@ class _ExpressionFunctions(StateFunctions, UndoFunctions):
     @signature({"types": []})
     def _func_sort_lists(self, value: object) -> object:
         return sort_lists(value)
+
+    @signature({"types": []})
+    def _func_to_string(self, arg: object) -> str:
+        return arg if isinstance(arg, str) else encode_exactly(arg, ensure_ascii=True)
 
     @signature({"types": ["string"]})
     def _func_lower(self, text: str) -> str:

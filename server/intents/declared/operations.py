@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from adapters.upstream.excerpts import explanation_in
+from execution.core.calls.check_fields import PREFIX
 from execution.core.calls.read_back import ACCEPTED_FIELD
 from execution.core.outcomes import (
     Absent,
@@ -43,6 +44,11 @@ from server.intents.declared.expressions import (
     template_references,
 )
 from server.intents.declared.field_names import check_field_names
+from server.intents.declared.long_numbers import (
+    DIGITS_FIELD,
+    refuse_long_numbers,
+    with_digits,
+)
 from server.intents.declared.models import arguments_scope, settings_scope
 from server.intents.declared.outcomes import UnusableLookup, classify_write_response, is_found, result_of
 from server.intents.declared.paging import candidate_scopes
@@ -81,6 +87,29 @@ def _results_scope(declaration: Declaration, ctx: DeclaredContext) -> Scope:
     return loop_scope(declaration, ctx, results)
 
 
+def _with_stored_digits(scope: Scope, ctx: DeclaredContext) -> Scope:
+    """Give each number that came from the system all of its digits again. Raises Unprepared."""
+    notes = {name: result.data.get(DIGITS_FIELD, "") for name, result in ctx.results.items()}
+    saved = [each.digits for each in ctx.before.values()] if isinstance(ctx, UndoContext) else []
+    if not any([*notes.values(), *saved]):
+        return scope
+    previewed = notes.get(ErrorCode.CURRENT_VALUE_CHANGED, "")
+    exact = {
+        "results": {name: _result_with_digits(result) for name, result in scope["results"].items()},
+        "args": with_digits(scope["args"], [previewed, *saved]),
+    }
+    if "before" in scope:
+        exact["before"] = with_digits(scope["before"], saved)
+    return {**scope, **exact}
+
+
+def _result_with_digits(result: Any) -> Any:
+    if isinstance(result, list):  # those of a loop
+        return list(map(_result_with_digits, result))
+    fields = {name: value for name, value in result.items() if not name.startswith(PREFIX)}
+    return result | with_digits(fields, [result.get(DIGITS_FIELD, "")])
+
+
 @dataclass(frozen=True)
 class DeclaredOperation:
     """A write: `step` itself, or its compensation."""
@@ -106,7 +135,8 @@ class DeclaredOperation:
         }
 
     async def prepare(self, ctx: DeclaredContext) -> Prepared:
-        write, scope = self.write, self._template_variables(ctx)
+        write = self.write
+        scope = _with_stored_digits(self._template_variables(ctx), ctx)
         if write.request and isinstance(self.step, ToolStepTable) and self.step.reviewed_schema:
             schema = JsonSchema("input_schema", json.dumps(self.step.reviewed_schema))
             scope = {**scope, "args": schema.with_long_integers(scope["args"])}
@@ -125,6 +155,8 @@ class DeclaredOperation:
         if write.expected_version and "expected_version" not in root_names(write.templates()):
             headers["If-Match"] = "${expected_version}"
         call = with_earlier_nulls(write, self.step, scope).model_copy(update={"headers": headers})
+        if call.tool:
+            refuse_long_numbers(render_templates(call.arguments, scope))
         classify = partial(
             classify_write_response,
             write,

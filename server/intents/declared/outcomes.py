@@ -26,6 +26,10 @@ from server.intents.declared.expressions import (
     reads_any_name,
     render_templates,
 )
+from server.intents.declared.long_numbers import (
+    DIGITS_FIELD,
+    digits_of,
+)
 from server.intents.declared.requests.undo_nulls import KEPT_NULLS, is_null_member
 from server.intents.declared.responses import jobs
 from server.intents.declared.responses.stored_values import dropped_by_response
@@ -153,6 +157,8 @@ def result_of(fields: Mapping[str, str], scope: Scope, fallback_id: str, secrets
         if name in fields and is_null_member(fields[name], scope):
             data[name] = None
     data = safe_fields(data, secrets)
+    if digits := digits_of(data, scope.get("text", "")):
+        data[DIGITS_FIELD] = digits
     found, url, version = (as_text(data.get(name, ""), f"result.{name}") for name in ("id", "url", "version"))
     result = Result(found or fallback_id, url=url, version=version, data=data)
     try:

@@ -27,6 +27,9 @@ from execution.text.plurals import plural
 from execution.text.titles import shorten_title
 from server.intents.declared.expressions import BadValue, render_text
 from server.intents.declared.fields.references import plain_name, title_of, values_at
+from server.intents.declared.long_numbers import (
+    digits_to_send,
+)
 from server.intents.declared.objects.partial_lists import PartialList
 from server.intents.declared.operations import DeclaredContext
 from server.intents.declared.previews.outlook import outlook_json
@@ -236,6 +239,8 @@ def _guarded(
         outlook_json=outlook_json(inverse.outlook(state) if is_saved else UndoOutlook(kind="final")),
         changes_json=_as_json(changes, ctx),
     )
+    digits = digits_to_send(state.call.given, state.digits, is_tool=not state.call.method)
+    preview = preview.updated(PreviewData.of(digits))
     if page is not None:
         preview = preview.with_warning(page.warning, WarningKind.LOSS)
     # A plan asks again at a warning, so the approval of an earlier release's page must not meet a new one.

@@ -18,6 +18,9 @@ from server.intents.declared.fields.labels import listed
 from server.intents.declared.fields.references import as_list, is_empty, plain_name, snake_case, value_shaped_like
 from server.intents.declared.fields.times import DATE
 from server.intents.declared.fields.values import WrittenField
+from server.intents.declared.long_numbers import (
+    has_rounded_number,
+)
 from server.intents.declared.objects.renames import MAY_RENAME
 from server.intents.declared.schemas.fields import FieldPath
 from server.intents.pairs.call import LEFT_OUT, PairedCall, with_value
@@ -69,7 +72,15 @@ def inexact_reason(state: ObjectState) -> str:
         return f"The server shows {listed(converted)} in another form than the write takes."
     if altered := altered_labels(state):
         return f"The server seems to mask or shorten {listed(altered[:1])}."
+    if rounded := [each.label for each in state.match.fields if _would_be_rounded(state, each)]:
+        return f"A number in {listed(rounded)} has more digits than Remit can send to this tool."
     return ""
+
+
+def _would_be_rounded(state: ObjectState, written: WrittenField) -> bool:
+    """Only the body of a request can carry all digits."""
+    is_in_body = bool(state.call.method) and written.sent is written.given
+    return not is_in_body and has_rounded_number(written.stored, state.digits, written.label)
 
 
 def altered_labels(state: ObjectState) -> list[str]:

@@ -58,6 +58,7 @@ class ObjectState:
 
     ids: the object's own IDs, by their plain names. list_length: that of the list in which it was found.
     beside: the single values that the response has outside the object, by their labels.
+    digits: the note of its numbers that have lost digits as floats.
     """
 
     call: PairedCall
@@ -67,6 +68,7 @@ class ObjectState:
     ids: Mapping[str, Any] = field(default_factory=dict)
     list_length: int = 0
     beside: Mapping[str, Any] = field(default_factory=dict)
+    digits: str = ""
 
     @staticmethod
     def of(call: PairedCall, reading: Reading) -> ObjectState | None:
@@ -77,7 +79,7 @@ class ObjectState:
             return None
         saved = dict(reading.value)
         terms = Terms.from_document(saved.pop("terms", None))
-        return ObjectState(replace(call, terms=terms), **saved)
+        return ObjectState(replace(call, terms=terms), **saved, digits=reading.digits)
 
     def under(self, terms: Terms) -> ObjectState:
         """Return the same reading for a call with other terms."""
@@ -319,7 +321,7 @@ class ObjectState:
             value |= {"ids": dict(self.ids), "terms": terms.to_document()}
         if terms.location:
             value["beside"] = self.location
-        return Reading(value=value, digest=Reading.of(self.guarded).digest, object=name)
+        return Reading(value=value, digest=Reading.of(self.guarded).digest, object=name, digits=self.digits)
 
     def _holds_write(self) -> bool:
         """Whether the read holds the written fields, so that their earlier values can be put back."""

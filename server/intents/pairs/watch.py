@@ -17,6 +17,9 @@ from execution.core.outcomes import FailureClass, Unprepared
 from execution.intents.redaction import mask_secrets, secrets_of
 from execution.text.titles import shorten_title
 from server.intents.declared.expressions import BadValue, split_template
+from server.intents.declared.long_numbers import (
+    digits_of,
+)
 from server.intents.declared.models import settings_scope
 from server.intents.declared.objects.partial_lists import PartialList, partial_inner_list, partial_list
 from server.intents.declared.objects.watch import CHANGED
@@ -82,7 +85,8 @@ class PairWatch:
         # Masking comes first, because a secret that was cut in two would no longer be recognized.
         name = shorten_title(mask_secrets(found.name, secrets_of(ctx.settings)), NAME_CHARS_MAX)
         is_partial = page is not None and page.is_certain
-        return ObjectState(call, found.item, name, is_partial, found.ids, found.list_length, found.beside), page
+        state = ObjectState(call, found.item, name, is_partial, found.ids, found.list_length, found.beside)
+        return replace(state, digits=digits_of(found.item, response.text)), page
 
     async def fetch_patiently(self, call: PairedCall, ctx: DeclaredContext) -> tuple[ObjectState, PartialList | None]:
         """Like `fetch`, but repeat a read that returns an error for about a minute."""

@@ -23,6 +23,9 @@ from server.intents.declared.expressions import (
     sort_lists,
     template_references,
 )
+from server.intents.declared.long_numbers import (
+    digits_of,
+)
 from server.intents.declared.objects.filesystem import FileInspector
 from server.intents.declared.objects.partial_lists import PageReading, partial_list
 from server.intents.declared.objects.renames import RENAMED, has_left_path
@@ -150,7 +153,7 @@ class DeclaredWatch:
             return (await self._read_further(table, ctx, {**scope, "first": value})).named(name)
         if reading.missing and (inspector := self.inspector(table, ctx, scope)):
             return await inspector.refine(name, reading, value)
-        return reading
+        return replace(reading, digits=digits_of(reading.value, response.text)) if response else reading
 
     async def _read_further(self, table: CurrentValueTable, ctx: DeclaredContext, scope: Scope) -> Reading:
         read = next((each for each in table.then if condition_holds(each.when, scope)), None)
@@ -162,7 +165,8 @@ class DeclaredWatch:
         value = None if response.is_error else _select(read.value, response, scope)
         if value is None or value is False:
             return Reading.unreadable()
-        return Reading(value=value, digest=Reading.of(comparable(table, value)).digest)
+        digest = Reading.of(comparable(table, value)).digest
+        return Reading(value=value, digest=digest, digits=digits_of(value, response.text))
 
     def reading_of(self, table: CurrentValueTable, response: CallResponse | None, scope: Scope) -> tuple[Reading, Any]:
         """Also return the value as it arrived, even if it may not be exact."""

@@ -30,6 +30,10 @@ from server.intents.declared.expressions import (
     render_templates,
     render_text,
 )
+from server.intents.declared.long_numbers import (
+    digits_of,
+    digits_to_send,
+)
 from server.intents.declared.objects.changes import changes_field, merge_caution, named_changes, value_change
 from server.intents.declared.objects.partial_lists import PageReading, partial_list
 from server.intents.declared.objects.watch import (
@@ -97,6 +101,8 @@ async def _compare_with_current(
     if _depends_on_earlier_call(declaration, current, ctx, proposed, is_absent=is_missing):
         return own_result(ctx, PreviewData(follows_earlier_calls=True, state_digest=Reading.of(value).digest).stored())
     result = compare(ctx, value, proposed, unreadable=response.is_error and not is_missing)
+    if digits := _digits_to_send(declaration, scope, digits_of(value, response.text)):
+        result = own_result(ctx, {**result.data, **digits})
     page = partial_list(current, response, value)
     signed = ctx.results.get(ctx.step)
     if caution := merge_caution(declaration, value, proposed):
@@ -181,7 +187,12 @@ async def _compare_with_reading(
     if isinstance(reading, PageReading):
         changes = replace(changes, is_complete=False)
     preview = replace(preview, title=_title(current, ctx, scope, reading))
-    return own_result(ctx, preview.stored() | outlook | changes_field(ctx, changes))
+    digits = _digits_to_send(declaration, scope, reading.digits)
+    return own_result(ctx, preview.stored() | outlook | changes_field(ctx, changes) | digits)
+
+
+def _digits_to_send(declaration: Declaration, scope: Scope, note: str) -> dict[str, str]:
+    return digits_to_send(scope["args"], note, is_tool=bool(declaration.steps[0].tool))
 
 
 def _able_to_follow(

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import base64
 import hashlib
-import json
 import mimetypes
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from server.intents.declared.expressions import BadValue, Scope, as_text, render_templates, root_names
+from server.intents.declared.long_numbers import (
+    encode_exactly,
+)
 from server.intents.declared.schema import FILE_KEYS, CallTable
 
 OPTIONAL_JSON: Final = "${not_null(args.body, `{}`)}"
@@ -30,7 +32,7 @@ def json_body(call: CallTable, scope: Scope) -> Any:
 
 def encode_json(value: Any, scope: Scope) -> bytes:
     """Return UTF-8, because some systems store an escape as it is. A lone surrogate can only be sent escaped."""
-    text = json.dumps(value, separators=(",", ":"), allow_nan=False, ensure_ascii=ASCII_JSON in scope)
+    text = encode_exactly(value, ensure_ascii=ASCII_JSON in scope)
     return text.encode(errors="backslashreplace")
 
 
