@@ -4,21 +4,25 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, Final, Literal
 
+from adapters.kubernetes.connection.api import Api
 from adapters.kubernetes.drafting.arguments import ApplyArguments, PatchArguments
 from adapters.kubernetes.drafting.drafts import Draft
 from adapters.kubernetes.objects.content import LAST_APPLIED_PATH, signed, visible
 from adapters.kubernetes.objects.cut_texts import CUT_MARK
 from adapters.kubernetes.objects.fields import MISSING, Object, differences, dig
+from adapters.kubernetes.objects.kinds import is_built_in_group
 from adapters.kubernetes.objects.secrets import HIDDEN, NEW_VALUE
-from adapters.kubernetes.preview.listed_fields import listed_value
+from adapters.kubernetes.objects.tables import AS_TABLE, table_rows
+from adapters.kubernetes.preview.listed_fields import has_changed_cell, listed_value
 from remit import AgentRead, ReplacedValue, Replacements
 
 _READ: Final = "get"
 _NO_FIELD: Final = {"field": None}
+_ANOTHER_VALUE: Final = {"field": "as listed"}
 _TIME: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\S*")
 _ADVICE: Final = "Get the object again. If you send a resourceVersion, send the new one."
 
@@ -29,6 +33,8 @@ class DraftValues:
 
     draft: Draft
     arguments: object
+    api: Api
+    _newest_list: list[str] = field(default_factory=list, init=False)
 
     def replacements(self) -> Replacements:
         """A call that names a resourceVersion is compared with the read of that version, whatever was read since."""
@@ -87,11 +93,11 @@ class DraftValues:
             and not (draft.address.kind.is_secret and before in (HIDDEN, NEW_VALUE))
         ]
 
-    def _shown_by(self, read: AgentRead) -> dict[ReplacedValue, Any]:
+    async def _shown_by(self, read: AgentRead) -> dict[ReplacedValue, Any]:
         address = self.draft.address
         earlier = read.result.get("object") if f'"{address.name}"' in read.arguments_json else None
         if not isinstance(earlier, dict):
-            return self._listed_by(read)
+            return await self._listed_by(read)
         if not self._is_same_object(earlier):
             return {}
         if self._version and self._version != dig(earlier, "metadata", "resourceVersion"):
@@ -100,13 +106,33 @@ class DraftValues:
         changed.pop(LAST_APPLIED_PATH, None)  # a read leaves it out
         return {value: _earlier_value(value, changed) for value in self._values}
 
-    def _listed_by(self, read: AgentRead) -> dict[ReplacedValue, Any]:
+    async def _listed_by(self, read: AgentRead) -> dict[ReplacedValue, Any]:
         row = self._row_in(read)
         if row is None:
             return {}
         unknown = ReplacedValue.UNKNOWN
         shown = {each: listed_value(self.draft.address.kind.label, row, each.field, unknown) for each in self._values}
-        return {value: _as_json(listed) for value, listed in shown.items() if listed is not unknown}
+        known = {value: _as_json(listed) for value, listed in shown.items() if listed is not unknown}
+        others = [each for each in self._values if each not in known]
+        return known | await self._changed_in_row(read, others)
+
+    async def _changed_in_row(self, read: AgentRead, values: list[ReplacedValue]) -> dict[ReplacedValue, Any]:
+        """Have the row printed again, and compare it with itself. All lists have the same columns, so one decides."""
+        if not self._newest_list:
+            self._newest_list.append(read.command_id)
+        if not values or read.command_id not in self._newest_list:
+            return {}
+        address = self.draft.address
+        table = await self.api.read_if_possible(address.path, accept=AS_TABLE)
+        rows = table_rows(table or {}, with_namespace=False)
+        if not rows:
+            return {}
+        earlier = self._row_in(read.restored(rows)) or {}
+        is_custom = not is_built_in_group(address.kind.group)
+        changed = (
+            each for each in values if has_changed_cell(earlier, rows[0], each.field, each.before, is_custom=is_custom)
+        )
+        return dict.fromkeys(changed, _ANOTHER_VALUE)
 
     def _row_in(self, read: AgentRead) -> Object | None:
         """Return the object's row in a list. A list has no resourceVersion, so it cannot be the read of one."""

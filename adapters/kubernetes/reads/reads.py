@@ -18,6 +18,7 @@ from adapters.kubernetes.objects.fields import Object, dig
 from adapters.kubernetes.objects.kinds import NAMESPACE, Kind
 from adapters.kubernetes.objects.passwords import mask_rows, mask_value
 from adapters.kubernetes.objects.secrets import without_values
+from adapters.kubernetes.objects.tables import AS_TABLE, table_rows
 from adapters.kubernetes.reads.events import newest_events
 from adapters.kubernetes.settings import ALL_NAMESPACES
 from adapters.kubernetes.workloads.revisions import revision_history
@@ -26,7 +27,6 @@ from remit import ErrorCode, Rejected
 
 RESULT_BYTES_MAX: Final = 48_000
 TEXT_CHARS_KEPT: Final = 1_000
-_TABLE: Final = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
 
 
 class GetArguments(Arguments):
@@ -80,10 +80,10 @@ async def _list(call: KubeCall, kind: Kind) -> Object:
     limit = args.limit
     while True:
         query = {"limit": str(limit)} | {key: value for key, value in options.items() if value}
-        table = await api.read(kind.path(namespace), query, _TABLE)
+        table = await api.read(kind.path(namespace), query, AS_TABLE)
         if table is None:
             raise Rejected("unknown_kind", f"The cluster no longer has the kind {kind.label}.")
-        rows = _rows(table, with_namespace=is_everywhere)
+        rows = table_rows(table, with_namespace=is_everywhere)
         if limit == 1 or _size(rows[:limit]) <= RESULT_BYTES_MAX:
             break
         limit //= 2
@@ -103,8 +103,8 @@ async def _list_events(call: KubeCall, kind: Kind, namespace: str, selectors: di
     if not re.fullmatch(r"[0-9]{0,9}", args.page):
         raise Rejected(ErrorCode.INVALID, "page must be the next_page of the previous list of events.")
     start = int(args.page or 0)
-    table, has_all = await newest_events(call.client, kind.path(namespace), selectors, _TABLE)
-    rows = _rows(table, with_namespace=not namespace)
+    table, has_all = await newest_events(call.client, kind.path(namespace), selectors, AS_TABLE)
+    rows = table_rows(table, with_namespace=not namespace)
     items = await _masked(call, rows[start : start + args.limit])
     while len(items) > 1 and _size(items) > RESULT_BYTES_MAX:
         items = items[: len(items) // 2]
@@ -120,17 +120,6 @@ async def _list_events(call: KubeCall, kind: Kind, namespace: str, selectors: di
 
 async def _masked(call: KubeCall, value: Any) -> Any:
     return await asyncio.to_thread(mask_value, value) if call.settings.mask_credentials else value
-
-
-def _rows(table: Object, *, with_namespace: bool) -> list[Object]:
-    columns = [column["name"].lower() for column in table.get("columnDefinitions") or ()]
-    rows = []
-    for row in table.get("rows") or [{"cells": (), "object": item} for item in table.get("items") or ()]:
-        metadata = dig(row, "object", "metadata") or {}
-        named = ("name", "labels", "namespace") if with_namespace else ("name", "labels")
-        cells = {name: cell for name, cell in zip(columns, row["cells"], strict=False) if cell not in ("", "<none>")}
-        rows.append(cells | {key: metadata[key] for key in named if key in metadata})
-    return rows
 
 
 def _size(value: Any) -> int:

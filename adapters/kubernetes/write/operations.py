@@ -94,7 +94,7 @@ class Operation:
         former_state = preview.state | {"object": draft.former_state}
         if draft.deletes_pod and former_state == preview.state:
             former_state |= {BREAKS_BUDGET: True}  # an approval despite a broken budget holds once it has recovered
-        preview = replace(preview, replacements=DraftValues(draft, call.args).replacements)
+        preview = replace(preview, replacements=DraftValues(draft, call.args, call.client).replacements)
         return replace(preview, startup=startup_of(call, draft), former_state=former_state)
 
     async def save(self, call: KubeCall) -> Object:

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 from execution.catalog import UndoOutlook
@@ -130,7 +131,9 @@ def _describe(
         return _unread(call, ctx, _NOT_FOUND)
     if pair.action == "count":
         return _count(state, ctx)
-    report_replacements(PairedValues(state, watch.reads[pair.read], secrets_of(ctx.settings)).replacements)
+    repeat = partial(watch.repeat, ctx)
+    values = PairedValues(state, watch.reads[pair.read], secrets_of(ctx.settings), watch.reads.keys(), repeat)
+    report_replacements(values.replacements)
     if not pair.is_guarded:
         return _named(state, ctx)
     return _guarded(state, page, inverse, ctx, doubt_about_reach(state, watch.reads[pair.read]))

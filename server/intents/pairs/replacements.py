@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
@@ -13,9 +13,10 @@ from execution.core.stale_reads.replacements import AgentRead, ReplacedValue, Re
 from execution.intents.redaction import mask_secrets
 from execution.text.titles import shorten_title
 from server.intents.declared.expressions import BadValue
-from server.intents.declared.fields.references import ID_KEYS, ids_of, is_empty
+from server.intents.declared.fields.references import is_empty
 from server.intents.declared.fields.values import WrittenField
-from server.intents.declared.previews.earlier_reads import objects_in, responses_of, same_arguments
+from server.intents.declared.previews.earlier_reads import responses_of, same_arguments
+from server.intents.pairs.listings import Listings, Repeat
 from server.intents.pairs.naming import name_of
 from server.intents.pairs.raw_responses import whole_response
 from server.intents.pairs.responses import NotShown, find_object
@@ -27,11 +28,13 @@ UNREAD_OBJECT: Final = Replacements(is_complete=False, advice="Remit could not r
 
 @dataclass(frozen=True)
 class PairedValues:
-    """`state` is the object as the preview has read it, through the tool `read`."""
+    """`state` is the object as the preview has read it, through the tool `read`. `reads` names all read tools."""
 
     state: ObjectState
     read: Tool
     secrets: Collection[str]
+    reads: Collection[str]
+    repeat: Repeat
 
     def replacements(self) -> Replacements:
         """Return the fields that the call sets, and the object as a whole."""
@@ -40,9 +43,8 @@ class PairedValues:
             noted=self._noted,
             present=self.state.item,
             name=self._name,
-            reads=(self.read.name,),
+            reads=(self.read.name,) if self.state.call.pair.raw else self.reads,
             shown_by=self._shown_by,
-            hinted_by=self._hinted_by,
             advice=f"Read it again with query_{self.read.declaration.name}_{self.read.name}, without other options.",
         )
 
@@ -91,9 +93,16 @@ class PairedValues:
         whole = shorten_title(mask_secrets(f"{call.pair.noun} {name_of(call, None)}", self.secrets))
         return f"{value.field} of {whole}" if value.field else whole
 
-    def _shown_by(self, read: AgentRead) -> dict[ReplacedValue, Any]:
-        if not same_arguments(read.arguments, self.state.call.read_arguments, self.read.input_schema.document):
-            return {}
+    @cached_property
+    def _listings(self) -> Listings:
+        deleted = self._whole if self._whole.how == "removes" else None
+        return Listings(self.state, self._fields, deleted, self.repeat)
+
+    async def _shown_by(self, read: AgentRead) -> dict[ReplacedValue, Any]:
+        call = self.state.call
+        schema = self.read.input_schema.document
+        if read.tool != self.read.name or not same_arguments(read.arguments, call.read_arguments, schema):
+            return {} if call.pair.raw else await self._listings.shown_by(read)
         shown: dict[ReplacedValue, Any] = {}
         for earlier in self._states_in(read):
             for value, contents in self._values_of(earlier).items():
@@ -128,24 +137,6 @@ class PairedValues:
         if not (isinstance(item, dict) and isinstance(present, dict) and written.sources):
             return False
         return not item.keys().isdisjoint(present) and all(is_empty(item.get(name)) for name in written.sources)
-
-    def _hinted_by(self, read: AgentRead, values: Collection[ReplacedValue]) -> Iterator[ReplacedValue]:
-        """A list, a search or a read with other options may have the object too."""
-        present = self.state.item
-        own_ids = _own_ids(present)
-        for item in objects_in(read.result) if own_ids else ():
-            ids = _own_ids(item)
-            common = ids.keys() & own_ids.keys()
-            if not common or any(ids[name] != own_ids[name] for name in common):
-                continue
-            for value in values:
-                sources = self._fields[value].sources if value in self._fields else ()
-                if sources and all(name in item and item[name] == present.get(name) for name in sources):
-                    yield value
-
-
-def _own_ids(item: Any) -> Mapping[str, Any]:
-    return {name: value for name, value in ids_of(item).items() if name in ID_KEYS} if isinstance(item, dict) else {}
 
 
 def _contents(written: WrittenField) -> Any:

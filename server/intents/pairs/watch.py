@@ -14,6 +14,7 @@ from adapters.upstream.responses import CallResponse
 from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.readings import CURRENT, TOO_LARGE_TO_READ, Reading, Readings
 from execution.core.outcomes import FailureClass, Unprepared
+from execution.core.stale_reads.replacements import AgentRead
 from execution.intents.redaction import mask_secrets, secrets_of
 from execution.text.titles import shorten_title
 from server.intents.declared.expressions import BadValue, split_template
@@ -73,7 +74,7 @@ class PairWatch:
         if read.is_for_previews_only and not call.pair.raw:  # any other pair puts values into titles and statuses
             raise NotShown(f"the tool {read.name} serves only pairs with raw = true")
         try:
-            response = await self._query(read, call, ctx)
+            response = await self._query(read, _valid_arguments(read, call), ctx)
             found = whole_response(call, response) if call.pair.raw else find_object(call, response)
         except (BadValue, RecursionError):
             raise NotShown(f"the pair does not fit the tool {read.name}") from None
@@ -98,13 +99,21 @@ class PairWatch:
                 await asyncio.sleep(pause_s)
         return await self.fetch(call, ctx)
 
-    async def _query(self, read: Tool, call: PairedCall, ctx: DeclaredContext) -> CallResponse:
+    async def repeat(self, ctx: DeclaredContext, earlier: AgentRead) -> dict[str, Any] | None:
+        """Make an agent's read again. Return None if it fails, or has been turned off since."""
+        read = self.reads[earlier.tool]
+        allowed = ctx.settings.tools
+        if read.is_for_previews_only or (allowed is not None and read.name not in allowed):
+            return None
+        try:
+            response = await self._query(read, read.input_schema.validated(earlier.arguments), ctx)
+        except (NotShown, Unprepared, ValueError):
+            return None
+        return None if response.is_error else response.for_agent()
+
+    async def _query(self, read: Tool, arguments: Mapping[str, Any], ctx: DeclaredContext) -> CallResponse:
         request = read.declaration.checks[0]
-        scope = {
-            "args": _valid_arguments(read, call),
-            "place": ctx.place,
-            **settings_scope(read.declaration, ctx.settings),
-        }
+        scope = {"args": arguments, "place": ctx.place, **settings_scope(read.declaration, ctx.settings)}
         connection = ctx.client[read.declaration.system_of(request)]
         try:
             response = await connection.query(

@@ -119,3 +119,18 @@ async def test_hidden_and_cut_values_stop_nothing(shop, desk):
         secret = {"kind": "secret", "name": "login", "patch": {"stringData": {"password": "second"}}}
         assert runs(await agent.propose("prod_patch", secret))
         assert runs(await agent.propose("prod_patch", patch(text="short")))
+
+
+async def test_a_list_guards_its_other_columns(shop, desk):
+    def patching(spec):
+        return {"kind": "svc", "name": "web", "patch": {"spec": spec}}
+
+    shop.create(manifest("Service", "web", spec={"selector": {"app": "blue"}, "ports": [{"port": 80}]}))
+    async with connected(desk) as agent:
+        await agent.read("prod_get", kind="svc")
+        shop.patch("services", "web", {"spec": {"selector": {"app": "green"}}})
+        assert runs(await agent.propose("prod_patch", patching({"selector": {"tier": "front"}})))
+        refused = await agent.propose("prod_patch", patching({"selector": {"app": "red"}}))
+        assert refused.get("error_code") == "changed_since_read"
+        await agent.read("prod_get", kind="svc")
+        assert runs(await agent.propose("prod_patch", patching({"selector": {"app": "red"}})))

@@ -47,7 +47,7 @@ from server.intents.declared.objects.watch import (
 from server.intents.declared.operations import DeclaredContext, _expression_scope
 from server.intents.declared.previews.call_warnings import with_warnings
 from server.intents.declared.previews.outlook import CHANGES_NOTHING, UNSEEN, outlook_fields
-from server.intents.declared.previews.planned_reads import planned_objects, read_as_planned
+from server.intents.declared.previews.planned_reads import planned_objects, read_as_planned, read_before_plan
 from server.intents.declared.previews.watch_preview import (
     needs_preview,
     note_affected_objects,
@@ -126,6 +126,8 @@ def _report_current_value(
     reads: _Reads,
     ctx: DeclaredContext,
     sides: tuple[Reading, Any],
+    *,
+    stored: Reading | None = None,
 ) -> None:
     from execution.core.stale_reads.replacements import is_step_checked, report_replacements  # only workers get here
 
@@ -138,7 +140,7 @@ def _report_current_value(
     value = CurrentValue(
         declaration=declaration, table=current, reads=reads, ctx=ctx, scope=scope, reading=reading, proposed=proposed
     )
-    report_replacements(value.replacements)
+    report_replacements(replace(value, stored=stored).replacements)
 
 
 def _steady_digest(current: CurrentValueTable, value: Any, proposed: Any) -> str | None:
@@ -157,8 +159,10 @@ async def _compare_with_reading(
     watch = DeclaredWatch(declaration)
     reading = await read_as_planned(declaration, current, ctx, scope)
     value, proposed = watch.sides(ctx, reading or Reading.unreadable())
-    # This comes before the plan's objects get the call's result.
-    _report_current_value(declaration, current, reads, ctx, (reading or Reading.unreadable(), proposed))
+    # These come before the plan's objects get the call's result.
+    edits_text = current.proposes_from_state and isinstance(value, str)
+    stored = await read_before_plan(declaration, current, ctx, scope) if reads and edits_text else None
+    _report_current_value(declaration, current, reads, ctx, (reading or Reading.unreadable(), proposed), stored=stored)
     is_predicted = proposed is not None or not current.proposes_from_state
     if (objects := planned_objects(declaration, ctx)) and (name := object_name(current, scope)):
         objects.write(name, Reading.of(proposed) if is_predicted else None)

@@ -17,22 +17,32 @@ from server.intents.declared.previews.earlier_reads import responses_of
 _LISTINGS: Final = ("list_directory", "list_directory_with_sizes")
 _TREE: Final = "directory_tree"
 _INFO: Final = "get_file_info"
-FILE_READS: Final = (*WHOLE_FILE_READS, *_LISTINGS, _TREE, _INFO)
+FOLDER_READS: Final = (*_LISTINGS, _TREE)
+FILE_READS: Final = (*WHOLE_FILE_READS, *FOLDER_READS, _INFO)
 _ABSENT: Final = CallResponse(text="ENOENT: no such file or directory", body=None, is_error=True)
 
 
 def responses_for_file(tool: str, read: AgentRead, path: str, present: Any) -> list[CallResponse]:
     """Return what reading the whole file may have given at the time of the read, or nothing if that is unknown."""
-    path = _normal_path(path)
+    path = normal_path(path)
     if tool not in WHOLE_FILE_READS:
         return [_ABSENT] if _shows_absence(tool, read, path) else []
-    if posixpath.basename(path) not in _normal_path(str(read.arguments)):
+    if posixpath.basename(path) not in unicodedata.normalize("NFC", str(read.arguments)):
         return []
     response = responses_of(read.result)[0]
     if read.arguments.get("head") or read.arguments.get("tail"):
-        is_same_file = _normal_path(str(read.arguments.get("path"))) == path
+        is_same_file = normal_path(str(read.arguments.get("path"))) == path
         return _whole_of_lines(read.arguments, response, present) if is_same_file else []
-    return [each for name, each in files_in_read(read.arguments, response).items() if _normal_path(name) == path]
+    return [each for name, each in files_in_read(read.arguments, response).items() if normal_path(name) == path]
+
+
+def lines_of_file(read: AgentRead, path: str) -> str | None:
+    """Return the first or last lines of the file, if the read asked for those."""
+    is_partial = read.arguments.get("head") or read.arguments.get("tail")
+    if not is_partial or normal_path(str(read.arguments.get("path"))) != normal_path(path):
+        return None
+    response = responses_of(read.result)[0]
+    return None if response.is_error else response.text
 
 
 def _whole_of_lines(arguments: Mapping[str, Any], response: CallResponse, present: Any) -> list[CallResponse]:
@@ -55,37 +65,39 @@ def _whole_of_lines(arguments: Mapping[str, Any], response: CallResponse, presen
 
 def _shows_absence(tool: str, read: AgentRead, path: str) -> bool:
     """Only a listing of the file's own folder counts. The agent may since have moved a folder that was missing."""
-    asked = _normal_path(str(read.arguments.get("path")))
+    asked = normal_path(str(read.arguments.get("path")))
     folder = posixpath.dirname(path) or "."
     if tool == _INFO:
         return asked == path and responses_of(read.result)[0].text.startswith("ENOENT:")
-    is_above = tool == _TREE and folder.startswith(asked.rstrip("/") + "/")
+    prefix = "" if asked == "." and not posixpath.isabs(folder) else asked.rstrip("/") + "/"
+    is_above = tool == _TREE and folder != asked and folder.startswith(prefix)
     if asked != folder and not is_above:
         return False
     response = responses_of(read.result)[0]
     if response.is_error or any(each in response.text for each in MASKS):
         return False
-    name = _folded(posixpath.basename(path))
+    name = folded(posixpath.basename(path))
     if tool in _LISTINGS:
-        text = _folded(response.text) + "\n"
+        text = folded(response.text) + "\n"
         return f"] {name}\n" not in text and f"] {name} " not in text
     if read.arguments.get("excludePatterns"):
         return False
     entries = parse_json(response.text)
-    for step in folder.removeprefix(asked).strip("/").split("/") if is_above else ():
-        entries = _by_name(entries).get(_folded(step), {}).get("children")
+    for step in folder.removeprefix(prefix).split("/") if is_above else ():
+        entries = _by_name(entries).get(folded(step), {}).get("children")
     return isinstance(entries, list) and name not in _by_name(entries)
 
 
 def _by_name(entries: Any) -> dict[str, Any]:
     listed = entries if isinstance(entries, list) else ()
-    return {_folded(str(each.get("name"))): each for each in listed if isinstance(each, dict)}
+    return {folded(str(each.get("name"))): each for each in listed if isinstance(each, dict)}
 
 
-def _folded(name: str) -> str:
+def folded(name: str) -> str:
     """Some file systems ignore case."""
     return unicodedata.normalize("NFC", name).casefold()
 
 
-def _normal_path(path: str) -> str:
+def normal_path(path: str) -> str:
+    """Return the path without redundant segments, and with composed letters."""
     return unicodedata.normalize("NFC", posixpath.normpath(path))

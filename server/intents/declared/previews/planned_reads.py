@@ -47,6 +47,20 @@ async def read_as_planned(
     return (await watch.read_object(table, ctx, at_origin)).named(name)
 
 
+async def read_before_plan(
+    declaration: Declaration, table: CurrentValueTable, ctx: DeclaredContext, scope: Scope
+) -> Reading | None:
+    """Return the object as it is stored now, or None if no earlier call of a plan changes it. Raises Unprepared."""
+    objects = planned_objects(declaration, ctx)
+    name = object_name(table, scope)
+    if objects is None or not name or isinstance(objects.state(name), Untouched):
+        return None
+    origin = objects.origin(name)
+    if origin is None:
+        return None
+    return await DeclaredWatch(declaration).read_object(table, ctx, with_other_object(scope, name, origin))
+
+
 def present_name(declaration: Declaration, ctx: DeclaredContext, name: str) -> str | None:
     """Return the name that the object has until the plan runs, or None if an earlier call writes it."""
     objects = planned_objects(declaration, ctx)

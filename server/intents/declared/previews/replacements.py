@@ -18,24 +18,29 @@ from execution.intents.redaction import mask_secrets, secrets_of
 from execution.text.diffs.text_pairs import texts_in
 from execution.text.titles import shorten_title
 from server.intents.declared.encoding import build_request
-from server.intents.declared.expressions import BadValue, Scope, render_templates
+from server.intents.declared.expressions import BadValue, Scope, evaluate, render_templates
 from server.intents.declared.fields.steady import steady
 from server.intents.declared.models import settings_scope
 from server.intents.declared.objects.watch import DeclaredWatch, comparable, object_name
 from server.intents.declared.operations import DeclaredContext
 from server.intents.declared.previews.earlier_reads import responses_of
-from server.intents.declared.previews.file_reads import FILE_READS, responses_for_file
+from server.intents.declared.previews.edited_lines import EditedLines
+from server.intents.declared.previews.file_reads import FILE_READS, lines_of_file, responses_for_file
+from server.intents.declared.previews.path_spellings import PathSpellings
 from server.intents.declared.previews.planned_reads import planned_objects, with_other_object
 from server.intents.declared.schema import CallTable, CurrentValueTable, Declaration
 
-_ADVICE: Final = "Read all of it again, under the same name."
+_ADVICE: Final = "Read all of it again."
 _NOT_READ: Final = Replacements(is_complete=False, advice="Remit could not read it. Try again later.")
 _NAME_CHARS_MAX: Final = 200
 
 
 @dataclass(frozen=True, kw_only=True)
 class CurrentValue:
-    """The value that a check has read. `reads` has the server's read tools by name."""
+    """The value that a check has read. `reads` has the server's read tools by name.
+
+    stored: in a plan, the text that an edit finds before the earlier calls have changed it.
+    """
 
     declaration: Declaration
     table: CurrentValueTable
@@ -44,6 +49,7 @@ class CurrentValue:
     scope: Scope
     reading: Reading
     proposed: Any
+    stored: Reading | None = None
 
     def replacements(self) -> Replacements | None:
         """In a plan, the object has the name under which its agent could read it, whatever earlier calls move."""
@@ -65,13 +71,16 @@ class CurrentValue:
     def _of_planned_value(self) -> Replacements:
         """Only the earlier call that changes the object knows its present value."""
         replaced = (each for each in self._values if self.reading.missing or each.before != each.after)
-        return Replacements(values=[replace(each, before=ReplacedValue.UNKNOWN) for each in replaced])
+        values = [replace(each, before=ReplacedValue.UNKNOWN) for each in replaced]
+        of_stored = replace(self, reading=self.stored)._of_present_value() if self.stored else None
+        return replace(of_stored or Replacements(), values=values)
 
     def _of_present_value(self) -> Replacements | None:
         if self.reading.missing or self._request is None:
             return None if self.table.proposes_from_state else _NOT_READ
         return Replacements(
             values=self._values,
+            tested=self._tested,
             name=self._name,
             reads=[name for name, read in self.reads.items() if self._may_show_value(read.checks[0])],
             shown_by=self._shown_by,
@@ -117,6 +126,29 @@ class CurrentValue:
             values.append(ReplacedValue(object=name, field=field, before=before, after=after, how=kind))
         return values
 
+    @cached_property
+    def _edit(self) -> EditedLines | None:
+        if not (self.table.proposes_from_state and isinstance(self._present, str)):
+            return None
+        return EditedLines(self._present, self._edited)
+
+    def _edited(self, text: str) -> Any:
+        with suppress(BadValue):
+            return evaluate(self.table.proposed or "", {**self.scope, "before": text})
+        return None
+
+    @cached_property
+    def _tested(self) -> list[ReplacedValue]:
+        """The text under an edit. `based_on` needs no read of it, because the edit quotes what it replaces."""
+        if self._edit is None or not self._edit.replaced:
+            return []
+        return [replace(self._values[0], after=ReplacedValue.UNKNOWN, how="sets", is_new=True)]
+
+    @cached_property
+    def _spellings(self) -> PathSpellings | None:
+        inspector = DeclaredWatch(self.declaration).inspector(self.table, self.ctx, self.scope)
+        return PathSpellings(self._object, inspector) if inspector else None
+
     def _name(self, value: ReplacedValue) -> str:
         name = shorten_title(mask_secrets(self._object, secrets_of(self.ctx.settings)), _NAME_CHARS_MAX)
         whole = name or f"the {self.declaration.noun or 'object'}"
@@ -127,8 +159,24 @@ class CurrentValue:
             return False
         return call.tool == self.table.tool or bool(self.table.inspector and call.tool in FILE_READS)
 
-    def _shown_by(self, read: AgentRead) -> dict[ReplacedValue, Any]:
-        shown = [comparable(self.table, each) for each in self._values_in(read)]
+    async def _shown_by(self, read: AgentRead) -> dict[ReplacedValue, Any]:
+        tool = self.reads[read.tool].checks[0].tool or ""
+        path = self._object
+        if self._spellings and tool in FILE_READS:
+            path = await self._spellings.path_in(tool, read)
+        shown = [comparable(self.table, each) for each in self._values_in(read, path)]
+        return self._shown_values(read, shown) | self._shown_lines(read, path, shown)
+
+    def _shown_lines(self, read: AgentRead, path: str, shown: list[Any]) -> dict[ReplacedValue, Any]:
+        if self._edit is None or not self._tested:
+            return {}
+        texts = [self._edit.as_read(each, is_whole=True) for each in shown if isinstance(each, str)]
+        if not shown and self._spellings and (lines := lines_of_file(read, path)) is not None:
+            texts = [self._edit.as_read(lines, is_whole=False)]
+        known = [each for each in texts if each is not None]
+        return {self._tested[0]: ReplacedValue.one_of(known)} if known else {}
+
+    def _shown_values(self, read: AgentRead, shown: list[Any]) -> dict[ReplacedValue, Any]:
         if not shown:
             return {}
         if not isinstance(self._present, dict):
@@ -144,19 +192,19 @@ class CurrentValue:
             found[value] = value.before if value.before in fields else fields[0]
         return found
 
-    def _values_in(self, read: AgentRead) -> Iterator[Any]:
-        for response in self._responses_in(read):
+    def _values_in(self, read: AgentRead, path: str) -> Iterator[Any]:
+        for response in self._responses_in(read, path):
             with suppress(BadValue):
                 reading, _ = DeclaredWatch(self.declaration).reading_of(self.table, response, self.scope)
                 if not reading.missing:
                     yield reading.value
 
-    def _responses_in(self, read: AgentRead) -> list[CallResponse]:
+    def _responses_in(self, read: AgentRead, path: str) -> list[CallResponse]:
         """Return what the preview's own read would have got at that time, if this read tells."""
         declaration = self.reads[read.tool]
         call = declaration.checks[0]
         if self.table.inspector and call.tool in FILE_READS:
-            return responses_for_file(call.tool, read, self._object, self._present)
+            return responses_for_file(call.tool, read, path, self._present)
         scope = {"args": read.arguments, "place": self.ctx.place, **settings_scope(declaration, self.ctx.settings)}
         return responses_of(read.result) if _request_text(declaration, call, scope) == self._request else []
 
