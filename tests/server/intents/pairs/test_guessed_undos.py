@@ -62,7 +62,7 @@ async def test_such_an_undo_is_not_sent_if_an_earlier_release_accepted_it(desk, 
 @pytest.mark.parametrize("note", ["plain.md", "jam.md"], ids=["new", "added again"])
 @pytest.mark.parametrize("is_proposed", [False, True])
 async def test_an_undo_does_not_erase_what_a_colleague_has_added(desk, office, note, is_proposed):
-    theirs = {"fm": FRONT_MATTER, "content": "New", "title": "Jam"}
+    theirs = {"fm": FRONT_MATTER, "content": "New"}
     async with serving(desk) as agent:
         done = await agent.run("office_write_note", {"path": note, "content": "New"})
         if is_proposed:
