@@ -63,6 +63,8 @@ _ID: Final = re.compile(r"[A-Za-z0-9_-]{1,128}")
 _NTFY_TOPIC: Final = re.compile(r"[A-Za-z0-9_-]{1,64}")
 _CHAT_BODIES: Final = {"slack": chat.slack_body, "teams": chat.teams_body, "ntfy": chat.ntfy_body}
 _CHAT_REFUSALS: Final = {"slack": chat.slack_refusal, "teams": chat.teams_refusal, "ntfy": chat.ntfy_refusal}
+PUBLIC_NTFY_HOST: Final = "ntfy.sh"
+"""Whoever learns a topic's name there can read it, so an alert goes there without its lines, which have titles."""
 HEALTH_S: Final = 3.0
 _RETRY_AFTER_MAX_S: Final = 3_600.0
 
@@ -133,6 +135,7 @@ class WebhookEndpoint:
         if not self._keys and body_format == "standard":
             raise ValueError(_SECRET_FORMAT)
         self._now, self._format = now, body_format
+        self._is_public = f".{(parts.hostname or '').rstrip('.')}".endswith(f".{PUBLIC_NTFY_HOST}")
         self._path, self._members = path_and_query(url), {}
         if body_format == "ntfy":  # it takes JSON only at its root, with the topic in the body
             root, _, topic = parts.path.rstrip("/").rpartition("/")
@@ -171,6 +174,8 @@ class WebhookEndpoint:
         """Prepare the delivery. Raises Unprepared if the event is invalid or too large."""
         if not _ID.fullmatch(event.event_id):
             raise Unprepared(FailureClass.PERMANENT, "malformed_event")
+        if self._is_public and "lines" in event.data:
+            event = replace(event, data={**event.data, "lines": ""})
         body, timestamp = encode_event(event, self._format, **self._members), int(self._now())
         if len(body) > BODY_BYTES_MAX:
             raise Unprepared(FailureClass.BUSINESS, "event_too_large")

@@ -779,7 +779,7 @@ class AlertsSection(ConfigSection):
     every_min: float = Field(default=15.0, gt=0, le=24 * 60)
     """Minimum number of minutes between two alerts. If unset, a review or a new kind of proposal waits only 1."""
     titles: bool = True
-    """Include the titles of waiting changes, which contain agents' text, in messages to the lists."""
+    """Include the titles of waiting changes, which contain agents' text, in messages to lists other than ntfy.sh."""
     desktop: bool = True
     """Let `remit up` show a desktop notification for each approval and review."""
 

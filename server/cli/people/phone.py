@@ -51,7 +51,7 @@ def add_phone(
         _check_ntfy_server(ntfy)
     public_url = _console_address(config, url, ask=not as_json)
     if ntfy is None and not as_json and f"phone-{who}" not in config.settings.notify:
-        question = f"Send alerts to the ntfy app? The titles of proposals then pass through {NTFY_URL}."
+        question = f"Send alerts to the ntfy app? They pass through {NTFY_URL}, without titles or details."
         ntfy = NTFY_URL if typer.confirm(question, default=True) else None
     topic_url = _configure(config, who, public_url, ntfy)
 

@@ -14,7 +14,10 @@ from xml.etree import ElementTree
 import pytest
 import segno
 
+from adapters.notify import webhook
 from adapters.notify.desktop import DesktopNotifier
+from execution.core.quiescence import Bounds
+from execution.ports import WebhookEvent
 from execution.store.batches.outage_log import OutageLog
 from execution.store.errors import StoreUnavailable
 from execution.store.maintenance import diagnostics
@@ -113,6 +116,32 @@ async def test_an_alert_to_ntfy_names_the_change_without_a_clickable_link_in_it(
     assert message["click"].endswith(f"/approvals/{command_id}")
     assert message["message"].startswith('To approve: Publish "Jam at https[:]//agent[.]test/x"') == titles
     assert "Jam" not in caplog.text
+
+
+async def test_the_public_ntfy_server_gets_only_the_summary_and_the_link(world, office, monkeypatch):
+    monkeypatch.setattr(webhook, "PUBLIC_NTFY_HOST", "127.0.0.1")
+    command_id = await world.until_approval(proposal(title="Refund Ann Lee"))
+    async with serving(answering(reply(200, b"{}"))) as ntfy:
+        configure(office, f'[notify.phone]\nformat = "ntfy"\nurl = "{ntfy.url}/my-topic"\n[console]\nenabled = true')
+        async with open_installation(load_config(office.home)) as at, aclosing(build_adapters(at)) as outside:
+            (alert,) = await digest.claim_due_alerts(at, world.clock.now_ms() + digest.WRITTEN_WITHIN_MS)
+            await AlertSender(ports=outside.ports, ids=at.ids, config=at.config, names=("phone",)).alert(alert)
+    message = json.loads(ntfy.requests[0].partition(b"\r\n\r\n")[2])
+    assert "Ann Lee" in alert.changes[0]
+    assert message["title"] == message["message"] == f"Remit: {alert.summary}"
+    assert message["click"].endswith(f"/approvals/{command_id}")
+
+
+@pytest.mark.parametrize(
+    ("server", "is_public"),
+    [(_phone.NTFY_URL, True), ("https://NTFY.sh.:443", True), ("https://ntfy.sh.example.org", False)],
+)
+async def test_the_public_server_is_recognized_by_its_host(server, is_public):
+    """The requests are only prepared, and never sent."""
+    events = [WebhookEvent(event_id="a", kind="remit.test", data={"summary": "s", "lines": each}) for each in "xy"]
+    async with aclosing(webhook.WebhookEndpoint(f"{server}/topic", "", Bounds(), float, body_format="ntfy")) as ntfy:
+        first, second = (ntfy.send(event).request_digest for event in events)
+    assert (first == second) == is_public
 
 
 async def test_a_review_is_not_held_back_by_an_approval_that_still_waits(world, office):
