@@ -52,10 +52,13 @@ class _MemoryTokenStorage:
         self.client = client_info
 
 
-class _IssuerSpelling:
-    """Lets an authorization server name itself differently from how the MCP server names it.
+class _ProviderMetadata:
+    """Keeps an authorization server's metadata, and edits what the SDK gets of it.
 
-    The SDK compares the two exactly. Accepted are a slash after the host, and the issuer that the operator expects.
+    The server may name itself differently from how the MCP server names it, which the SDK compares exactly. Accepted
+    are a slash after the host, and the issuer that the operator expects.
+
+    The SDK does not get the provider's scopes, because it would ask for all of them if the MCP server names none.
     """
 
     def __init__(self, context: OAuthContext, accepted: str) -> None:
@@ -66,7 +69,14 @@ class _IssuerSpelling:
         self.metadata, issuer, context = metadata, metadata["issuer"], self._context
         expected = context.auth_server_url or context.get_authorization_base_url(context.server_url)
         is_same_root = urlsplit(expected).path in ("", "/") and issuer.removesuffix("/") == expected.removesuffix("/")
-        return metadata | {"issuer": expected} if is_same_root or issuer == self._accepted else metadata
+        edited = metadata | {"scopes_supported": None}
+        return edited | {"issuer": expected} if is_same_root or issuer == self._accepted else edited
+
+    def scopes_to_request(self, named: list[str]) -> list[str]:
+        """Add to the scopes that the MCP server or the operator names only those that open nothing further."""
+        supported = self.metadata.get("scopes_supported") or ()
+        harmless = ("offline_access",) if named else ("openid", "offline_access")
+        return [*named, *(scope for scope in harmless if scope in supported)]
 
 
 def sign_in(
@@ -109,6 +119,8 @@ def sign_in(
         if named := re.search(r"metadata issuer mismatch: (\S+) != (\S+)", cause):
             cause = f"the MCP server names the OAuth server {named[2]}, which calls itself {named[1]}"
             fix = f"If both belong to the provider, add --issuer {shlex.quote(named[1])}"
+        elif cause.startswith("invalid_scope"):
+            fix = "Find the scopes that the server needs in its documentation, and pass each with --scope."
     raise CommandFailed(ErrorCode.NOT_AUTHENTICATED, f"The sign-in failed: {cause}.", fix)
 
 
@@ -161,6 +173,9 @@ async def run_sign_in_flow(
             storage.client.token_endpoint_auth_method = "client_secret_post" if in_form else "client_secret_basic"
         await browser.open(_with_offline_access(page))
 
+    async def select_scopes(named: list[str]) -> list[str]:
+        return issuer.scopes_to_request(named)
+
     chosen = urlsplit(options.get("redirect_url", ""))
     host, port = (
         "::1" if chosen.hostname == "::1" else "127.0.0.1",
@@ -173,8 +188,8 @@ async def run_sign_in_flow(
             login = {"client_id": client_id, "client_secret": secret}
             storage.client = OAuthClientInformationFull.model_validate({**client, **login})
         metadata = OAuthClientMetadata.model_validate({**client, "token_endpoint_auth_method": "none"})
-        provider = OAuthClientProvider(url, metadata, storage, open_page, browser.result)
-        issuer = _IssuerSpelling(provider.context, options.get("issuer", ""))
+        provider = OAuthClientProvider(url, metadata, storage, open_page, browser.result, select_scopes=select_scopes)
+        issuer = _ProviderMetadata(provider.context, options.get("issuer", ""))
         await run_oauth_flow(url, provider, network, options.get("scope", ""), issuer.harmonize, server_headers)
     context, tokens = provider.context, storage.tokens
     if tokens is None or storage.client is None:

@@ -227,6 +227,35 @@ def test_the_operator_chooses_the_scopes_and_the_redirect_url(api, provider):
     assert (default["scope"], own["scope"], own["redirect_uri"]) == ("read write", *chosen.values())
 
 
+@pytest.mark.filterwarnings("error:.*lists no scopes")
+@pytest.mark.parametrize(
+    ("known", "of_server", "expected"),
+    [
+        (["read", "admin"], None, None),
+        (["admin", "openid", "offline_access"], None, "openid offline_access"),
+        (["read", "admin", "openid", "offline_access"], ["read"], "read offline_access"),
+    ],
+)
+def test_a_scope_that_only_the_provider_lists_is_not_requested(api, provider, known, of_server, expected):
+    provider["scopes_supported"] = known
+    api.routes["POST /mcp"] = 401, "", ("WWW-Authenticate", f'Bearer resource_metadata="{api.url}/about"')
+    api.routes["GET /about"][1]["scopes_supported"] = of_server
+    _sign_in.sign_in(f"{api.url}/mcp", DIRECT)
+    (registration,), (authorization,) = api.sent("POST /registration"), api.sent("GET /authorization")
+    assert (json.loads(registration.body).get("scope"), authorization.query.get("scope")) == (expected, expected)
+
+
+def test_a_provider_that_wants_a_scope_is_explained(api, provider):
+    def refuse(request):
+        result = urlencode({"error": "invalid_scope", "state": request.query["state"]})
+        return 302, "", ("Location", f"{request.query['redirect_uri']}?{result}")
+
+    api.routes["GET /authorization"] = refuse
+    with pytest.raises(CommandFailed) as caught:
+        _sign_in.sign_in(f"{api.url}/mcp", DIRECT)
+    assert "--scope" in caught.value.fix
+
+
 @pytest.mark.parametrize(
     "options",
     [{"scope": 'a" b'}, *({"redirect_url": url} for url in ("http://example.com:80/", "http://localhost/", "8976"))],
