@@ -348,14 +348,27 @@ class FollowUpView:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SystemMessage:
-    """An excerpt of what an external system said about a step. It is untrusted text."""
+    """An excerpt of what an external system said about a step. It is untrusted text.
+
+    for_operator: a further part that agents never get.
+    """
 
     step: str
     code: str
     text: str
+    for_operator: str = ""
+
+    @property
+    def whole_text(self) -> str:
+        """The text for operators."""
+        return f"{self.text} {self.for_operator}" if self.for_operator else self.text
+
+    def document(self, *, is_for_operator: bool = False) -> dict[str, str]:
+        """Return the JSON representation."""
+        return {"step": self.step, "code": self.code, "text": self.whole_text if is_for_operator else self.text}
 
     def __str__(self) -> str:
-        return f"Message from the system for {self.step} ({self.code}; untrusted): {self.text or 'no text'}"
+        return f"Message from the system for {self.step} ({self.code}; untrusted): {self.whole_text or 'no text'}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

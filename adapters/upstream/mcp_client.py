@@ -343,7 +343,8 @@ class McpServerConnection:
             while isinstance(cause, ExceptionGroup):
                 cause = cause.exceptions[0]
             own.failure = self._failure(own, own.reply, cause)
-            _LOG.warning('Cannot connect to MCP server "%s": %s', self.name, own.failure.message or own.failure.code)
+            reason = own.failure.whole_message or own.failure.code
+            _LOG.warning('Cannot connect to MCP server "%s": %s', self.name, reason)
         finally:
             own.retired = True
             own.stop.set()
@@ -373,12 +374,13 @@ class McpServerConnection:
                 return Unprepared(FailureClass.TRANSIENT, SCOPE_NEEDED, message=scopes)
             refusal = CallResponse.of(reply)
             return Unprepared(FailureClass.TRANSIENT, refusal.retry_code, refusal.retry_after_s)
-        code, reason = "connect_failed", type(cause).__name__
         if own.exit:
             folder = f" in {self.directory}" if self.directory else ""
             command = shlex.join(map(self._hide, self.command))
-            code, reason = SERVER_EXITED, self._describe_exit(own.exit, f" To try it, run `{command}`{folder}.")
-        elif self.command and isinstance(cause, OSError) and not isinstance(cause, TimeoutError):
+            explanation = self._explain_exit(own.exit, f"To try it, run `{command}`{folder}.")
+            return Unprepared(FailureClass.TRANSIENT, SERVER_EXITED, **explanation)
+        code, reason = "connect_failed", type(cause).__name__
+        if self.command and isinstance(cause, OSError) and not isinstance(cause, TimeoutError):
             code, reason = PROGRAM_MISSING, f"Cannot run {self.command[0]}: {cause.strerror}."
             if self.directory and (problem := folder_problem(self.directory)):
                 code = FOLDER_MISSING
@@ -392,9 +394,11 @@ class McpServerConnection:
             reason = cause.message[:_NOTE_CHARS_MAX]
         return Unprepared(FailureClass.TRANSIENT, code, message=self._hide(reason))
 
-    def _describe_exit(self, ended: ProcessExit, advice: str = "") -> str:
+    def _explain_exit(self, ended: ProcessExit, advice: str = "") -> dict[str, Any]:
+        """Return the fields of an outcome. The output can hold other agents' data, or a secret that Remit lacks."""
         output = self._hide(re.sub(r"\x1b\[[\d;]*m", "", ended.output)).strip()[-_OUTPUT_CHARS_SHOWN:]
-        return f"The server {ended}.{advice}" + (f" Its last output:\n{output}" if output else "")
+        details = f"{advice} Its last output:\n{output}" if output else advice
+        return {"message": f"The server {ended}.", "for_operator": self._hide(details).strip()}
 
     def _hide(self, text: str) -> str:
         for secret in sorted(filter(None, self.secrets), key=len, reverse=True):  # masking skips short secrets
@@ -406,7 +410,7 @@ class McpServerConnection:
         def record_exit(ended: ProcessExit) -> None:
             own.exit = ended
             if own.ready.done():
-                _LOG.warning('MCP server "%s" has stopped. %s', self.name, self._describe_exit(ended))
+                _LOG.warning('MCP server "%s" has stopped. %s %s', self.name, *self._explain_exit(ended).values())
                 own.retire()
 
         def record_reply(method: str, reply: Reply) -> None:
@@ -627,7 +631,7 @@ class ToolCall:
                 return Lost(code=SESSION_ENDED, message=error.message)
             response = _error_response(error, exchange.reply)
             if isinstance(response, Lost) and own.exit:
-                return replace(response, message=self.server._describe_exit(own.exit))
+                return replace(response, **self.server._explain_exit(own.exit))
             return response
         except (RuntimeError, ValueError):
             return Lost(code="unexpected_response", message="The response is not the result of a tool.")

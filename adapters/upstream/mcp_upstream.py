@@ -15,7 +15,7 @@ from _remit.error_codes import ErrorCode
 from adapters.upstream.calls import SCHEMA_CHANGED, SCOPE_NEEDED, Classifier, ToolMismatch, ToolRequest
 from adapters.upstream.mcp_client import SESSION_ENDED, McpServerConnection, ToolCall, missing_scopes, schema_digest
 from adapters.upstream.responses import CallResponse
-from execution.core.outcomes import FailureClass, Lost, Unprepared
+from execution.core.outcomes import FailureClass, Lost, Unprepared, explanation_fields
 from execution.core.request import Prepared
 from execution.core.run import current_run
 
@@ -60,7 +60,7 @@ class McpUpstream:
         elif result.status == 401 and await self.connection.has_new_token():
             result = await self._read_once(call)
         if isinstance(result, Lost):
-            raise Unprepared(FailureClass.TRANSIENT, result.code, message=result.message)
+            raise Unprepared(FailureClass.TRANSIENT, result.code, **explanation_fields(result))
         if scopes := missing_scopes(result.status, result.headers):
             raise Unprepared(FailureClass.TRANSIENT, SCOPE_NEEDED, message=scopes)
         return result

@@ -78,10 +78,12 @@ class ExplainedOutcome:
 
     message: the system's text. A redacted excerpt is shown to operators and the proposing agent.
     system_code: the system's error code, if it differs from the outcome's `code`.
+    for_operator: text that agents never get, such as what a server's process printed.
     """
 
     message: str = field(default="", compare=False, repr=False)
     system_code: str = field(default="", compare=False, repr=False)
+    for_operator: str = field(default="", compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -231,6 +233,7 @@ class Unprepared(Exception):
         *,
         message: str = "",
         system_code: str = "",
+        for_operator: str = "",
     ) -> None:
         super().__init__(code)
         self.failure = failure
@@ -238,11 +241,17 @@ class Unprepared(Exception):
         self.retry_after_s = retry_after_s
         self.message = message
         self.system_code = system_code
+        self.for_operator = for_operator
+
+    @property
+    def whole_message(self) -> str:
+        """The message with the part that only operators get."""
+        return f"{self.message} {self.for_operator}".strip()
 
 
 def explanation_fields(source: ExplainedOutcome | Unprepared) -> dict[str, Any]:
     """Return the keyword arguments that pass the system's explanation on to another outcome."""
-    return {"message": source.message, "system_code": source.system_code}
+    return {"message": source.message, "system_code": source.system_code, "for_operator": source.for_operator}
 
 
 def require_value(found: T | None, code: str) -> T:

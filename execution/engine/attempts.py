@@ -294,7 +294,11 @@ async def _renew_outdated_preview(leased: LeasedSaga, command_id: str, turn: Tur
 async def _record_failed_read(leased: LeasedSaga, command_id: str, read: CannotTell) -> Next:
     """Record that a read before the write has failed, so that the step is tried again."""
     failure = Refused(
-        failure=FailureClass.TRANSIENT, code=read.code, retry_after_s=read.retry_after_s, message=read.message
+        failure=FailureClass.TRANSIENT,
+        code=read.code,
+        retry_after_s=read.retry_after_s,
+        message=read.message,
+        for_operator=read.for_operator,
     )
     if is_unavailable(failure.code):
         leased.report_to_throttle(command_id, failure)

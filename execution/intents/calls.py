@@ -514,6 +514,7 @@ class BoundIntent:
                 error.retry_after_s,
                 message=excerpt(error.message, secrets),
                 system_code=safe_code(error.system_code, secrets),
+                for_operator=excerpt(error.for_operator, secrets),
             ) from None
 
 

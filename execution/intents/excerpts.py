@@ -41,6 +41,7 @@ def truncate_outcome(outcome: T, secrets: Collection[str]) -> T:
     if isinstance(found, ExplainedOutcome) and (found.message or found.system_code):
         code = safe_code(found.system_code, secrets)
         found = replace(found, message=excerpt(found.message, secrets), system_code=code)
+        found = replace(found, for_operator=excerpt(found.for_operator, secrets))
     if (receipt := getattr(found, "receipt", None)) and receipt.output is not None:
         bound = _bounded_tool_output if isinstance(receipt.output, ToolOutput) else _bounded_output
         found = replace(found, receipt=replace(receipt, output=bound(receipt.output, secrets)))

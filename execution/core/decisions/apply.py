@@ -232,6 +232,8 @@ def record_message(draft: UnitOfWork, command_id: str, outcome: object, *, of_wr
     """Keep the system's explanation of an outcome, if it gave one."""
     if isinstance(outcome, ExplainedOutcome) and (outcome.message or outcome.system_code):
         body = {"code": getattr(outcome, "code", ""), "system_code": outcome.system_code, "text": outcome.message}
+        if outcome.for_operator:
+            body["for_operator"] = outcome.for_operator
         draft.attach(command_id, AttachmentKind.WRITE_MESSAGE if of_write else AttachmentKind.READ_MESSAGE, body)
 
 

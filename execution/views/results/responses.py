@@ -92,7 +92,12 @@ def _step_messages(conn: Connection, row: Command, newest: Mapping[tuple[str, st
     read = _load_document(conn, newest.get((row.command_id, AttachmentKind.READ_MESSAGE)))
     read_is_current = read.get("code") == row.error_code or row.state is State.NEEDS_REVIEW
     for each in filter(None, (write, read if read_is_current else None)):
-        yield SystemMessage(step=row.command_type.lower(), code=each["system_code"] or each["code"], text=each["text"])
+        yield SystemMessage(
+            step=row.command_type.lower(),
+            code=each["system_code"] or each["code"],
+            text=each["text"],
+            for_operator=each.get("for_operator", ""),
+        )
 
 
 def _is_custom_intent_saga(saga: SagaState) -> bool:

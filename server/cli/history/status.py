@@ -129,7 +129,7 @@ def why(
             "next": following,
             "problems": list(view.problems),
             "warnings": list(view.warnings),
-            "untrusted_messages": [asdict(message) for message in view.messages],
+            "untrusted_messages": [message.document(is_for_operator=True) for message in view.messages],
             "frozen": [each.scope for each in stops],
         }
         data |= await _write_bundle_if_requested(at, view, bundle, with_content=with_content)
@@ -376,8 +376,9 @@ def status_json(view: CommandView) -> dict[str, Any]:
     from server.gateway.results import full_status, untrusted_fields
 
     known: dict[str, Any] = {"approvals_needed": view.approval.needed, "approved_by": list(view.approval.given)}
+    untrusted = untrusted_fields(view, is_for_operator=True)
     status = full_status(view).model_copy(
-        update={"untrusted": untrusted_fields(view), "request_id": view.request_id, "reason": view.reason}
+        update={"untrusted": untrusted, "request_id": view.request_id, "reason": view.reason}
     )
     if view.group is not None:
         names = ("position", "tool", "title", "state", "undo", "command_id", "undo_command_id", "error_code")

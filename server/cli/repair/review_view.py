@@ -50,7 +50,7 @@ def review_json(case: ReviewCase, compared: tuple[FieldComparison, ...], may_rul
         "may_rule": list(may_rule),
         "arguments": dict(case.arguments),
         "facts": dict(case.facts),
-        "untrusted_messages": [asdict(message) for message in case.messages],
+        "untrusted_messages": [message.document(is_for_operator=True) for message in case.messages],
         "causes": list(causes_of(case.saga)),
         "read_tools": list(case.read_tools),
         "compared": [asdict(each) for each in compared],

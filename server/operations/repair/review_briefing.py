@@ -179,7 +179,7 @@ def _quote_system(case: ReviewCase, view: CommandView) -> str:
     """An article's status also has the messages of its other steps, which this review is not about."""
     step = case.facts["source"] if case.review.cause == STEP_FAILED else case.row.command_type.lower()
     messages = [each for each in view.messages if each.step == step] or case.messages
-    return shorten_title(messages[0].text, _EXCERPT_CHARS_MAX) if messages else ""
+    return shorten_title(messages[0].whole_text, _EXCERPT_CHARS_MAX) if messages else ""
 
 
 def _describe_main_change(case: ReviewCase, view: CommandView) -> str:

@@ -148,7 +148,7 @@ class _Trial:
             try:
                 await attempt(ctx)
             except Unprepared as error:
-                self._add_problem(f"The {what} does not work", error.code, error.message)
+                self._add_problem(f"The {what} does not work", error.code, error.whole_message)
 
     async def _try_lookup(self, ctx: AnyContext) -> None:
         operation = getattr(self._intent.all_steps[0].prepare, "__self__", None)

@@ -102,7 +102,7 @@ def source_from_command(
         try:
             listed = start(secrets=[*values.values(), *in_arguments.values()], roots=roots, roots_wait_s=0)
         except Unprepared as error:
-            cause = (error.message or error.code).replace(f" in {empty}", " in an empty folder")
+            cause = (error.whole_message or error.code).replace(f" in {empty}", " in an empty folder")
             fix = "Check its arguments, and pass the variables that it needs with --env. For an HTTP server, use --url."
             fix += f" {_ELSEWHERE}" if directory and (not hidden or separate_directory(hidden, directory.name)) else ""
             raise CommandFailed(error.code, f"{command[0]} did not list any tools over stdio. {cause}", fix) from None
@@ -304,7 +304,7 @@ def _listing_error(error: Unprepared, fix: str) -> CommandFailed:
         fix = "Remit follows only 307 and 308 within one origin. If you trust the new URL, use that one."
     elif error.code == SCOPE_NEEDED:
         fix = "Use a credential that has them. For a sign-in, pass them with --scope."
-    return CommandFailed(error.code, f"Cannot list the MCP server's tools: {error.message or error.code}", fix)
+    return CommandFailed(error.code, f"Cannot list the MCP server's tools: {error.whole_message or error.code}", fix)
 
 
 def _source_tool(tool: Tool) -> SourceTool:

@@ -85,6 +85,9 @@ async def test_a_crash_during_a_write_is_explained_and_can_stay_unknown(desk, se
         review = await open_review(desk)
         for told in (str(review["untrusted_messages"]), caplog.text):
             assert ("status 3" in told, "disk quota exceeded for [redacted]" in told) == (True, True)
+        detailed = await agent.send("query_command_status", {"command_id": status["command_id"], "detail": "detailed"})
+        for told in (str(status), str(detailed)):
+            assert ("status 3" in told, "quota exceeded for" in told) == (True, False)
         assert review["read_tools"] == ["query_notes_look"]
         ruled = await desk.asks("review", "rule", review["review_id"], "abandon", "--reason", "x")
         assert ruled.code == 0, ruled.stdout
@@ -93,11 +96,19 @@ async def test_a_crash_during_a_write_is_explained_and_can_stay_unknown(desk, se
     assert (len(server.logged("call")), TOKEN in f"{status}{review}{caplog.text}") == (1, False)
 
 
+async def test_only_the_log_has_the_output_of_a_crash_during_a_read(desk, server, caplog):
+    async with desk.serving() as agent:
+        refusal = await agent.read("notes_look", die="disk quota exceeded")
+    assert (refusal["code"], "quota" in str(refusal), "quota" in caplog.text) == ("connection_lost", False, True)
+
+
 async def test_a_crash_at_the_start_names_the_exit_status_and_the_command(desk, server, tmp_path):
     server.set("crash")
     async with desk.serving() as agent:
         status = await agent.propose("notes_save", {"a": 1}, wait_seconds=0)
         assert (await agent.read("notes_look"))["code"] == "connect_server_exited"
+        status = await status_when(agent, status, lambda it: "status 1" in str(it))
+        assert [part for part in ("missing_sdk", "faulty_mcp.py") if part in str(status)] == []
     why = (await desk.asks("why", status["command_id"])).stdout
     failed = await asyncio.to_thread(desk.wrap, "notes", "--yes")
     for told in (why, failed.stdout):
