@@ -121,11 +121,6 @@ class Presenter:
         """Return what replaces the usual description of an unsuccessful command, if anything does."""
         return None
 
-    def special_case(self, past: str) -> str:
-        """Return `special_message` as text, or an empty string."""
-        message = self.special_message(past)
-        return message.text(self.name()) if message else ""
-
     def repeat_message(self) -> StatusMessage | None:
         """If an earlier command's effect may still stand, say when this one repeats it."""
         return None

@@ -179,17 +179,6 @@ class StatusReader:
 
         return await self._store.read(read_journal)
 
-    async def list_commands(
-        self, wanted: registry.RootFilter, limit: int = 50, after: registry.PageCursor | None = None
-    ) -> tuple[CommandView, ...]:
-        """Return the matching commands, newest first. `after` is the last command of the previous page."""
-
-        def read_journal(conn: Connection) -> tuple[CommandView, ...]:
-            roots, _ = registry.page_of_roots(conn, wanted, limit=limit, after=after)
-            return self._load_status_views(conn, roots)
-
-        return await self._store.read(read_journal)
-
     async def articles(self, tenant: str, site: str | None = None, limit: int = 50) -> tuple[ArticleView, ...]:
         """Return the state of the most recently changed articles."""
         return await self._store.read(lambda conn: recent_articles(conn, self._catalog, tenant, site=site, limit=limit))

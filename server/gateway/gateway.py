@@ -517,13 +517,6 @@ class Gateway:
             return True
         return self._refusal_record_rates.take(claims.sub, AGENT_FILED_MAX) == 0
 
-    # Names used by release 0.1.0.
-    check_reach = check_tool
-    stranger = refuse_anonymous
-    inspect = refuse_leaked_tokens
-    misplaced = refuse_misplaced_tokens
-    own = status_of
-
 
 def proposer_of(capability: Capability, detail: AuthorizationDetail) -> Proposer:
     """Build the proposer from a verified token and the authorization detail that permits the call."""

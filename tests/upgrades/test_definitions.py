@@ -4,7 +4,6 @@ import json
 
 import pytest
 
-from execution.articles.publishing import saga
 from tests.repo.tree import ROOT
 from tests.support.releases import ReleasedHome, add_documented_refund, changes, definitions_of, wrap_with
 from tests.testbeds.tools_mcp import Upstream, tool
@@ -23,10 +22,6 @@ def test_released_sagas_keep_their_steps_and_step_settings(release):
 def test_no_version_of_the_publishing_saga_changes():
     """The versions share their steps, so a change that is meant for the newest can reach the others."""
     assert pinned_publishing.digests() == json.loads(pinned_publishing.PINNED.read_text())
-
-
-def test_the_released_rewrite_still_turns_version_3_into_version_4():
-    assert tuple(map(saga.for_version_4, saga.SEO_ARTICLE_PUBLISH_V3.parts)) == saga.SEO_ARTICLE_PUBLISH_V4.parts
 
 
 @pytest.mark.parametrize("release", releases_since("edee107"), indirect=True)

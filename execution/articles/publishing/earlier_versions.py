@@ -41,7 +41,7 @@ from execution.articles.publishing.steps.wordpress import (
     PUBLISH_WORDPRESS_POST,
     TRASH_STAGED_DRAFT,
 )
-from execution.core.definition import Part, SagaDefinition
+from execution.core.definition import SagaDefinition
 from execution.core.outcomes import BASE_CHANGED
 from execution.intents.manual_tasks import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
 from execution.ports import Ports
@@ -156,11 +156,3 @@ SEO_ARTICLE_PUBLISH_V4: Final[SagaDefinition[Ports]] = replace(
         SEND_WEBHOOK,
     ),
 )
-
-
-def for_version_4(part: Part[Ports]) -> Part[Ports]:
-    """Return a step or gate of version 3 as version 4 has it. Only released programs call this."""
-    for earlier, later in zip(SEO_ARTICLE_PUBLISH_V3.parts, SEO_ARTICLE_PUBLISH_V4.parts, strict=True):
-        if earlier.name == part.name and later is not earlier:
-            return later
-    return part

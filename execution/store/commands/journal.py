@@ -186,8 +186,8 @@ def activity_since(conn: Connection, after: int) -> tuple[int, bool]:
 def active_writers(conn: Connection) -> frozenset[str]:
     """Return the open PostgreSQL transactions that have written events.
 
-    Once those seen after reading a position have ended, no event can appear before it. Unlike `settled_position`,
-    waiting for them blocks nobody.
+    Once those seen after reading a position have ended, no event can appear before it.
+    Waiting for them blocks nobody.
     """
     if conn.dialect.name != "postgresql":
         return frozenset()

@@ -51,19 +51,6 @@ GENERATIONS_MAX: Final = 1_000
 
 _COMMAND: Final = CompiledQuery(select(schema.COMMANDS).where(C.command_id == bindparam("command_id_")), "command_id_")
 _STEPS: Final = schema.COMMANDS.alias("steps")
-_LANDED_PIVOTS: Final = CompiledQuery(
-    select(_STEPS)
-    .join_from(schema.COMMANDS, _STEPS, _STEPS.c.root_id == C.command_id)
-    .where(
-        C.tenant == bindparam("tenant_"),
-        C.workflow_id == bindparam("workflow_"),
-        ROOTS,
-        _STEPS.c.effect_class == literal_column("'PIVOT'"),
-        _STEPS.c.state == literal_column("'SUCCESS'"),
-    ),
-    "tenant_",
-    "workflow_",
-)
 _FROZEN: Final = CompiledQuery(
     select(_STEPS)
     .join_from(schema.COMMANDS, _STEPS, _STEPS.c.root_id == C.command_id)
@@ -129,11 +116,6 @@ def workflow_roots(conn: Connection, tenant: str, workflow_id: str) -> tuple[Com
     """Every saga about one business object, in no order."""
     found = statements.fetch(conn, statements.for_connection(conn).workflow_roots, (tenant, workflow_id))
     return tuple(COMMAND.load(row) for row in found)
-
-
-def landed_pivots(conn: Connection, tenant: str, workflow_id: str) -> tuple[Command, ...]:
-    """The pivots that succeeded in all sagas about one business object, in no order."""
-    return tuple(COMMAND.load(row) for row in _LANDED_PIVOTS.rows(conn, tenant, workflow_id))
 
 
 def newest_generation(conn: Connection, tenant: str, key_without_generation: str) -> Command | None:

@@ -125,10 +125,10 @@ async def remaining_blockers(at: Installation, shown: RequestScreen) -> list[str
     return blockers
 
 
-async def load_pending_approval(at: Installation, command_id: str, *, cache: object = None) -> RequestScreen:
+async def load_pending_approval(at: Installation, command_id: str) -> RequestScreen:
     """Load a command's pending approval request, from one snapshot. Raises CommandFailed.
 
-    `cache` has no effect, and is accepted for released programs. A list uses `read_pending_approvals`.
+    A list uses `read_pending_approvals`.
     """
 
     def prefetch(conn: Connection) -> None:

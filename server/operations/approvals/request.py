@@ -80,8 +80,6 @@ class RequestScreen:
     """The arguments that the tool's schema does not declare."""
     same_values: str = ""
     """Names another request that has the same values."""
-    unsigned_cautions: Mapping[str, list[str]] = field(default_factory=dict)
-    """Further warnings by heading, for released programs. Remit's own are in `unsigned_risks`."""
     unsigned_risks: tuple[Risk, ...] = ()
     """The risks that follow from other commands, such as an edit that has outdated an added step."""
     kept_run_time_ms: int | None = None
@@ -203,10 +201,7 @@ class RequestScreen:
         return self._advised_risks()
 
     def _advised_risks(self) -> list[Risk]:
-        risks = list(self.unsigned_risks)
-        for heading, texts in self.unsigned_cautions.items():
-            risks += [Risk(RiskKind.OTHER, text, own_heading=heading) for text in texts]
-        return risks
+        return list(self.unsigned_risks)
 
     def cautions(self) -> dict[str, list[str]]:
         """Return what the approver must not overlook, by heading."""

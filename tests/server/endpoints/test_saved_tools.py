@@ -9,9 +9,9 @@ import pytest
 
 from _remit import platform
 from server.endpoints.connect import stdio_proxy
+from server.endpoints.connect.process import run_connect
 from server.endpoints.connect.stdio_proxy import open_remote_gateway
 from server.endpoints.mcp_stdio import ProtocolStreams, read_lines
-from server.hosting.processes import processes
 from tests.adapters.raw_server import reply, serving
 from tests.support.intents.http import RESTART
 from tests.support.transport.stdio_proxy import TOOLS, UNANSWERED, connected, rpc, told, written
@@ -42,7 +42,7 @@ async def test_the_client_is_notified_when_the_token_was_renewed(gateway, tmp_pa
     stoppers, (reads, requests), (responses, writes) = [], os.pipe(), os.pipe()
     monkeypatch.setattr(platform, "on_termination", stoppers.append)
     token, lines = written(tmp_path / "token", b"a.b.c"), read_lines(responses)
-    proxy = asyncio.create_task(processes.run_connect(gateway.url, token, ProtocolStreams(reads, writes), "0", None))
+    proxy = asyncio.create_task(run_connect(gateway.url, token, ProtocolStreams(reads, writes), "0", None))
 
     async def ask(method, **params):
         os.write(requests, rpc(method=method, params=params) + b"\n")

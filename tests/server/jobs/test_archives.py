@@ -17,6 +17,7 @@ from execution.admin.retention import PAGE, archive_finished_commands
 from execution.core.command import SagaState
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import CommitUnit
+from execution.store import schema
 from execution.store.access import refusals
 from execution.store.access.refusals import RefusedProposal
 from execution.store.commands import artifacts
@@ -156,7 +157,7 @@ async def test_old_refusals_are_pruned_and_new_ones_are_still_counted(
         await store.transact(refuse)
         counted = await store.read(counters.current_position)
         await archive_finished_commands(store, kept, file="archive.db", before_ms=DAY_MS)
-        assert len(await store.read(refusals.recent)) == 1
+        assert len(await store.read(lambda conn: conn.execute(schema.REFUSALS.select()).all())) == 1
         await store.transact(partial(refusals.record, refused=refused))
         assert (await store.read(partial(counters.counts_since, position=counted))).refusals == {"no_token": 1}
     finally:

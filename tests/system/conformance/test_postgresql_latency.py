@@ -270,7 +270,7 @@ async def test_the_statuses_of_a_list_share_their_round_trips(counted):
         expected[accepted.command_id] = await statuses.view(accepted.command_id)
         singly += proxy.round_trips - before
     before = proxy.round_trips
-    listed = await statuses.list_commands(registry.RootFilter(tenant="acme"))
+    listed = await statuses.recent("acme", None)
     assert proxy.round_trips - before <= singly - len(listed)
     assert {view.command_id: view for view in listed} == expected
 

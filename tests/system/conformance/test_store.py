@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from sqlalchemy import Connection, create_engine, text, update
+from sqlalchemy import Connection, select, text, update
 
 from execution.admin import orphans
 from execution.core.command import Approval, DueSaga, Review, SagaState
@@ -54,7 +54,6 @@ from tests.execution.store.building import (
     stored,
     together,
 )
-from tests.system.integration.world import eventually
 
 DECISION = authority.StoredDecision(
     decision_id="dec_1",
@@ -408,16 +407,16 @@ async def test_token_cannot_exceed_its_maximum_uses(store: Store) -> None:
     assert await store.hot(lambda conn: authority.token_uses(conn, "i", "t")) == 2
 
 
-async def test_attempt_is_listed_as_open_until_it_is_settled(store: Store) -> None:
+async def test_attempt_is_open_until_it_is_settled(store: Store) -> None:
     await store.commit(fenced(await accept(store, "cmd_a")))
     saga = await stored(store, "cmd_a")
-    watched = await store.hot(lambda conn: registry.open_attempts_on(conn, "noop/cmd_a"))
-    assert watched == saga.attempts
+    (attempt,) = saga.attempts
+    assert attempt.settlement is AttemptSettlement.OPEN
     draft = building.draft_of(saga)
-    draft.put_attempt(replace(watched[0], settlement=AttemptSettlement.LANDED, settled_at_ms=NOW, sent_late=True))
+    draft.put_attempt(replace(attempt, settlement=AttemptSettlement.LANDED, settled_at_ms=NOW, sent_late=True))
     await store.commit(draft.unit())
-    assert await store.hot(lambda conn: registry.open_attempts_on(conn, "noop/cmd_a")) == ()
-    assert (await stored(store, "cmd_a")).attempts[0].sent_late is True
+    (settled,) = (await stored(store, "cmd_a")).attempts
+    assert (settled.settlement, settled.sent_late) == (AttemptSettlement.LANDED, True)
 
 
 async def test_due_sagas_are_read_in_pages_that_skip_and_repeat_none(store: Store) -> None:
@@ -562,8 +561,8 @@ async def test_refusals_are_recorded_with_long_fields_truncated(store: Store) ->
         tenant="acme", who="agent:w", intent="publish", target="x" * 999, code="scope", at_ms=NOW
     )
     await store.transact(lambda conn: refusals.record(conn, refused))
-    (kept,) = await store.read(refusals.recent)
-    assert kept == replace(refused, target="x" * refusals.FIELD_CHARS_MAX)
+    kept = await store.read(lambda conn: conn.scalars(select(schema.REFUSALS.c.target)).all())
+    assert kept == ["x" * refusals.FIELD_CHARS_MAX]
 
 
 async def test_pending_approvals_are_grouped_and_low_risk_ones_come_first(store: Store) -> None:
@@ -699,38 +698,6 @@ async def test_stored_system_pause_can_be_extended_but_not_shortened(store: Stor
     await store.transact(lambda conn: pauses.record_pauses(conn, {"mail": Pause(until_ms=NOW + 10, code="busy")}))
     in_force = await store.read(lambda conn: pauses.active_pauses(conn, NOW + 10))
     assert in_force == {"wordpress/blog": Pause(until_ms=NOW + 9_000, code="busy")}
-
-
-async def test_checkpoint_waits_for_uncommitted_events_with_earlier_positions(journal_url: str) -> None:
-    """PostgreSQL hands a position out before its commit: a later one can be committed first."""
-    store = open_store(journal_url)
-    saga = await accept(store, "cmd_a")
-    others = create_engine(store.engine.url)
-    with others.connect() as slow, others.connect() as looking:
-        slow.execute(
-            text(
-                "INSERT INTO events (command_id, seq, type, actor, at_ms, body, prev_hash, hash) VALUES "
-                "('cmd_a', 99, 'FINDINGS', 'x', 1, '{}', 'p', 'h')"
-            )
-        )
-        await store.commit(noted(saga)[0])
-        asked: asyncio.Future[int] = asyncio.ensure_future(store.transact(journal.settled_position))
-        waiting = text("SELECT count(*) FROM pg_locks WHERE NOT granted AND mode = 'ShareLock'")
-
-        async def waits() -> bool:
-            found = bool(looking.execute(waiting).scalar())
-            looking.rollback()
-            return found or asked.done()
-
-        await eventually(waits, "the checkpoint waits for a writer")
-        assert not asked.done()
-        slow.commit()
-    settled = await asked
-    leaves = await store.read(lambda conn: journal.leaf_hashes(conn, 0, 100, settled))
-    assert "h" in [leaf.hash for leaf in leaves]
-    assert len(leaves) == await store.read(journal.count_events)
-    others.dispose()
-    await store.close()
 
 
 async def listed_ids(store: Store, limit: int = 10, **wanted: Any) -> list[str]:
