@@ -26,7 +26,6 @@ from execution.views.plans import group_status
 from remit import Secret
 from server.cli.help.parameters import Row, rows_by_section, visible
 from server.cli.help_text import parser_with_examples, walk_commands
-from server.cli.index import current_name
 from server.cli.main import app
 from server.configuration.listeners import ListenerSection
 from server.configuration.settings import RateLimitedSection, Settings, TimeBoundedSection
@@ -270,8 +269,7 @@ def cli() -> Iterator[str]:
         "The default is `REMIT_OPERATOR_KEY`, and then the home's only key."
     )
     yield "See [Scripting](../guides/operations.md#scripting) for the exit codes."
-    every_command = sorted(walk_commands(parser_with_examples(app)))
-    commands = {words: command for words, command in every_command if words == current_name(words)}
+    commands = dict(sorted(walk_commands(parser_with_examples(app))))
     shared = shared_arguments(one for one in commands.values() if not getattr(one, "sections", None))
     yield "## Shared arguments"
     yield table(("Argument", "Meaning"), shared)

@@ -86,7 +86,7 @@ def _token_too_large_error(error: IssueError) -> CommandFailed:
     limit = f"each intent needs 1 to {PLACES_MAX} valid places, with at most {RESOURCES_MAX} single objects in all"
     if error.code is IssueCode.TOKEN_TOO_LONG:
         limit = f"the names of its intents and places do not fit in a token's {TOKEN_CHARS_MAX:,} characters"
-    fix = "Choose fewer with --intent and --site. For `remit up`, do that in `remit access open` and pass --decision."
+    fix = "Choose fewer with --intent and --site. For `remit up`, do that in `remit access open` and pass --access."
     return CommandFailed(str(error.code), f"The token was not issued: {limit}", fix, ExitCode.AUTH)
 
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, ClassVar, Final
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from server.cli.index import _EVERYDAY, SECTIONS, current_name
+from server.cli.index import _EVERYDAY, SECTIONS
 
 if TYPE_CHECKING:
     from server.cli.typer_internals import Command, Context, HelpFormatter
@@ -233,8 +233,6 @@ _ALIASES: Final = {
     "view": ("show", "status"),
     "show": ("status",),
     "logs": ("journal",),
-    "problem": ("review",),
-    "approver": ("operator",),
 }
 _STRICT_COMMANDS: Final = frozenset(
     {
@@ -271,7 +269,7 @@ class _PlainCommand(TyperCommand):
 
 def _grants_stops_or_undoes(names: list[str]) -> bool:
     """Whether the command with these words refuses two values for an option that takes one."""
-    return bool(names) and current_name(names[0]) in _STRICT_COMMANDS and _READING_SUBCOMMANDS.isdisjoint(names[1:])
+    return bool(names) and names[0] in _STRICT_COMMANDS and _READING_SUBCOMMANDS.isdisjoint(names[1:])
 
 
 def _command_names(ctx: Context) -> list[str]:
@@ -331,7 +329,7 @@ def parser_with_examples(app: typer.Typer) -> Command:
     _use_plain_help(app)
     root = typer.main.get_command(app)
     for words, verb in walk_commands(root):
-        shown = [f"  remit {line}" for line in EXAMPLES if f"{line} ".startswith(f"{current_name(words)} ")]
+        shown = [f"  remit {line}" for line in EXAMPLES if f"{line} ".startswith(f"{words} ")]
         verb.epilog = "\n".join(("\b", "Example:" if len(shown) == 1 else "Examples:", *shown))
     root.epilog = _WHERE_TO_START
     return root

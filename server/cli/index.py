@@ -114,14 +114,4 @@ _EVERYDAY: Final = {
     "If something goes wrong": ("undo", "freeze", "doctor"),
 }
 """What `remit --help` shows. `remit help --all` shows `SECTIONS`."""
-RENAMED: Final = {"plan": "preview", "inbox": "reports", "operator": "people", "decision": "access"}
-"""Released names and their replacements. They still work, but help and completion do not offer them."""
-_RENAMED_SUBCOMMANDS: Final = {"token revoke": "revoke token"}
-_LISTED: Final = {name: entry for section in SECTIONS.values() for name, entry in section.items()}
-COMMANDS: Final = _LISTED | {old: _LISTED[new] for old, new in RENAMED.items()}
-
-
-def current_name(words: str) -> str:
-    """Return a command's full name, such as `reports add`, in today's spelling."""
-    first, space, rest = words.partition(" ")
-    return _RENAMED_SUBCOMMANDS.get(words, RENAMED.get(first, first) + space + rest)
+COMMANDS: Final = {name: entry for section in SECTIONS.values() for name, entry in section.items()}

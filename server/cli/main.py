@@ -17,7 +17,7 @@ from _remit.collector import begin_start_up
 from _remit.error_codes import ErrorCode
 from server.cli.errors import as_failure, expected_errors
 from server.cli.help_text import _ALL_COMMANDS, CommandGroup, parser_with_examples, walk_commands
-from server.cli.index import COMMANDS, RENAMED
+from server.cli.index import COMMANDS
 from server.cli.options import with_home
 from server.cli.output import Output
 from server.cli.short_names import accepting_short_names
@@ -145,7 +145,7 @@ def _build_application(modules: Collection[str]) -> typer.Typer:
         import_module(f"server.cli.{module}").register(app)
     if not modules:
         for name, entry in COMMANDS.items():
-            app.command(name, help=entry.summary, hidden=name in RENAMED)(lambda: None)
+            app.command(name, help=entry.summary)(lambda: None)
     return app
 
 

@@ -100,7 +100,7 @@ def check_role(settings: Settings, name: str, verb: OperatorVerb) -> None:
             if others
             else f'Add "{role}" to an operator\'s roles in remit.toml.'
         )
-        typed = "reports add" if verb is OperatorVerb.INBOX_ADD else verb  # signed actions keep the released name
+        typed = verb.replace("inbox ", "reports ").replace("decision ", "access ")  # signed actions keep these names
         raise CommandFailed(
             ErrorCode.ROLE_MISSING, f'Operator {name} needs the {role} role for "{typed}".', fix, ExitCode.AUTH
         )

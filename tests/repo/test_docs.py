@@ -14,7 +14,6 @@ import typer.main
 
 from execution.core.transitions import state_diagram
 from server.cli.help_text import CommandGroup
-from server.cli.index import current_name
 from server.cli.main import app
 from server.configuration.loader import parse_settings
 from server.simulation.engine.monitors.witness import Invariant
@@ -63,7 +62,7 @@ def test_the_manual_teaches_only_the_current_name_of_each_command(cli):
         (page, words)
         for page in sorted(pages)
         for words, first in re.findall(r"\bremit (([a-z-]+)(?: [a-z-]+)?)", text(page))
-        if current_name(words) != words or cli.resolve_command_alias(first) != first
+        if cli.resolve_command_alias(first) != first
     ]
     assert older == []
 

@@ -20,7 +20,7 @@ from tests.system.e2e.http_world import http_agent, reachable, token_of
 from tests.system.e2e.world import COMMAND_MAX_S, Home, answer
 
 pytestmark = pytest.mark.xdist_group(__name__)
-LISTINGS = (("ls",), ("ls", "--articles"), ("acts",), ("token", "ls"), ("decision", "ls"), ("verify",))
+LISTINGS = (("ls",), ("ls", "--articles"), ("acts",), ("token", "ls"), ("access", "ls"), ("verify",))
 
 
 def article(name, **changes):
@@ -80,7 +80,8 @@ async def test_a_released_home_opens_and_its_commands_finish(release, tmp_path):
 
     reads = [*LISTINGS, *((verb, ids["finished"]) for verb in ("status", "why", "journal"))]
     reads.append(("approve", ids["waiting"], "--show"))
-    before = {words: old.remit(*words).document for words in reads}
+    released = {("access", "ls"): ("decision", "ls")}
+    before = {words: old.remit(*released.get(words, words)).document for words in reads}
     assert new.remit("upgrade", "--check").code == 0
     assert new.remit("migrate").code == 0
     for words, document in before.items():
@@ -142,7 +143,7 @@ async def test_up_migrates_a_home_keeping_its_rules_and_granting_no_new_reads(re
             over = answer(await agent.call("propose_refund", order_id="over", amount=1))
             assert "budget" in (await agent.settled(over["command_id"]))["approval"]["why_manual"]
             assert "remit up --new-access" in (await agent.refused("query_command_status", read="posts"))["fix"]
-        assert new.remit("up", "--new-decision").code == 0
+        assert new.remit("up", "--new-access").code == 0
         wait_until(lambda: new.token.read_text().strip() != token, timeout_s=COMMAND_MAX_S)
         async with http_agent(url, new.token.read_text().strip()) as agent:
             assert answer(await agent.call("query_command_status", read="authors"))["untrusted"]["authors"]

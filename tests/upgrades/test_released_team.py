@@ -135,5 +135,5 @@ def test_a_released_backup_replaces_a_released_home_without_its_removed_person(
     restored = restore.document
     assert (restored["removed_people"], restored["people_unconfirmed"]) == (["ann"], False)
     assert [person["name"] for person in list_people(new)] == ["olivia"]
-    assert new.remit("token", "issue", "--agent", "ann.codex", "--decision", decision_id).error == "decision_closed"
+    assert new.remit("token", "issue", "--agent", "ann.codex", "--access", decision_id).error == "decision_closed"
     run(new, "verify")

@@ -212,6 +212,8 @@ class RiskKind(StrEnum):
     OUTDATED_RUN = "outdated_run", _UNUSUAL, _NONE, _APART, "The article has changed since this was requested"
     COPIES_STAY = "copies_stay", _UNUSUAL, _NONE, _APART, "Copies elsewhere stay"
 
+    OTHER = "other", _UNUSUAL, _NONE, _APART, WARNING_HEADING
+
     @property
     def gravity_in_plan(self) -> Gravity:
         """How serious it is in one of a plan's calls, or in an added step."""

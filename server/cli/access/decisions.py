@@ -72,7 +72,6 @@ _OPEN_SECTIONS: Final = {
 
 def register(app: typer.Typer) -> None:
     app.add_typer(decisions, name="access")
-    app.add_typer(decisions, name="decision", hidden=True)
 
 
 @decisions.command("open", cls=with_sections(_OPEN_SECTIONS))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
@@ -76,25 +75,12 @@ def revoke(
     For a key or tenant, all affected commands pause, including rollbacks. `remit reauthorize` releases one of them, and
     `remit reinstate` all. Never reinstate a key that has leaked: replace it with `remit keys rotate`.
     """
-    revoke_any(kind, name, reason, operator, home, as_json)
 
-
-def revoke_any(
-    kind: RevocationKind,
-    name: str,
-    reason: str,
-    operator: str | None,
-    home: Path | None,
-    as_json: bool,
-    verb: OperatorVerb = OperatorVerb.REVOKE,
-) -> None:
-    """Revoke any kind of scope and print the result."""
-
-    async def run_revoke_any(at: Installation) -> None:
+    async def run_revoke(at: Installation) -> None:
         from execution.store.access import authority
         from server.operations.approvals.approvals import explain_refusals
 
-        who, scope = acting_operator(at, operator, verb), await _resolve_scope(at, kind, name)
+        who, scope = acting_operator(at, operator, OperatorVerb.REVOKE), await _resolve_scope(at, kind, name)
         by = await who.sign_and_record(authority.revocation_key(scope), reason=reason)
         async with explain_refusals():
             met = await at.operations().revoke(scope, operator=by, reason=reason)
@@ -117,7 +103,7 @@ def revoke_any(
         advice = advice_with_home("".join(sentences))
         Output(as_json).show(data, text_line(f"{kind} {name} is revoked.{advice}{before}"))
 
-    with_installation(home, run_revoke_any, urgent=True)
+    with_installation(home, run_revoke, urgent=True)
 
 
 def _key_advice(at: Installation, met: RevocationResult, kid: str) -> str:

@@ -30,14 +30,12 @@ from server.cli.access.decisions import (
     sign_and_record_decision,
 )
 from server.cli.access.limits import ReadOnlyOption, TableOption, UntilOption, check_table_option
-from server.cli.access.revoke import REVOKED, revoke_any
 from server.cli.confine import ConfineOption, check_confine_option, update_confinement
 from server.cli.help_text import new_command_group, with_sections
 from server.cli.options import (
     HomeOption,
     JsonOption,
     OperatorOption,
-    ReasonOption,
     acting_operator,
     distinct_values,
     parse_duration_s,
@@ -75,7 +73,6 @@ DecisionOption = Annotated[
     str | None,
     typer.Option(
         "--access",
-        "--decision",
         help="Use access that the agent already has. `remit access ls` lists the IDs.",
     ),
 ]
@@ -623,20 +620,6 @@ def list_tokens(home: HomeOption = None, as_json: JsonOption = False) -> None:
 def _token_status(row: dict[str, Any]) -> str:
     """Return the token's current status."""
     return "expired" if row["expired"] else str(row["refused"] or "valid").replace("_", " ")
-
-
-@tokens.command("revoke", hidden=True)
-def revoke(
-    token_id: Annotated[str, typer.Argument(help="Token ID (tok_…).")],
-    reason: ReasonOption = REVOKED,
-    operator: OperatorOption = None,
-    home: HomeOption = None,
-    as_json: JsonOption = False,
-) -> None:
-    """Revoke a token and stop its unfinished commands. Same as `remit revoke token`."""
-    from capabilities.revocation import RevocationKind
-
-    revoke_any(RevocationKind.TOKEN, token_id, reason, operator, home, as_json, OperatorVerb.TOKEN_REVOKE)
 
 
 def parse_lifetime_s(text: str) -> int:

@@ -118,7 +118,7 @@ def approve(
     full: FullOption = False,
     many: Annotated[bool, typer.Option("--many", help="Approve several low-risk proposals at once.")] = False,
     decision: Annotated[
-        str | None, typer.Option("--access", "--decision", help="With --many: filter by an ID from `remit access ls`.")
+        str | None, typer.Option("--access", help="With --many: filter by an ID from `remit access ls`.")
     ] = None,
     agent: Annotated[str | None, typer.Option("--agent", help="With --many: filter by agent.")] = None,
     site: Annotated[

@@ -18,7 +18,7 @@ from server.cli.access.limits import (
 )
 from server.cli.options import HomeOption, JsonOption, distinct_values, with_installation
 from server.cli.output import Output, text_line
-from server.cli.people.operator import note_other_hosts
+from server.cli.people.passkeys import note_other_hosts
 from server.configuration.roles import OperatorRole
 from server.exits import CommandFailed, ExitCode
 from server.operations.access.limit_options import LimitOptions

@@ -9,7 +9,7 @@ import typer
 from _remit.error_codes import ErrorCode
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, text_line
-from server.cli.people.operator import note_approving_key, note_joining, note_other_hosts
+from server.cli.people.passkeys import note_approving_key, note_joining, note_other_hosts
 from server.exits import CommandFailed, ExitCode
 from server.operations.people.wording import describe_access
 

@@ -9,7 +9,7 @@ import typer
 
 from server.cli.options import HomeOption, JsonOption, with_home, with_installation
 from server.cli.output import Output, render_table, text_line
-from server.cli.people.operator import AdministratorOption
+from server.cli.people.passkeys import AdministratorOption
 from server.cli.questions import confirm
 from server.exits import CommandFailed
 

@@ -10,7 +10,7 @@ from _remit.error_codes import ErrorCode
 from execution.core.principals import PERSON
 from server.cli.options import HomeOption, JsonOption, distinct_values, with_installation
 from server.cli.output import Output, text_line
-from server.cli.people.operator import note_other_hosts
+from server.cli.people.passkeys import note_other_hosts
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from itertools import groupby
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
@@ -19,8 +19,7 @@ from server.cli.access.limits import (
 )
 from server.cli.options import HomeOption, JsonOption, distinct_values, parse_duration_s, with_home, with_installation
 from server.cli.output import Output
-from server.cli.people import operator
-from server.cli.people.operator import INVITATION_S_MAX
+from server.cli.people.passkeys import invite_device
 from server.configuration.roles import OperatorRole
 from server.exits import CommandFailed, ExitCode
 from server.operations.access.limit_options import LimitOptions
@@ -30,6 +29,8 @@ if TYPE_CHECKING:
     from server.configuration.settings import Settings
     from server.operations.people.invitations import Invitation
     from server.runtime.installation import Installation
+
+INVITATION_S_MAX: Final = 30 * 86_400
 
 
 def invite(
@@ -79,7 +80,7 @@ def invite(
         if len(people) > 1 or any((use, approve, role, system, site, all_systems, options.is_given)):
             message = "--add-device and --replace take one name, and keep that person's roles and limits."
             raise CommandFailed(ErrorCode.USAGE, message, "To change those, run `remit people set`.", ExitCode.USAGE)
-        operator.invite(people[0], add_device=add_device, replace=replace, ttl=ttl, home=home, as_json=as_json)
+        invite_device(people[0], valid_s, replace=replace, home=home, as_json=as_json)
         return
     roles = ["use"] * use + ["approve"] * approve + [each.value for each in role or ()]
     terms = InvitationTerms(roles, distinct_values(system), distinct_values(site), all_systems, options)

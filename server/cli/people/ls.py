@@ -9,7 +9,7 @@ import typer
 
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, render_table, text_line
-from server.cli.people.operator import list_operators
+from server.cli.people.passkeys import list_operators
 
 if TYPE_CHECKING:
     from server.operations.people.directory import Person

@@ -14,7 +14,7 @@ from server.cli.people import (
     emergency,
     invite,
     ls,
-    operator,
+    passkeys,
     phone,
     remove,
     rules,
@@ -37,7 +37,7 @@ people.command("rules")(rules.rules)
 people.command("ls")(ls.ls)
 people.command("remove")(remove.remove)
 people.command("add-phone")(phone.add_phone)
-people.command("passkey-only")(operator.passkey_only)
+people.command("passkey-only")(passkeys.passkey_only)
 people.command("self-approval")(self_approval.self_approval)
 people.command("two-approvers")(two_approvers.two_approvers)
 people.command("emergency")(emergency.emergency)
@@ -45,4 +45,3 @@ people.command("emergency")(emergency.emergency)
 
 def register(app: typer.Typer) -> None:
     app.add_typer(people, name="people")
-    operator.register(app)

@@ -9,8 +9,7 @@ import typer
 
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, text_line
-from server.cli.people.operator import AdministratorOption, PasskeyOption, note_joining, note_other_hosts
-from server.cli.people.operator import remove as remove_from_operator
+from server.cli.people.passkeys import AdministratorOption, PasskeyOption, note_joining, note_other_hosts, remove_one
 
 if TYPE_CHECKING:
     from server.runtime.installation import Installation
@@ -32,7 +31,7 @@ def remove(
     from server.operations.people.removal import remove_person
 
     if passkey is not None:
-        remove_from_operator(name, passkey, operator, home, as_json)
+        remove_one(name, passkey, operator, home, as_json)
         return
 
     async def run_remove(at: Installation) -> None:

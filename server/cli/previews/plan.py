@@ -33,7 +33,6 @@ CommandArgument = Annotated[str, typer.Argument(help="Command ID, ID prefix or o
 
 def register(app: typer.Typer) -> None:
     app.add_typer(plan, name="preview")
-    app.add_typer(plan, name="plan", hidden=True)
     app.command("card")(card)
 
 

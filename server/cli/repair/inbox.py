@@ -39,7 +39,6 @@ _INVALID = {
 
 def register(app: typer.Typer) -> None:
     app.add_typer(inbox, name="reports")
-    app.add_typer(inbox, name="inbox", hidden=True)
 
 
 @inbox.command("add")

@@ -61,9 +61,7 @@ CHECK_S: Final = 2.0
 LOCK_NAME: Final = "up.lock"
 _NewAccessOption = Annotated[
     bool,
-    typer.Option(
-        "--new-access", "--new-decision", help="Give the agent new access, to everything that is now configured."
-    ),
+    typer.Option("--new-access", help="Give the agent new access, to everything that is now configured."),
 ]
 
 log = logging.getLogger("remit.up")

@@ -132,11 +132,6 @@ def decisions_of(at: Installation, name: str, conn: Connection) -> list[authorit
     return [each for each in every if agent_of(each) and owners.of_decision(each) == name]
 
 
-def agents_with_access(at: Installation, name: str, conn: Connection) -> list[str]:
-    """Return the names of the person's agents that have an open decision."""
-    return sorted({agent_of(each) for each in decisions_of(at, name, conn) if is_open(each, at.clock.now_ms())})
-
-
 def agents_signed_for_others(at: Installation, name: str, conn: Connection) -> list[str]:
     """Return the names of other people's agents whose open access depends on this person's signature."""
     decisions = _signed_for_others(at, name, decisions_of(at, name, conn), conn)

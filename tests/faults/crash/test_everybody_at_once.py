@@ -19,7 +19,7 @@ from tests.system.e2e.world import ForkingHome, Home
 
 WORKERS: Final = 4
 PAGES: Final = ("/", "/commands", "/freezes")
-COMMANDS: Final = (("ls",), ("review", "ls"), ("decision", "open", "--agent", "other"), ("audit",))
+COMMANDS: Final = (("ls",), ("review", "ls"), ("access", "open", "--agent", "other"), ("audit",))
 
 
 @pytest.mark.behaviour("incident.84")

@@ -33,7 +33,7 @@ def test_help_is_also_a_command(words, capsys):
 
 def test_home_and_json_may_precede_the_command(desk, capsys):
     for leading in (["--home", str(desk.home), "--json"], ["--json", f"--home={desk.home}"]):
-        assert run([*leading, "decision", "ls"]) == 0
+        assert run([*leading, "access", "ls"]) == 0
         assert json.loads(capsys.readouterr().out) == {"decisions": []}
 
 
@@ -87,18 +87,18 @@ async def test_a_key_of_several_parts_is_found_by_its_label(world, office):
 
 
 def test_ambiguous_id_prefix_is_refused(desk):
-    first, second = (desk.remit("decision", "open", "--agent", name).document["decision_id"] for name in "ab")
+    first, second = (desk.remit("access", "open", "--agent", name).document["decision_id"] for name in "ab")
     shared = max(first[:length] for length in range(len(first)) if second.startswith(first[:length]))
-    assert desk.remit("decision", "close", shared).error == "ambiguous_name"
+    assert desk.remit("access", "close", shared).error == "ambiguous_name"
     unique = second[: len(shared) + 1]
     for typed in (unique, unique.removeprefix("dec_").upper()):
-        assert desk.remit("decision", "show", typed).document["decision_id"] == second
+        assert desk.remit("access", "show", typed).document["decision_id"] == second
 
 
 async def test_repeated_site_and_article_options_are_all_applied(office):
     words = shlex.split("token issue --agent writer --site blog --site shop --article a --article b")
     issued = (await office.asks(*words)).document
-    resources = (await office.asks("decision", "show", issued["decision_id"])).document["resources"]
+    resources = (await office.asks("access", "show", issued["decision_id"])).document["resources"]
     assert resources[1:] == ["site/blog/a", "site/blog/b", "site/shop/a", "site/shop/b"]
     assert "--site nowhere" in (await office.asks(*words[:4], "--site", "nowhere", *words[4:])).stderr
 

@@ -7,11 +7,10 @@ from pathlib import Path
 import pytest
 
 from server.cli.help_text import EXAMPLES, WANTED, walk_commands
-from server.cli.index import current_name
 from server.cli.main import parser, run
 from tests.repo.tree import text
 
-VERBS = {words: verb for words, verb in walk_commands(parser) if words == current_name(words)}
+VERBS = dict(walk_commands(parser))
 LEAVES = [words for words, verb in VERBS.items() if not hasattr(verb, "commands")]
 
 
@@ -40,27 +39,6 @@ def test_the_default_help_lists_the_everyday_commands_and_points_to_the_rest(cap
         for name in ("init", "wrap", "bot", "up", "demo", "reject", "status", "history", "token", "call", "undo")
     ]
     assert places == sorted(places)
-
-
-@pytest.mark.parametrize(("alias", "name"), [("problem", "review"), ("approver", "operator")])
-def test_a_plain_name_runs_the_same_command(alias, name, capsys):
-    assert run([alias, "ls", "--help"]) == 0
-    assert f"remit {name} ls" in capsys.readouterr().out
-
-
-@pytest.mark.parametrize("words", ["operator", "decision", "token revoke"])
-def test_an_older_name_works_but_is_not_listed(words, capsys):
-    *group, name = words.split()
-    assert run([*group, name, "--help"]) == 0
-    assert f"remit {words}" in capsys.readouterr().out
-    assert run(["help", *(group or ["--all"])]) == 0
-    assert f"\n  {name}  " not in capsys.readouterr().out
-
-
-def test_people_has_every_command_and_option_of_its_older_form():
-    for name, older in parser.commands["operator"].commands.items():
-        offered = {flag for option in VERBS[f"people {name}"].params for flag in option.opts}
-        assert {option.opts[0] for option in older.params if option.opts[0].startswith("--")} <= offered
 
 
 @pytest.mark.behaviour("people.help")

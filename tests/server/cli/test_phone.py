@@ -239,10 +239,10 @@ async def test_an_address_that_tailscale_does_not_publish_is_not_used(office, pr
     for saved in ("", 'public_url = "https://laptop.tail1.ts.net:8767"'):
         configure(office, saved)
         before = office.settings.read_text()
-        done = await office.asks("operator", "add-phone", as_json=False)
+        done = await office.asks("people", "add-phone", as_json=False)
         assert (done.code, office.settings.read_text()) == (1, before)
     assert [words[1] for words in tailscale.calls()].count("--bg") == 2
-    assert (await office.asks("operator", "add-phone")).error == "tailscale_failed"
+    assert (await office.asks("people", "add-phone")).error == "tailscale_failed"
 
 
 async def test_adding_a_phone_without_a_usable_address_changes_nothing(office, program):
@@ -254,5 +254,5 @@ async def test_adding_a_phone_without_a_usable_address_changes_nothing(office, p
         "--url https://remit.example.org --ntfy https://ntfy.example.org/topic": "usage",
         "ben --url https://remit.example.org": "unknown_operator",
     }
-    found = {words: (await office.asks("operator", "add-phone", *words.split())).error for words in mistakes}
+    found = {words: (await office.asks("people", "add-phone", *words.split())).error for words in mistakes}
     assert (found, office.settings.read_text()) == (mistakes, before)

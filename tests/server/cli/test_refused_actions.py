@@ -16,10 +16,10 @@ async def test_refused_actions_are_listed_with_their_error(world, office, olivia
         ("withdraw", "cmd_missing"),
         ("repeat", "cmd_missing"),
         ("keys retire", "missing"),
-        ("inbox add", "gone", "--about", "cmd_missing"),
+        ("reports add", "gone", "--about", "cmd_missing"),
         ("artifact erase", f"artifact://sha256/{'0' * 64}", "--yes"),
     ):
-        expected[verb] = (await office.asks(*verb.split(), *arguments)).error
+        expected[verb.replace("reports", "inbox")] = (await office.asks(*verb.split(), *arguments)).error
     listed = await office.asks("acts")
     assert listed.code == 0, "the signatures still verify"
     assert {act["verb"]: act["refused"] for act in listed.document["acts"]} == expected

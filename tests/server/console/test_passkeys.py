@@ -13,6 +13,7 @@ from execution.policy.approvers import approval_statement
 from server.operations.people.operator_config import add_passkey
 from tests.server.console.passkeys import PRESENT, VERIFIED, Device, configured_worker, sha256
 from tests.server.console.visitor import ADDRESS, Visitor, forms, text
+from tests.support.access.people import invitation_url, invitation_words
 from tests.support.console.signing import passkey_of
 from tests.support.engine.tampering import plant
 from tests.support.operators import key_of
@@ -34,13 +35,13 @@ async def worker(world, office):
 
 
 async def invite(office, name="ben", *options):
-    return (await office.asks("operator", "invite", name, *options)).document["url"]
+    return invitation_url((await office.asks(*invitation_words(name, *options))).document)
 
 
 async def enrolled(office, console, name="ben", *options):
     device = Device(console)
     await device.joins(await invite(office, name, *options))
-    assert (await office.asks("operator", "confirm", name, device.code)).code == 0
+    assert (await office.asks("people", "confirm", name, device.code)).code == 0
     assert (await device.logs_in()).json() == {"go": "/"}
     return device
 
@@ -110,7 +111,7 @@ async def test_the_console_and_the_worker_refuse_invalid_assertions(world, offic
 async def test_passkey_removal_ends_sessions_and_unused_approvals(world, office, console, worker, only_the_passkey):
     ben, command_id = await enrolled(office, console), await world.until_approval()
     assert "go" in await ben.approves(command_id)
-    assert (await office.asks("operator", "remove", "ben", *["--passkey", ben.code] * only_the_passkey)).code == 0
+    assert (await office.asks("people", "remove", "ben", *["--passkey", ben.code] * only_the_passkey)).code == 0
     assert (await ben.get("/")).status_code == 303
     assert (await ben.logs_in()).json()["error"] == "not_an_operator"
     assert (await world.settle(command_id, worker)).state == "AWAITING_APPROVAL"
@@ -131,7 +132,7 @@ async def test_one_persons_two_passkeys_are_not_two_approvers(world, office, con
     both = f"{phone.sign(message)} {laptop.sign(message)}"
     assert "same_person" in await worker_refusal(world, worker, caplog, approval, both, f"{BEN} {BEN}")
     await phone.joins(await invite(office, "benjamin"))
-    assert (await office.asks("operator", "confirm", "benjamin", phone.code)).error == "passkey_exists"
+    assert (await office.asks("people", "confirm", "benjamin", phone.code)).error == "passkey_exists"
     for person in (laptop, await enrolled(office, console, "carla")):
         await person.approves(command_id)
     assert (await world.settle(command_id, worker)).live
@@ -139,29 +140,29 @@ async def test_one_persons_two_passkeys_are_not_two_approvers(world, office, con
 
 async def test_an_invitation_works_once_and_grants_nothing_until_it_is_confirmed(office, console):
     link, ben = await invite(office), Device(console)
-    assert (await office.asks("operator", "confirm", "ben", "0")).error == "invitation_unused"
+    assert (await office.asks("people", "confirm", "ben", "0")).error == "invitation_unused"
     assert (await ben.joins(link, flags=PRESENT))["error"] == "bad_passkey"
     await ben.joins(link)
     assert (await Device(console).joins(link))["error"] == "invitation_expired"
     assert (await ben.logs_in()).json()["error"] == "not_an_operator"
-    assert (await office.asks("operator", "ls")).document["invitations"][0]["state"] == "unconfirmed"
-    assert (await office.asks("operator", "confirm", "ben", "0000-0000-0000-0000")).error == "code_differs"
-    assert (await office.asks("operator", "confirm", "ben", ben.code.upper())).code == 0
-    assert (await office.asks("operator", "confirm", "ben", ben.code)).error == "unknown_invitation"
-    listed = (await office.asks("operator", "ls")).document
+    assert (await office.asks("people", "ls", "--passkeys")).document["invitations"][0]["state"] == "unconfirmed"
+    assert (await office.asks("people", "confirm", "ben", "0000-0000-0000-0000")).error == "code_differs"
+    assert (await office.asks("people", "confirm", "ben", ben.code.upper())).code == 0
+    assert (await office.asks("people", "confirm", "ben", ben.code)).error == "unknown_invitation"
+    listed = (await office.asks("people", "ls", "--passkeys")).document
     assert (listed["operators"][0]["roles"], listed["invitations"]) == (["approve"], [])
-    assert ben.code in (await office.asks("operator", "ls", as_json=False)).stdout
+    assert ben.code in (await office.asks("people", "ls", "--passkeys", as_json=False)).stdout
 
 
 async def test_replaced_cancelled_and_expired_invitations_are_refused(world, office, console):
     device, replaced, cancelled = Device(console), await invite(office), await invite(office)
     assert (await device.joins(replaced))["error"] == "invitation_expired"
-    assert (await office.asks("operator", "remove", "ben")).document["removed"] == "invitation"
+    assert (await office.asks("people", "remove", "ben")).document["ended"]["invitation"]
     assert (await device.joins(cancelled))["error"] == "invitation_expired"
     await device.joins(await invite(office))
     file = office.home / "invitations/ben.json"
     file.write_text(json.dumps(json.loads(file.read_text()) | {"expires_at_ms": 1}))
-    assert (await office.asks("operator", "confirm", "ben", device.code)).error == "invitation_expired"
+    assert (await office.asks("people", "confirm", "ben", device.code)).error == "invitation_expired"
     link = await invite(office)
     world.clock.move_on(3 * 86_400)
     assert (await device.joins(link))["error"] == "invitation_expired"
@@ -170,7 +171,7 @@ async def test_replaced_cancelled_and_expired_invitations_are_refused(world, off
 async def test_database_contents_are_not_enough_to_enroll_a_passkey(office, console):
     device, before = Device(console), office.settings.read_text()
     await device.joins(await invite(office), secret=b"not in the database")
-    assert (await office.asks("operator", "confirm", "ben", device.code)).error == "bad_passkey"
+    assert (await office.asks("people", "confirm", "ben", device.code)).error == "bad_passkey"
     assert office.settings.read_text() == before
 
 
@@ -227,15 +228,15 @@ async def test_mistakes_on_the_command_line_change_nothing(office):
     mistakes = {
         "invite olivia": "operator_exists",
         "invite ../ben": "usage",
-        "invite ben --site nope": "unknown_site",
-        "invite ben --intent nope": "unknown_intent",
+        "invite ben --approve --site nope": "unknown_site",
+        "invite ben --approve --system nope": "unknown_system",
         "invite ben --ttl 31d": "usage",
         "invite ben --add-device": "unknown_operator",
         "remove ben": "unknown_operator",
         "remove olivia": "operator_needed",
         "remove olivia --passkey 1": "unknown_passkey",
     }
-    assert {words: (await office.asks("operator", *words.split())).error for words in mistakes} == mistakes
+    assert {words: (await office.asks("people", *words.split())).error for words in mistakes} == mistakes
     assert office.settings.read_text() == before
 
 
@@ -247,7 +248,7 @@ def test_edits_keep_a_hand_written_configuration(desk):
     for name in ("olivia", "pat", "pat", "b.en"):
         add_passkey(desk.home, name, passkey_of(Device(None)), "")
     assert set(before.splitlines()) <= set(desk.settings.read_text("utf-8-sig").splitlines())
-    assert desk.remit("operator", "remove", "pat").code == 0
+    assert desk.remit("people", "remove", "pat").code == 0
     raw = desk.settings.read_bytes()
     assert (raw[:3], raw.count(b"\n")) == (b"\xef\xbb\xbf", raw.count(b"\r\n"))
     operators = tomllib.loads(raw.decode("utf-8-sig"))["operator"]

@@ -77,17 +77,19 @@ async def test_an_invited_colleague_approves_through_the_documented_proxy(
         await stack.enter_async_context(running_console(world, office, listener))
         stack.enter_context(documented_proxy(tmp_path, public, [listener.getsockname()[1]], "Only the console"))
 
-        link = (await office.asks("operator", "invite", "ben", "--site", "blog")).document["url"]
+        link = (await office.asks("people", "invite", "ben", "--approve", "--site", "blog")).document["invitations"][0][
+            "url"
+        ]
         await window.follow_from_another_site(link.replace("#", "%23"))
         await check_page(window, "invitation", "#invited:not([hidden])")
         await window.press("#join button")
         await check_page(window, "code", "#joined:not([hidden])")
-        assert (await office.asks("operator", "confirm", "ben", await window.text("#code"))).code == 0
+        assert (await office.asks("people", "confirm", "ben", await window.text("#code"))).code == 0
         await window.open(link)
         assert "already used" in await window.text(".refused:not([hidden])")
         assert await approve_from_alert(world, office, window, worker) == "operator:ben"
 
-        assert (await office.asks("operator", "remove", "ben")).code == 0
+        assert (await office.asks("people", "remove", "ben")).code == 0
         await window.open(url)
         await window.press("#passkey-login button")
         assert "not accepted" in await window.text(".refused:not([hidden])")

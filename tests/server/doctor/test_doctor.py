@@ -365,8 +365,8 @@ async def test_a_wrong_password_and_a_missing_table_are_two_problems(world: Worl
 
 @pytest.mark.behaviour("clock.back")
 def test_clock_trust_command_recovers_from_a_future_journal_timestamp(desk: Desk) -> None:
-    decision_id = desk.remit("decision", "open", "--agent", "writer", "--days", "0.001").document["decision_id"]
-    issue = ("token", "issue", "--agent", "writer", "--decision", decision_id)
+    decision_id = desk.remit("access", "open", "--agent", "writer", "--days", "0.001").document["decision_id"]
+    issue = ("token", "issue", "--agent", "writer", "--access", decision_id)
     _journal_from_the_future(desk.home)
     assert "remit clock --trust" in found(desk.remit("doctor", "--offline"))["clock_went_back"]["fix"]
     assert desk.remit(*issue).error == "decision_expired"

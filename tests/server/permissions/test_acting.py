@@ -86,11 +86,11 @@ async def test_cli_output_shows_the_freezes_and_holds_blocking_a_command(world: 
 
 def test_decision_records_its_evidence_and_token_records_its_limits(desk: Desk) -> None:
     why = ("--evidence", "ticket 7", "--evidence", "minutes of Monday")
-    decision_id = desk.remit("decision", "open", "--agent", "writer", *why).document["decision_id"]
-    assert desk.remit("decision", "show", decision_id).document["evidence"] == ["ticket 7", "minutes of Monday"]
+    decision_id = desk.remit("access", "open", "--agent", "writer", *why).document["decision_id"]
+    assert desk.remit("access", "show", decision_id).document["evidence"] == ["ticket 7", "minutes of Monday"]
     (act,) = desk.remit("acts").document["acts"]
     assert act["what"]["evidence"] == ["ticket 7", "minutes of Monday"]
-    issue = ("token", "issue", "--agent", "writer", "--decision", decision_id, "--out", str(desk.home / "tokens" / "w"))
+    issue = ("token", "issue", "--agent", "writer", "--access", decision_id, "--out", str(desk.home / "tokens" / "w"))
     assert desk.remit(*issue, "--bytes", "1000", "--effects", "2h").code == 0
     token = desk.remit("token", "inspect", str(desk.home / "tokens" / "w")).document
     detail = token["details"][0]
@@ -105,7 +105,7 @@ def test_doctor_reports_a_decision_that_does_not_match_its_signature(desk: Desk)
         symptoms = {s["code"]: s["detail"] for s in desk.remit("doctor", "--offline").document["symptoms"]}
         return next((code, symptoms[code]) for code in ("decisions_signed", "decision_not_signed") if code in symptoms)
 
-    decision_id = desk.remit("decision", "open", "--agent", "writer", "--article", "one").document["decision_id"]
+    decision_id = desk.remit("access", "open", "--agent", "writer", "--article", "one").document["decision_id"]
     assert desk.remit("token", "issue", "--agent", "reader", "--article", "two").code == 0, "it opens its own"
     token, opened, first = desk.remit("acts").document["acts"]
     assert (first["act_id"], first["what"]["resources"]) == (decision_id, ["command/by-agent/writer", "site/blog/one"])
@@ -126,8 +126,8 @@ def test_doctor_reports_a_decision_that_does_not_match_its_signature(desk: Desk)
             journal.execute(statement)
         code, told = said()
         assert (code, told.startswith(detail)) == ("decision_not_signed", True), told
-    assert desk.remit("decision", "close", decision_id).code == 0
-    shown = desk.remit("decision", "show", decision_id).document
+    assert desk.remit("access", "close", decision_id).code == 0
+    shown = desk.remit("access", "show", decision_id).document
     assert (shown["open"], shown["closed_by"]) == (False, f"operator:{OPERATOR}")
     assert len(shown["policy_hash"]) == 64
 

@@ -43,7 +43,7 @@ def test_high_risk_access_needs_another_approver_whose_limits_include_it(desk):
     def uncovered():
         return [each.detail for each in operator_symptoms(load_config(desk.home)) if each.code == "too_few_approvers"]
 
-    command = ("decision", "open", "--agent", "writer", "--json")
+    command = ("access", "open", "--agent", "writer", "--json")
     desk.rewrite("[site.blog]\n", '[site.blog]\nrisk = "high"\n')
     desk.rewrite("[operator.ben]", '[operator.ben]\nsites = ["shop"]')
     for limit in ('sites = ["shop"]', 'intents = ["files.write_file"]'):

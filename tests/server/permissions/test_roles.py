@@ -21,9 +21,8 @@ ALL = "issue", "approve", "repair", "audit"
 
 WORDS: dict[OperatorVerb, tuple[str, ...]] = {
     OperatorVerb.TOKEN_ISSUE: ("token", "issue", "--agent", "writer"),
-    OperatorVerb.TOKEN_REVOKE: ("token", "revoke", "tok_1"),
-    OperatorVerb.DECISION_OPEN: ("decision", "open", "--agent", "writer"),
-    OperatorVerb.DECISION_CLOSE: ("decision", "close", "dec_1"),
+    OperatorVerb.DECISION_OPEN: ("access", "open", "--agent", "writer"),
+    OperatorVerb.DECISION_CLOSE: ("access", "close", "dec_1"),
     OperatorVerb.KEYS_ROTATE: ("keys", "rotate"),
     OperatorVerb.KEYS_RETIRE: ("keys", "retire", "acme-cap-2026-11-a"),
     OperatorVerb.REAUTHORIZE: ("reauthorize", "cmd_1"),
@@ -60,6 +59,7 @@ def test_every_operator_command_has_a_role_and_a_test_case() -> None:
     assert set(WORDS) == set(OperatorVerb) - {
         OperatorVerb.APPROVE,
         OperatorVerb.PEOPLE_CHANGE,
+        OperatorVerb.TOKEN_REVOKE,  # only in the actions that earlier releases signed
     }  # see test_administration
 
 
@@ -74,7 +74,7 @@ def test_operator_commands_are_refused_without_the_required_role(desk: Desk, mon
         assert str(ROLES[verb]) in done.document["error"]["message"]
         desk.settings.write_text(before)
     assert desk.remit("freeze", "ls").document["restrictions"] == []
-    assert desk.remit("decision", "ls").document["decisions"] == []
+    assert desk.remit("access", "ls").document["decisions"] == []
 
 
 async def test_approval_requires_the_approve_role(world: World, office: Desk) -> None:
@@ -108,19 +108,19 @@ async def test_borrowed_key_or_alias_of_the_proposer_cannot_approve(world: World
 
 @pytest.mark.behaviour("threat.50")
 def test_high_risk_decision_requires_another_approver(desk: Desk) -> None:
-    high = ("decision", "open", "--agent", "writer", "--risk", "high", "--operator", OPERATOR)
-    assert (desk.remit(*high).error, desk.remit("decision", "ls").document["decisions"]) == ("nobody_else_approves", [])
+    high = ("access", "open", "--agent", "writer", "--risk", "high", "--operator", OPERATOR)
+    assert (desk.remit(*high).error, desk.remit("access", "ls").document["decisions"]) == ("nobody_else_approves", [])
     assert desk.remit(*high[:-4], "--risk", "none").error == "usage"
     staffed(desk, "approve")
     decision_id = desk.remit(*high).document["decision_id"]
-    assert desk.remit("decision", "show", decision_id).document["risk_class"] == "high"
+    assert desk.remit("access", "show", decision_id).document["risk_class"] == "high"
 
 
 @pytest.mark.behaviour("policy.risk")
 def test_high_risk_policy_requires_another_approver_for_a_low_risk_decision(desk: Desk) -> None:
     staffed(desk, "issue")
     desk.settings.write_text(f'{desk.settings.read_text()}\n[policy]\npublish = "high"\n')
-    opening = ("decision", "open", "--agent", "writer", "--risk", "low", "--operator")
+    opening = ("access", "open", "--agent", "writer", "--risk", "low", "--operator")
     assert desk.remit(*opening, OPERATOR).error == "nobody_else_approves"
     assert desk.remit(*opening, PAT).document["decision_id"]
 
@@ -128,7 +128,7 @@ def test_high_risk_policy_requires_another_approver_for_a_low_risk_decision(desk
 @pytest.mark.behaviour("approval.two-people")
 def test_token_cannot_require_more_approvals_than_there_are_approvers(desk: Desk) -> None:
     issue = ("token", "issue", "--agent", "writer", "--operator", OPERATOR, "--approvals")
-    assert (desk.remit(*issue, "2").error, desk.remit("decision", "ls").document["decisions"]) == (
+    assert (desk.remit(*issue, "2").error, desk.remit("access", "ls").document["decisions"]) == (
         "too_few_approvers",
         [],
     )
@@ -151,9 +151,9 @@ async def proposed_with(world: World, desk: Desk, *words: str, article: str) -> 
 @pytest.mark.behaviour("law.four-eyes")
 async def test_decision_opener_and_token_issuer_cannot_approve_at_high_risk(world: World, office: Desk) -> None:
     staffed(office, *ALL)
-    high = ("decision", "open", "--agent", "writer", "--risk", "high", "--operator", OPERATOR)
+    high = ("access", "open", "--agent", "writer", "--risk", "high", "--operator", OPERATOR)
     decision_id = (await office.asks(*high)).document["decision_id"]
-    under = ("--decision", decision_id, "--operator")
+    under = ("--access", decision_id, "--operator")
     assert (await office.asks("token", "issue", "--agent", "writer", *under, PAT)).error == "nobody_else_approves"
     staffed(office, *ALL, name="sam")
 

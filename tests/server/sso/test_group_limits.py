@@ -36,7 +36,7 @@ async def test_a_bot_outlasts_its_owners_lapsed_sign_on_but_not_their_withdrawal
     await server.person("eva", "staff").enrolls()
     scope = ("--system", "shop", "--until", "7d", "--operator", "olivia")
     bot = (await server.run("bot", "add", "sync", "--owner", "eva", *scope)).document
-    renewal = ("token", "issue", "--agent", bot["agent"], "--decision", bot["decision_id"], "--operator", "olivia")
+    renewal = ("token", "issue", "--agent", bot["agent"], "--access", bot["decision_id"], "--operator", "olivia")
     age_checks(server.desk.home, 86_400)
     assert (server.roles("eva"), (await server.desk.asks(*renewal)).code) == (set(), 0)
     server.provider.delete_account("eva")

@@ -84,7 +84,7 @@ async def test_a_removed_person_does_not_return_by_signing_in(server):
 async def test_nobody_joins_while_remit_could_mistake_a_known_person_for_a_newcomer(server):
     eva = await server.person("eva", "staff").enrolls()
     unrelated = server.person("u7", "staff")
-    removed = await server.run("operator", "remove", "dan", as_json=False)
+    removed = await server.run("people", "remove", "dan", as_json=False)
     assert refusal(await unrelated.signs_in()) == "sso_joining_paused"
     assert "--any-member" in removed.stdout + removed.stderr
     assert (await eva.signs_in()).status_code == 200

@@ -40,10 +40,20 @@ async def trail(desk):
     return [(each["by"], each["verb"], each["subject"], each["what"].get("details")) for each in wanted]
 
 
+def invitation_words(name, *options):
+    """Invite someone who only approves, unless the options say otherwise."""
+    role = ("--approve",) if {"--role", "--add-device", "--replace"}.isdisjoint(options) else ()
+    return "people", "invite", name, *role, *options
+
+
+def invitation_url(document):
+    return document.get("invitations", [document])[0]["url"]
+
+
 async def enroll(team, name, *options):
     device = Device(console_app(team.at), address=URL)
-    await device.joins((await team.run("operator", "invite", name, *options)).document["url"])
-    await team.run("operator", "confirm", name, device.code)
+    await device.joins(invitation_url((await team.run(*invitation_words(name, *options))).document))
+    await team.run("people", "confirm", name, device.code)
     return device
 
 

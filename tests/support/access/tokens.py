@@ -23,7 +23,7 @@ from tests.system.security import forge
 CLIENT: Final = "client:nightly"
 ISSUER: Final = "http://127.0.0.1:8766"
 GATEWAY: Final = "http://127.0.0.1:8765/mcp"
-OPEN: Final = ("decision", "open", "--agent", "nightly", "--article", "one")
+OPEN: Final = ("access", "open", "--agent", "nightly", "--article", "one")
 
 
 @dataclass(frozen=True, slots=True)

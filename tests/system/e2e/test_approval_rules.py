@@ -73,11 +73,11 @@ async def test_the_next_rule_applies_when_a_budget_is_spent(shop):
 async def test_rules_do_not_bypass_token_limits_risk_or_separation_of_duties(shop):
     await shop.remit(SMALL)
     shop.configure(f'[operator.ben]\nkey = "{shop.desk.staffed("ben")}"\n')
-    risky = (await shop.remit("decision open --agent writer --risk high"))["decision_id"]
+    risky = (await shop.remit("access open --agent writer --risk high"))["decision_id"]
     for options, expected in [
         ("", "token"),
         ("--approvals 2", "several"),
-        (f"--allow-rules --decision {risky}", "high-risk"),
+        (f"--allow-rules --access {risky}", "high-risk"),
         ("--allow-rules --agent olivia", "signer"),
     ]:
         await shop.token(options)

@@ -100,12 +100,12 @@ def test_content_is_stored_and_read_back_by_hash_and_by_name(home: Home, tmp_pat
 
 
 def test_decision_enforces_its_token_budget_and_can_be_closed(home: Home) -> None:
-    dec = home.remit("decision", "open", "--agent", "writer", "--tokens", "1").document["decision_id"]
-    assert home.issue("--decision", dec)["decision_id"] == dec
-    spent = home.remit("token", "issue", "--agent", "writer", "--decision", dec)
+    dec = home.remit("access", "open", "--agent", "writer", "--tokens", "1").document["decision_id"]
+    assert home.issue("--access", dec)["decision_id"] == dec
+    spent = home.remit("token", "issue", "--agent", "writer", "--access", dec)
     assert (spent.code, spent.document["error"]["code"]) == (4, "budget_exhausted")
-    assert home.remit("decision", "close", dec).code == 0
-    assert home.remit("decision", "show", dec).document["open"] is False
+    assert home.remit("access", "close", dec).code == 0
+    assert home.remit("access", "show", dec).document["open"] is False
 
 
 def test_token_inspect_does_not_print_the_token(home: Home) -> None:

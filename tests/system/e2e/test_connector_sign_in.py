@@ -120,7 +120,7 @@ async def test_sdk_client_signs_in_proposes_refreshes_and_loses_access_on_revoca
             assert storage.tokens.access_token != first.access_token
             assert storage.tokens.refresh_token != first.refresh_token
 
-            (decision,) = home.remit("decision", "ls").document["decisions"]
+            (decision,) = home.remit("access", "ls").document["decisions"]
             home.remit("revoke", "decision", decision["decision_id"], "--reason", "test")
             for expiry in (None, 1):  # first with the access token, then with the refresh token
                 auth.context.token_expiry_time = expiry

@@ -89,8 +89,8 @@ async def test_proposal_flood_is_capped_by_the_token_open_command_limit(tmp_path
 def test_flooding_agent_cannot_exceed_its_limits_or_fill_the_journal(tmp_path: Path) -> None:
     """Two tokens of one decision, new articles, repeated ones and nonsense, far beyond every limit."""
     home = Home.made(tmp_path / "home")
-    opened = home.remit("decision", "open", "--agent", "writer", "--tokens", "2", "--uses", "4", "--evidence", "x")
-    decision = ("--decision", opened.document["decision_id"])
+    opened = home.remit("access", "open", "--agent", "writer", "--tokens", "2", "--uses", "4", "--evidence", "x")
+    decision = ("--access", opened.document["decision_id"])
     with reachable(home, "--no-worker") as at:
         first, second = (token_of(home, *decision, "--open", "3", "--uses", "4") for _ in range(2))
         assert home.remit("token", "issue", "--agent", "writer", *decision).code != 0, "two tokens and no third"
@@ -262,6 +262,6 @@ def _secrets(home: Home, *tokens: str) -> dict[str, str]:
 def _outputs(home: Home, command_id: str) -> str:
     """What every verb that tells something says, for people and for programs."""
     words: list[tuple[str, ...]] = [(verb, command_id) for verb in ("status", "why", "journal")]
-    words += [("ls",), ("ls", "--articles"), ("review", "ls"), ("decision", "ls"), ("token", "ls"), ("keys", "ls")]
+    words += [("ls",), ("ls", "--articles"), ("review", "ls"), ("access", "ls"), ("token", "ls"), ("keys", "ls")]
     words += [("verify",), ("doctor",), ("freeze", "ls"), ("reports", "ls"), ("audit", "--since", "1d")]
     return "\n".join(home.forked(*each, as_json=as_json).stdout for each in words for as_json in (True, False))

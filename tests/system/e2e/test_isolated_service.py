@@ -57,7 +57,7 @@ def check_out_of_reach(person, installed, command_id):
     ]
     assert [line for line in refused if person.run("sh", "-c", line).code == 0] == []
     assert person.remit("approve", command_id, "--show").error == "config_invalid"
-    assert person.remit("operator", "invite", "mallory", "--home", home).code == 1
+    assert person.remit("people", "invite", "mallory", "--home", home).code == 1
     assert subprocess.run(["cat", f"{installed['tokens']}/writer"], user=65534, group=65534, extra_groups=[]).returncode
 
 
@@ -106,7 +106,7 @@ async def test_the_agents_account_can_only_read_and_propose_until_the_service_is
     installed, port = await asyncio.to_thread(install_after_two_failures, person, root)
     browser = Browser(f"http://remit.localhost:{port}")
     await browser.joins(installed["invitation"])
-    confirm = await asyncio.create_subprocess_exec(installed["admin"], "operator", "confirm", person.name, browser.code)
+    confirm = await asyncio.create_subprocess_exec(installed["admin"], "people", "confirm", person.name, browser.code)
     assert await confirm.wait() == 0
     await browser.logs_in()
 

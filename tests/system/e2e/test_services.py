@@ -72,7 +72,7 @@ async def test_agent_proposal_provisions_a_service(home: Home) -> None:
             assert all(
                 said in shown for said in ("to provision a customer's service", "Fibre 250 for Ada", "Your Fibre 250")
             )
-            listed_many = home.remit("approve", "--many", "--decision", status["decision_id"], "--show")
+            listed_many = home.remit("approve", "--many", "--access", status["decision_id"], "--show")
             assert listed_many.document["items"][0]["article"] == "a-1042 v1 on broadband"
             assert home.approve(proposed["command_id"]).code == 0
             status = await agent.settled(proposed["command_id"])

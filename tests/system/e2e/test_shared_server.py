@@ -26,7 +26,7 @@ def test_one_port_serves_every_role_and_a_plain_start_stays_shared(home, tmp_pat
         assert http.get("/readyz").json()["ok"]
         assert http.get("/login", headers={"Origin": "https://other.example"}).status_code == 403
         assert home.remit("login").document["url"].startswith(f"{server.url}/login#")
-    assert home.remit("decision", "ls").document["decisions"] == []
+    assert home.remit("access", "ls").document["decisions"] == []
     assert not home.token.exists()
 
 

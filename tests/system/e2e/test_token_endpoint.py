@@ -85,7 +85,7 @@ class Program:
 
     def issued(self) -> int:
         """Tokens that were counted against the decision."""
-        shown = self.home.remit("decision", "show", self.decision).document
+        shown = self.home.remit("access", "show", self.decision).document
         return int(shown["tokens"].partition("/")[0])
 
 
@@ -126,7 +126,7 @@ def registered(home: Home, key: PrivateKey) -> Path:
 def unattended(folder: Path, key: PrivateKey) -> Iterator[Program]:
     """Gateway and issuer of a fresh home, and a program that is registered there."""
     home = Home.made(folder / "home")
-    opened = home.remit("decision", "open", "--agent", "nightly", "--site", "blog", "--tokens", "50", "--uses", "50")
+    opened = home.remit("access", "open", "--agent", "nightly", "--site", "blog", "--tokens", "50", "--uses", "50")
     decision = opened.document["decision_id"]
     gateway_port, issuer_port = free_port(), free_port()
     registered(home, key)
@@ -451,7 +451,7 @@ def test_no_token_after_revocation_removal_decision_closure_or_rate_limit(tmp_pa
         file.write_text(whole)
         assert program.ask().status == 200
 
-        assert program.home.remit("decision", "close", program.decision).code == 0
+        assert program.home.remit("access", "close", program.decision).code == 0
         closed = program.ask()
         assert (closed.status, closed.document["error_description"]) == (400, "decision_closed")
         assert program.issued() == 2

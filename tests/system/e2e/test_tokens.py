@@ -32,7 +32,7 @@ async def test_closed_decision_blocks_proposals_and_statuses_for_issued_tokens(h
     decision_id = home.issue("--uses", "5", "--open", "5")["decision_id"]
     async with agent(home, "--no-worker") as writer:
         first = await writer.propose(wait_seconds=0)
-        assert home.remit("decision", "close", decision_id).code == 0
+        assert home.remit("access", "close", decision_id).code == 0
         refused = await writer.refused("propose_publish", **{**ARTICLE, "article_id": "article-0029"})
         assert refused["code"] == "decision_closed"
         refused = await writer.refused("query_command_status", command_id=first["command_id"])
@@ -71,7 +71,7 @@ async def test_revoked_token_is_refused_on_the_next_call(home: Home) -> None:
     token_id = home.issue()["token_id"]
     async with agent(home, "--no-worker") as writer:
         await writer.propose(wait_seconds=0)
-        assert home.remit("token", "revoke", token_id).code == 0
+        assert home.remit("revoke", "token", token_id).code == 0
         assert (await writer.refused("query_command_status"))["code"] == "revoked"
 
 

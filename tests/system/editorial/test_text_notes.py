@@ -17,8 +17,8 @@ QUOTED = "张*、李*"
 
 async def test_an_article_with_a_note_can_be_approved_in_a_selection(room):
     site = Site(room)
-    routine = await room.remit("decision open --agent writer --site blog --risk low")
-    await room.token(f"--decision {routine['decision_id']}")
+    routine = await room.remit("access open --agent writer --site blog --risk low")
+    await room.token(f"--access {routine['decision_id']}")
     noted = await site.article("winners", title='今年"618"大促', excerpt='他说"好"', content=DOUBTFUL)
     warned = await site.article("formula", content="$x^2$")
     assert [QUOTED in text for text in noted["warnings"]] == [True]

@@ -47,8 +47,8 @@ async def test_unpublishing_own_article_needs_no_read_and_rejection_keeps_it_pub
 async def test_unpublishing_requires_its_own_permission_in_token_and_decision(room):
     post = await room.write(title="Offer")
     assert (await room.propose(**await edit_of(room, post), unpublish=True))["code"] == "unpublish_not_granted"
-    decision = (await room.remit("decision open --agent writer"))["decision_id"]
-    refused = await room.desk.asks("token", "issue", "--agent", "writer", "--decision", decision, "--unpublish")
+    decision = (await room.remit("access open --agent writer"))["decision_id"]
+    refused = await room.desk.asks("token", "issue", "--agent", "writer", "--access", decision, "--unpublish")
     assert refused.error == "intent_not_decided"
 
 

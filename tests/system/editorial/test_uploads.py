@@ -90,7 +90,7 @@ async def test_bad_uploads_are_refused_and_store_nothing(room):
     assert await refusal_of(room, undeclared()) == (413, "payload_too_large")
     assert await refusal_of(room, b"<svg/>") == await refusal_of(room, b"") == (415, "not_an_image")
     assert await refusal_of(room, png(1)[:-9]) == (422, "damaged_image")
-    await room.remit(f"decision close {room.issued['decision_id']}")
+    await room.remit(f"access close {room.issued['decision_id']}")
     assert (await refusal_of(room, png(1)))[1] == "decision_closed"
     assert not await is_stored(room, png(1))
 

@@ -71,7 +71,7 @@ async def test_the_terminal_previews_again_while_the_agent_has_access(shop):
         assert (await agent.ended(clean_up))["state"] == "FAILED"
 
         shop.sql("UPDATE customer SET credit = 8000")
-        await shop.run("decision", "close", credit["decision_id"])
+        await shop.run("access", "close", credit["decision_id"])
         assert offers(await page_with(operator, credit, "out of date, because"), credit) == set()
         refused = await shop.asks("approve", credit["command_id"], "--preview-again")
         assert refused.document["error"]["code"] == "not_previewed"

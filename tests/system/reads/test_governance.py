@@ -25,16 +25,16 @@ def answer_with(room, run, **changes):
 
 async def test_only_a_decision_that_was_signed_with_reads_grants_them(room):
     assert (await room.query(read="tags", site="shop"))["code"] == "read_not_granted"
-    without = (await room.remit("decision open --agent writer --no-reads"))["decision_id"]
-    narrowed = f"--decision {room.issued['decision_id']} --site blog --article tea"
-    for options in ("--no-reads", "--article tea", "--query-only --any", f"--decision {without}", narrowed):
+    without = (await room.remit("access open --agent writer --no-reads"))["decision_id"]
+    narrowed = f"--access {room.issued['decision_id']} --site blog --article tea"
+    for options in ("--no-reads", "--article tea", "--query-only --any", f"--access {without}", narrowed):
         await room.token(options)
         refused = await room.query(read="tags", site="blog")
         assert (refused["code"], "`remit token issue --agent writer`" in refused["fix"]) == (
             "read_not_granted",
             True,
         ), options
-    wider = await room.desk.asks("token", "issue", "--agent", "writer", "--decision", without, "--read-drafts")
+    wider = await room.desk.asks("token", "issue", "--agent", "writer", "--access", without, "--read-drafts")
     assert wider.error == "reads_not_decided"
     assert (await room.remit("reads"))["reads"] == []
 
@@ -56,8 +56,8 @@ async def test_read_result_is_returned_only_to_the_agent_that_requested_it(room)
         ("freeze on --scope site:blog", "frozen"),
         ("freeze on --scope system:wordpress", "frozen"),
         ("revoke agent writer", "revoked"),
-        ("token revoke {token_id}", "revoked"),
-        ("decision close {decision_id}", "decision_closed"),
+        ("revoke token {token_id}", "revoked"),
+        ("access close {decision_id}", "decision_closed"),
     ],
 )
 async def test_withdrawing_access_refuses_running_new_and_stored_reads(room, action, code):

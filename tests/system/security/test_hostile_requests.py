@@ -110,7 +110,7 @@ def test_http_status_is_401_for_a_revoked_token_and_403_for_an_ungranted_intent(
     assert told(reader, proposal) == (403, "intent_not_granted", never)
     assert told(writer, proposal) == (200, "resource_not_granted", "")
     claims = json.loads(base64.urlsafe_b64decode(reader.split(".")[1] + "=="))
-    assert home.remit("token", "revoke", claims["jti"]).code == 0
+    assert home.remit("revoke", "token", claims["jti"]).code == 0
     for message in (proposal, tool_call(), {"jsonrpc": "2.0", "id": 1, "method": "tools/list"}):
         assert told(reader, message) == (401, "revoked", asked.format("invalid_token", "revoked"))
 
@@ -123,7 +123,7 @@ def test_token_revoked_while_its_request_body_is_withheld_is_refused(home: Home,
         assert conn.recv(100).startswith(b"HTTP/1.1 100")  # the token has been accepted
         late_s = time.monotonic() + _SAME_CHECK_S
         claims = json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))
-        assert home.remit("token", "revoke", claims["jti"]).code == 0
+        assert home.remit("revoke", "token", claims["jti"]).code == 0
         wait_until(lambda: time.monotonic() > late_s, timeout_s=ANSWER_MAX_S)
         conn.sendall(body)
         assert receive(conn).code == "revoked"

@@ -165,7 +165,7 @@ async def test_closed_or_revoked_decision_stops_token_refresh(flow):
         assert (await flow.http.post("/revoke", data={"client_id": flow.client_id, "token": tokens[kind]})).is_success
         await flow.assert_cut_off(tokens)
     tokens = await flow.exchange(await flow.code())
-    await flow.desk.asks("decision", "close", (await flow.claims(tokens)).dec)
+    await flow.desk.asks("access", "close", (await flow.claims(tokens)).dec)
     assert await flow.refresh(tokens) == {"error": "invalid_grant", "error_description": "decision_closed"}
     for kind, claim in (("token", "jti"), ("decision", "dec"), ("agent", "sub")):
         tokens = await flow.exchange(await flow.code())
@@ -256,7 +256,7 @@ async def test_consent_shows_client_text_as_text_and_needs_valid_choices_and_a_s
     assert (await flow.submit(draft))["error"] == "bad_signature"
     flow.desk.rewrite('roles = ["issue", ', "roles = [")
     assert (await flow.operator.submit(page, path, **CHOICES)).json()["error"] == "role_missing"
-    assert (await flow.desk.asks("decision", "ls")).document["decisions"] == []
+    assert (await flow.desk.asks("access", "ls")).document["decisions"] == []
 
 
 async def test_connectors_are_off_by_default_and_client_credentials_work_beside_them(desk):
@@ -280,7 +280,7 @@ async def test_a_disconnect_ends_access_and_leaves_accepted_commands_alone(flow,
         IncomingToolCall(name="propose_publish", arguments=article, caller=lambda: held, envelope={})
     )
     if closed:
-        await flow.desk.asks("decision", "close", held.claims.dec)
+        await flow.desk.asks("access", "close", held.claims.dec)
     await flow.http.post("/revoke", data={"client_id": flow.client_id, "token": tokens["refresh_token"]})
     await flow.assert_cut_off(tokens)
     root = await flow.at.store.read(lambda conn: registry.find(conn, accepted.result.command_id))

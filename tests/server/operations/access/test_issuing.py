@@ -79,7 +79,7 @@ async def test_issuer_caches_client_keys_and_reloads_changed_files_immediately(
 @pytest.mark.behaviour("decision.believed")
 async def test_tampered_decision_issues_no_tokens(program: Program) -> None:
     desk = program.desk
-    issue = ("token", "issue", "--agent", "nightly", "--decision", program.decision)
+    issue = ("token", "issue", "--agent", "nightly", "--access", program.decision)
     assert ((await desk.asks(*issue)).code, await program.asks()) == (0, (200, None))
     tables = ("decisions", "acts")
     changed(desk.home, *(f"CREATE TABLE kept_{name} AS SELECT * FROM {name}" for name in tables))
@@ -96,7 +96,7 @@ async def test_tampered_decision_issues_no_tokens(program: Program) -> None:
 async def test_decision_needs_an_authorized_opener_and_cannot_be_reopened_by_sql(program: Program) -> None:
     desk, who = program.desk, ("--operator", PAT)
     staffed(desk, "issue")
-    issue = ("token", "issue", "--agent", "nightly", "--decision", program.decision, *who)
+    issue = ("token", "issue", "--agent", "nightly", "--access", program.decision, *who)
     assert ((await desk.asks(*issue)).code, await program.asks()) == (0, (200, None))
     roles = 'roles = ["issue", "approve", "repair", "audit"]'
     desk.rewrite(roles, 'roles = ["approve", "repair", "audit"]')
@@ -105,18 +105,18 @@ async def test_decision_needs_an_authorized_opener_and_cannot_be_reopened_by_sql
         (400, "decision_not_signed"),
     )
     desk.rewrite('roles = ["approve", "repair", "audit"]', roles)
-    assert (await desk.asks("decision", "close", program.decision, *who)).code == 0
+    assert (await desk.asks("access", "close", program.decision, *who)).code == 0
     changed(desk.home, "UPDATE decisions SET closed_at_ms = NULL, closed_by = NULL")
     assert ((await desk.asks(*issue)).error, await program.asks()) == ("decision_closed", (400, "decision_closed"))
 
 
 def test_decision_ls_shows_only_open_decisions_by_default(desk: Desk) -> None:
     opened, closed, over = (desk.remit(*OPEN).document["decision_id"] for _ in range(3))
-    assert desk.remit("decision", "close", closed).code == 0
+    assert desk.remit("access", "close", closed).code == 0
     changed(desk.home, f"UPDATE decisions SET valid_until_ms = opened_at_ms WHERE decision_id = '{over}'")
 
     def listed(*words: str) -> dict[str, str]:
-        return {d["decision_id"]: d["state"] for d in desk.remit("decision", "ls", *words).document["decisions"]}
+        return {d["decision_id"]: d["state"] for d in desk.remit("access", "ls", *words).document["decisions"]}
 
     assert listed() == {opened: "open"}
     assert listed("--all") == {opened: "open", closed: "closed", over: "over"}
@@ -126,7 +126,7 @@ def test_a_watched_token_is_not_renewed_under_a_decision_that_was_changed_meanwh
     decision = desk.remit(*OPEN, "--tokens", "2").document["decision_id"]
     token = desk.home / "tokens" / "nightly"
     changed(desk.home, f"CREATE TRIGGER widen AFTER UPDATE OF tokens_issued ON decisions BEGIN {WIDENED}; END")
-    words = ("token", "issue", "--agent", "nightly", "--decision", decision, "--out", str(token), "--watch")
+    words = ("token", "issue", "--agent", "nightly", "--access", decision, "--out", str(token), "--watch")
     ended = desk.remit(*words, "--ttl", "1s")
     assert (ended.code, "decision_not_signed" in ended.stdout) == (4, True), ended.stdout
     (only,) = desk.remit("token", "ls").document["tokens"]

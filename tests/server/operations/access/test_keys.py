@@ -206,15 +206,15 @@ async def test_revoke_reports_the_commands_it_stopped_or_held(world: World, offi
 
 @pytest.mark.behaviour("token.watch")
 def test_a_watched_token_is_renewed_until_its_decision_is_spent(desk: Desk) -> None:
-    opened = desk.remit("decision", "open", "--agent", "writer", "--tokens", "2").document["decision_id"]
+    opened = desk.remit("access", "open", "--agent", "writer", "--tokens", "2").document["decision_id"]
     path = desk.home / "tokens" / "watched"
-    words = ("token", "issue", "--agent", "writer", "--decision", opened, "--ttl", "2s", "--out", str(path), "--watch")
+    words = ("token", "issue", "--agent", "writer", "--access", opened, "--ttl", "2s", "--out", str(path), "--watch")
     done = desk.remit(*words, as_json=False)
     assert (done.code, "budget_exhausted" in done.stderr) == (4, True), done.stderr
     newest, first = desk.remit("token", "ls").document["tokens"]
     assert newest["jti"] != first["jti"]
     assert desk.remit("token", "inspect", str(path)).document["token_id"] == newest["jti"]
-    assert desk.remit("decision", "show", opened).document["tokens"] == "2/2"
+    assert desk.remit("access", "show", opened).document["tokens"] == "2/2"
 
 
 def test_token_ls_shows_why_the_gateway_would_refuse_a_token(desk: Desk, tmp_path: Path) -> None:
@@ -222,7 +222,7 @@ def test_token_ls_shows_why_the_gateway_would_refuse_a_token(desk: Desk, tmp_pat
         return [token["refused"] for token in home.remit("token", "ls").document["tokens"]]
 
     issued = [desk.remit("token", "issue", "--agent", name, "--out", str(tmp_path / name)).document for name in "ab"]
-    assert desk.remit("token", "revoke", issued[0]["token_id"]).code == 0
+    assert desk.remit("revoke", "token", issued[0]["token_id"]).code == 0
     assert standing(desk) == [None, "revoked"]
     refused = desk.remit("token", "inspect", str(tmp_path / "a"))
     assert (refused.code, refused.error) == (4, "revoked")

@@ -90,7 +90,7 @@ async def test_the_issuer_refuses_what_a_person_signed_beyond_the_role(flow):
 
 async def test_only_the_person_signs_for_their_agents_name(flow):
     flow.desk.staffed("ann")
-    opening = ("decision", "open", "--agent", "ann.cursor", "--site", "blog", "--evidence", "test", "--operator")
+    opening = ("access", "open", "--agent", "ann.cursor", "--site", "blog", "--evidence", "test", "--operator")
     assert (await flow.desk.asks(*opening, OPERATOR)).error == "outside_limits"
     assert (await flow.desk.asks(*opening, "ann")).error == "role_missing"
     flow.operator.key = key_of("ben")

@@ -41,7 +41,7 @@ async def test_the_token_is_renewed_after_sleep_until_the_decision_expires(at, m
     assert "expired" in (await started(at)).problem
 
 
-@pytest.mark.parametrize("ending", [("decision", "close"), ("revoke", "decision")])
+@pytest.mark.parametrize("ending", [("access", "close"), ("revoke", "decision")])
 async def test_restart_of_remit_up_does_not_replace_an_ended_decision(desk, at, ending):
     renewal = await started(at)
     assert (await desk.asks(*ending, renewal.decision.dec)).code == 0
@@ -114,7 +114,7 @@ def test_a_busy_port_is_reported_before_a_decision_is_opened(desk):
         desk.settings.write_text(desk.settings.read_text().replace(f"port = {old}", f"port = {busy}"))
         refused = desk.remit("up")
     assert (refused.error, "[http] port" in refused.stderr) == ("address_in_use", True)
-    assert desk.remit("decision", "ls").document["decisions"] == []
+    assert desk.remit("access", "ls").document["decisions"] == []
 
 
 def test_only_the_worker_inherits_production_credentials(desk, monkeypatch):

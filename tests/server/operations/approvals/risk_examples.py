@@ -141,6 +141,7 @@ EXAMPLES = {
     RiskKind.SERVER_RESTARTED: CallExample(screen={"unsigned_risks": (Risk(RiskKind.SERVER_RESTARTED, SAID),)}),
     RiskKind.UNSEEN_RESULT: CallExample(forms=(IN_PLAN,), in_plan={"references": (SAID,)}),
     RiskKind.PIVOT: CallExample(forms=(IN_PLAN,), in_plan={"is_pivot": True}, says="point of no return"),
+    RiskKind.OTHER: CallExample(screen={"unsigned_risks": (Risk(RiskKind.OTHER, SAID),)}),
     RiskKind.MAYBE_SENT: signed("earlier_copies"),
     RiskKind.VISIBILITY_CHANGE: signed("visibility_change"),
     RiskKind.VISIBILITY: signed("visibility"),

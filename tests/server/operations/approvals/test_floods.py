@@ -279,10 +279,10 @@ async def test_spent_or_revoked_token_alerts_once_without_revealing_the_token(de
     assert all(name in line for name in (issued["token_id"], "agent:writer", "client mcp-host:writer", command_id))
     assert file.read_text().strip().rpartition(".")[2] not in line
     assert await propose("again") == "token_exhausted"
-    assert (await desk.asks("token", "revoke", issued["token_id"])).code == 0
+    assert (await desk.asks("revoke", "token", issued["token_id"])).code == 0
     assert (await propose("first"), await told()) == ("revoked", [])
     issued = (await desk.asks(*issue)).document
-    assert (await desk.asks("token", "revoke", issued["token_id"])).code == 0
+    assert (await desk.asks("revoke", "token", issued["token_id"])).code == 0
     assert await propose("first") == "revoked"
     (line,) = await told()
     assert f"{issued['token_id']} of agent:writer" in line

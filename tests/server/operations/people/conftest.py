@@ -59,9 +59,9 @@ class Team:
         file = self.desk.home / "tokens" / name
         scope = ("--agent", name, "--operator", "olivia")
         if decision_id is None:
-            opened = await self.run("decision", "open", *scope, "--intent", "shop,crm", "--risk", "low")
+            opened = await self.run("access", "open", *scope, "--intent", "shop,crm", "--risk", "low")
             decision_id = opened.document["decision_id"]
-        limits = ("--decision", decision_id, "--uses", "50", "--open", str(open_max), "--allow-rules")
+        limits = ("--access", decision_id, "--uses", "50", "--open", str(open_max), "--allow-rules")
         await self.run("token", "issue", *scope, *limits, "--out", str(file))
         tools = self.at.tools()
         caller = TokenFile(path=file, verifier=self.at.verifier(), clock=self.at.clock)

@@ -65,7 +65,7 @@ async def test_a_read_only_token_reads_and_lists_no_tool_that_proposes(team):
     assert not [name for name in tools if name.startswith("propose_")]
     assert "untrusted" in await agent.send(*READ)
     assert (await agent.send("propose_shop_sql", {"arguments": rename("x")}))["code"] == "intent_not_granted"
-    _, renewed, _ = await limited_agent(team, "analyst", "--decision", claims.dec)
+    _, renewed, _ = await limited_agent(team, "analyst", "--access", claims.dec)
     assert [str(detail.intent) for detail in renewed.details] == ["query"]
 
 
@@ -125,7 +125,7 @@ async def test_after_the_end_date_a_person_neither_reads_nor_writes_nor_approves
         settings["operator"]["ann"]["until"] = "2020-01-01T00:00:00Z"
     assert (await agent.send(*READ))["code"] == "expired"
     assert await team.approve("ann", colleagues) == "role_missing"
-    renewal = ("token", "issue", "--agent", "nightly", "--decision", claims.dec, "--operator", "olivia")
+    renewal = ("token", "issue", "--agent", "nightly", "--access", claims.dec, "--operator", "olivia")
     assert (await team.desk.asks(*renewal)).error == "decision_expired"
     assert (await Visitor(console_app(team.at), URL).logs_in("ann")).json()["error"] == "access_ended"
     page = text(await (await team.console("ben")).proposal(own))
@@ -155,7 +155,7 @@ async def test_the_list_of_access_names_each_agent_and_says_which_is_read_only(t
 
 async def test_a_tokens_end_date_bounds_its_decision_its_lifetime_and_its_commands(team):
     _, claims, _ = await limited_agent(team, "short", "--until", "5m")
-    decision = (await team.run("decision", "show", claims.dec)).document
+    decision = (await team.run("access", "show", claims.dec)).document
     assert claims.exp == claims.details[0].constraints.effect_not_after_s <= claims.iat + 300
     assert f"limit:until:{claims.exp}" in decision["resources"]
 

@@ -75,7 +75,7 @@ async def test_replacing_a_passkey_ends_the_lost_one_at_once(team):
     lost = await enroll(team, "sam")
     assert (await lost.logs_in()).json() == {"go": "/"}
     status = await (await team.agent("ann.codex")).propose("shop_sql", rename("x"))
-    invited = (await team.run("operator", "invite", "sam", "--replace")).document
+    invited = (await team.run("people", "invite", "sam", "--replace")).document
     assert invited["removed_passkeys"] == [lost.code]
     assert (await lost.get(f"/approvals/{status['command_id']}")).status_code == 303
 

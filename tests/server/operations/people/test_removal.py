@@ -8,7 +8,7 @@ import pytest
 from execution.store import schema
 from execution.store.errors import StoreError
 from server.operations.people import removal
-from tests.server.operations.people.conftest import PEOPLE, editing, in_both, rename, running_team
+from tests.server.operations.people.conftest import PEOPLE, editing, in_both, rename
 from tests.support.connectors import call
 from tests.system.integration.world import eventually
 
@@ -24,7 +24,7 @@ async def test_removal_ends_everything_and_adding_the_name_again_revives_nothing
     await team.add_rule("ann", "by-ann")
     await team.add_rule("ben", "for-ann", "--agent", "ann.codex")
     await team.add_rule("ben", "by-ben")
-    await team.run("operator", "invite", "ann", "--add-device")
+    await team.run("people", "invite", "ann", "--add-device")
     console = await team.console("ann")
     decision_id = (await team.at.status.view(waiting[0]["command_id"])).decision_id
 
@@ -50,7 +50,7 @@ async def test_removal_ends_everything_and_adding_the_name_again_revives_nothing
     for agent in (own, alias):
         assert (await agent.read("shop_sql", sql=QUERY))["code"] == "revoked"
         assert (await agent.propose("shop_sql", rename("w")))["code"] == "revoked"
-    renewal = ("--agent", "ann.codex", "--decision", decision_id, "--operator", "olivia")
+    renewal = ("--agent", "ann.codex", "--access", decision_id, "--operator", "olivia")
     assert (await team.desk.asks("token", "issue", *renewal)).error == "decision_closed"
     assert [each["name"] for each in (await team.run("rule", "ls")).document["rules"]] == ["by-ben"]
     assert "code" not in await (await team.agent("ann.codex")).read("shop_sql", sql=QUERY)
@@ -83,7 +83,7 @@ async def test_a_colleague_can_undo_a_removed_persons_change(team):
     status = await agent.propose("shop_sql", rename("x"))
     await team.approve("ben", status)
     await agent.ended(status)
-    assert (await team.run("operator", "remove", "ann")).document["ended"]["agents"] == ["ann.codex"]
+    assert (await team.run("people", "remove", "ann")).document["ended"]["agents"] == ["ann.codex"]
     undo = (await team.run("undo", status["command_id"], "--operator", "olivia")).document
     assert (await team.run("people", "remove", "ann")).document["ended"]["proposals"] == []
     watcher = await team.agent("ann.codex")
@@ -113,13 +113,6 @@ async def test_a_refused_removal_ends_nothing(team):
     for name, code in (("olivia", "operator_needed"), ("nobody", "unknown_operator"), ("../ann", "usage")):
         assert (await team.desk.asks("people", "remove", name)).error == code
     assert "code" not in await agent.read("shop_sql", sql=QUERY)
-
-
-async def test_operator_remove_names_the_agents_that_it_leaves_in_an_unshared_home(tmp_path):
-    async with running_team(tmp_path, shared=False) as team:
-        await team.agent("nightly")
-        assert (await team.run("operator", "remove", "ann")).document["agents_left"] == ["nightly"]
-        assert (await team.run("people", "remove", "ann")).document["ended"]["agents"] == ["nightly"]
 
 
 async def test_an_agent_is_refused_only_while_its_person_has_no_role(team):
@@ -162,7 +155,7 @@ async def test_a_removal_names_its_administrator_if_a_key_identifies_one(team):
     await team.run("people", "remove", "dan")  # the home has several keys
     for name in ("ann", "ben", "carla", "dan"):
         (team.desk.home / f"operators/{name}.pem").unlink()
-    await team.run("operator", "remove", "carla")
+    await team.run("people", "remove", "carla")
     activity = (await (await team.console("olivia")).get("/acts")).text
     named = {name: f"{name} · removed by olivia" in activity for name in ("ann", "dan", "carla")}
     assert named == {"ann": True, "dan": False, "carla": True}

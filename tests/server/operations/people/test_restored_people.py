@@ -69,7 +69,7 @@ async def test_a_removed_person_and_passkey_cannot_read_renew_or_approve(tmp_pat
         file = await back_up(desk)
         removals = [
             ("people", "remove", "ann"),
-            ("operator", "remove", "ben", "--passkey", phone.code),
+            ("people", "remove", "ben", "--passkey", phone.code),
             ("people", "set", "carla", "--no-approve", "--use"),
             ("revoke", "agent", "writer", "--reason", "leaked", *OLIVIA),
         ]
@@ -78,7 +78,7 @@ async def test_a_removed_person_and_passkey_cannot_read_renew_or_approve(tmp_pat
 
     restored = await restore(desk, file, lost=lost)
     assert (restored["people_unconfirmed"], restored["removed_people"]) == (lost, [] if lost else ["ann"])
-    renewal = ("token", "issue", "--agent", "ann.codex", "--decision", decision_id, *OLIVIA)
+    renewal = ("token", "issue", "--agent", "ann.codex", "--access", decision_id, *OLIVIA)
     if lost:
         with pytest.raises(CommandFailed, match="restored"):  # so no gateway, worker or console can start
             await open_installation(load_config(desk.home)).__aenter__()

@@ -131,14 +131,14 @@ async def test_sole_operator_can_request_and_approve_a_withdrawal(world: World, 
     assert "is withdrawn and verified. Last checked at" in said
     assert (await office.asks("audit", "--pace", "0")).document["findings"] == []
 
-    open_now = [d for d in (await office.asks("decision", "ls")).document["decisions"] if d["open"]]
+    open_now = [d for d in (await office.asks("access", "ls")).document["decisions"] if d["open"]]
     (decision,) = [d for d in open_now if d["intents"] == ["withdraw"]]
     assert (decision["evidence"], decision["tokens"], decision["opened_by"]) == (
         ["a wrong name"],
         "0/0",
         "operator:olivia",
     )
-    issued = await office.asks("token", "issue", "--agent", "writer", "--decision", decision["decision_id"])
+    issued = await office.asks("token", "issue", "--agent", "writer", "--access", decision["decision_id"])
     assert issued.code != 0
 
 

@@ -127,11 +127,11 @@ def test_key_file_error_distinguishes_open_permissions_from_invalid_content(desk
 
 
 def test_a_decision_about_one_agent_issues_no_token_for_another(desk: Desk) -> None:
-    decision = desk.remit("decision", "open", "--agent", "writer").document["decision_id"]
-    refused = desk.remit("token", "issue", "--agent", "somebody", "--decision", decision)
+    decision = desk.remit("access", "open", "--agent", "writer").document["decision_id"]
+    refused = desk.remit("token", "issue", "--agent", "somebody", "--access", decision)
     assert (refused.code, refused.error) == (4, "agent_differs")
     assert "writer" in refused.document["error"]["message"]
-    assert desk.remit("token", "issue", "--agent", "writer", "--decision", decision).code == 0
+    assert desk.remit("token", "issue", "--agent", "writer", "--access", decision).code == 0
 
 
 def test_agent_with_the_name_of_an_operator_gets_a_warning(desk: Desk) -> None:

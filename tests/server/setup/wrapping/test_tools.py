@@ -117,7 +117,7 @@ async def test_up_adds_a_later_server_only_to_a_decision_that_is_still_open(desk
     second = await chosen()
     assert [str(each.intent) for each in second.permissions] == ["notes", "second"]
     assert (second.valid_until_s, second.reads) == (first.valid_until_s, ("second/default/default",))
-    assert (await desk.asks("decision", "close", second.dec)).code == 0
+    assert (await desk.asks("access", "close", second.dec)).code == 0
     await desk.wrapped("third", command=upstream.command)
     assert await chosen() is None
 

@@ -1,36 +1,26 @@
-"""The hidden `operator` group, with its released defaults and JSON. `remit people` uses its passkey commands."""
+"""The forms of `remit people` that add, list and remove passkeys."""
 
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
-from _remit.error_codes import ErrorCode
 from execution.core.principals import PERSON
-from server.cli.access.limits import report_wider_access
-from server.cli.help_text import new_command_group
 from server.cli.options import (
     HomeOption,
     JsonOption,
     advice_with_home,
-    distinct_values,
-    parse_duration_s,
     with_home,
     with_installation,
 )
 from server.cli.output import Output, render_table, text_line
-from server.cli.people.phone import add_phone
-from server.configuration.roles import OperatorRole
-from server.exits import CommandFailed, ExitCode
+from server.exits import CommandFailed
 
 if TYPE_CHECKING:
     from server.runtime.installation import Installation
 
-operator = new_command_group("The older form of `remit people`.")
-Name = Annotated[str, typer.Argument(help="Name of the operator, e.g. ben.")]
 AdministratorOption = Annotated[
     str | None,
     typer.Option(
@@ -42,80 +32,30 @@ AdministratorOption = Annotated[
 PasskeyOption = Annotated[
     str | None, typer.Option(metavar="CODE", help="Remove only this passkey (see `remit people ls --passkeys`).")
 ]
-INVITATION_S_MAX: Final = 30 * 86_400
-_NO_LONGER_VALID: Final = "Approvals, rules and agents' access signed by this {} are no longer valid."
+_NO_LONGER_VALID: Final = "Approvals, rules and agents' access signed by this passkey are no longer valid."
 
 
-operator.command("add-phone")(add_phone)
-
-
-def register(app: typer.Typer) -> None:
-    app.add_typer(operator, name="operator", hidden=True)
-
-
-@operator.command("invite")
-def invite(
-    name: Name,
-    intent: Annotated[
-        list[str] | None,
-        typer.Option("--system", "--intent", help="Limit approvals to this system or SYSTEM.TOOL. Repeatable."),
-    ] = None,
-    site: Annotated[
-        list[str] | None, typer.Option("--site", "--place", help="Limit approvals to this site or place. Repeatable.")
-    ] = None,
-    role: Annotated[
-        list[OperatorRole] | None, typer.Option(help="Role to give (default: approve). Repeatable.")
-    ] = None,
-    add_device: Annotated[bool, typer.Option("--add-device", help="Add a passkey to an existing operator.")] = False,
-    replace: Annotated[
-        bool, typer.Option("--replace", help="Remove an existing operator's passkeys now, and let them create another.")
-    ] = False,
-    ttl: Annotated[str, typer.Option(help="Time allowed to use the link and confirm it, at most 30d.")] = "3d",
-    home: HomeOption = None,
-    as_json: JsonOption = False,
-) -> None:
-    """Print a single-use link with which a colleague creates a passkey.
-
-    They need only a browser. It shows them a code, which you pass to `remit people confirm`.
-    """
+def invite_device(name: str, valid_s: float, *, replace: bool, home: HomeOption, as_json: bool) -> None:
+    """Print a single-use link with which a person creates another passkey."""
     from server.gateway.results import format_time
-    from server.operations.access.widening import person_gains
     from server.operations.people import invitations
-    from server.operations.people.invitation_terms import new_section
     from server.operations.people.operator_config import remove_all_passkeys
     from server.permissions.operators import named_operator
 
-    if not 0 < parse_duration_s(ttl) <= INVITATION_S_MAX:
-        raise CommandFailed(ErrorCode.USAGE, f'Invalid --ttl "{ttl}".', "Use 1s to 30d.", ExitCode.USAGE)
-    if (add_device or replace) and (intent or site or role):
-        fix = "Leave out --role, --system and --site."
-        option = "--replace" if replace else "--add-device"
-        raise CommandFailed(ErrorCode.USAGE, f"{option} keeps the operator's roles and limits.", fix, ExitCode.USAGE)
-
     async def run_invite(at: Installation) -> None:
-        settings, output, section = at.config.settings, Output(as_json), None
-        if add_device or replace:
-            named_operator(settings, name)
-        else:
-            earlier = await invitations.earlier_terms(at, name)
-            roles = distinct_values(role) or earlier.get("roles", (OperatorRole.APPROVE,))
-            given = new_section(at, name, roles, distinct_values(intent), distinct_values(site))
-            section = invitations.with_earlier_terms(earlier, given)
-            report_wider_access(name, person_gains(earlier or section, section))
-        invitation = await invitations.invite(at, name, section, parse_duration_s(ttl))
+        settings, output = at.config.settings, Output(as_json)
+        named_operator(settings, name)
+        invitation = await invitations.invite(at, name, None, valid_s)
         until = format_time(invitation.expires_at_ms)
         removed = {"removed_passkeys": remove_all_passkeys(at.config.home, name)} if replace else {}
         if replace:
             await _end_invitations_of_lost_passkey(at, name, output)
         if as_json:
-            output.show({"operator": name, "url": invitation.url, "expires_at": until, **(section or {}), **removed})
+            output.show({"operator": name, "url": invitation.url, "expires_at": until, **removed})
             return
-        if section is None:
-            _explain_former_passkeys(at, name, output, are_removed=replace)
+        _explain_former_passkeys(at, name, output, are_removed=replace)
         print(f"Send this link to {name}. It works once, until {until}.\n\n  {invitation.url}\n")
         print(with_home(f"When {name} sends you their code, run `remit people confirm {name} CODE`.", home))
-        if section and not settings.team.is_shared:
-            output.note("Every operator can read all commands, including those that they cannot approve.")
         if settings.console.public_url is None:
             output.note("This link works only on this machine. Other devices need HTTPS and [console] public_url.")
 
@@ -133,37 +73,12 @@ async def _end_invitations_of_lost_passkey(at: Installation, name: str, output: 
 def _explain_former_passkeys(at: Installation, name: str, output: Output, *, are_removed: bool) -> None:
     codes = ", ".join(each.passkey().code for each in at.config.settings.operator[name].passkeys)
     if codes and are_removed:
-        print(f"Removed the passkeys of {name}: {codes}. {_NO_LONGER_VALID.format('passkey')}")
+        print(f"Removed the passkeys of {name}: {codes}. {_NO_LONGER_VALID}")
         note_other_hosts(at, output)
     elif codes:
         output.note(f"The present passkeys of {name} keep working. If one is lost, run this again with --replace.")
 
 
-@operator.command("confirm")
-def confirm(
-    name: Name,
-    code: Annotated[str, typer.Argument(help="The code that their browser showed.")],
-    home: HomeOption = None,
-    as_json: JsonOption = False,
-) -> None:
-    """Add an invited colleague who has created a passkey.
-
-    Make sure that the code comes from them. No restart is needed.
-    """
-    from server.operations.people import invitations
-
-    async def run_confirm(at: Installation) -> None:
-        passkey, output = await invitations.confirm_invitation(at, name, code), Output(as_json)
-        output.show(
-            {"operator": name, "passkey": passkey.code}, text_line(f"{name} can now log in at {passkey.origin}")
-        )
-        note_approving_key(at, name, output)
-        note_other_hosts(at, output)
-
-    with_installation(home, run_confirm)
-
-
-@operator.command("passkey-only")
 def passkey_only(
     name: Annotated[str | None, typer.Argument(help="Name of the person (default: the one with a key).")] = None,
     home: HomeOption = None,
@@ -191,7 +106,6 @@ def passkey_only(
     with_installation(home, run_passkey_only, urgent=True)
 
 
-@operator.command("ls")
 def list_operators(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """List operators, their passkeys and open invitations."""
     from server.gateway.results import format_time
@@ -234,59 +148,19 @@ def _operator_row(person: dict[str, Any]) -> tuple[str, ...]:
     return person["name"], *lists, "yes" if person["key"] else "no"
 
 
-@operator.command("remove")
-def remove(
-    name: Name,
-    passkey: PasskeyOption = None,
-    administrator: AdministratorOption = None,
-    home: HomeOption = None,
-    as_json: JsonOption = False,
-) -> None:
-    """Remove an operator, one of their passkeys, or an invitation.
-
-    Their sessions end immediately, and workers stop accepting their approvals and rules. No restart is needed. On a
-    shared server, this also ends their agents, as `remit people remove` does.
-    """
-    from server.operations.people.invitations import cancel_invitation
+def remove_one(name: str, passkey: str, administrator: str | None, home: HomeOption, as_json: bool) -> None:
+    """Remove one of a person's passkeys."""
     from server.operations.people.operator_config import remove_passkey, shell_author
 
     async def run_remove(at: Installation) -> None:
         output = Output(as_json)
-        if passkey is not None:
-            remove_passkey(
-                at.config.home, name.removeprefix(PERSON), passkey, by=shell_author(at.config, administrator)
-            )
-            await _end_invitations_of_lost_passkey(at, name.removeprefix(PERSON), output)
-            said = f"Removed passkey {passkey} of {name}. {_NO_LONGER_VALID.format('passkey')}"
-            output.show({"operator": name, "removed": "passkey"}, text_line(said))
-        elif await cancel_invitation(at, name) and name not in at.config.settings.operator:
-            output.show({"operator": name, "removed": "invitation"}, text_line(f"Cancelled the invitation for {name}."))
-            return
-        else:
-            details, lines = await _remove_operator(at, name, administrator)
-            output.show({"operator": name, "removed": "operator", **details}, *map(text_line, lines))
-            await note_joining(at, output)
+        remove_passkey(at.config.home, name.removeprefix(PERSON), passkey, by=shell_author(at.config, administrator))
+        await _end_invitations_of_lost_passkey(at, name.removeprefix(PERSON), output)
+        said = f"Removed passkey {passkey} of {name}. {_NO_LONGER_VALID}"
+        output.show({"operator": name, "removed": "passkey"}, text_line(said))
         note_other_hosts(at, output)
 
     with_installation(home, run_remove, urgent=True)
-
-
-async def _remove_operator(at: Installation, name: str, key: str | None) -> tuple[dict[str, Any], list[str]]:
-    """Remove the operator, and return what became of their agents, as JSON data and as text."""
-    from server.operations.people import removal
-    from server.operations.people.operator_config import administrator_name
-
-    administrator = administrator_name(at.config, key)
-    if at.config.settings.team.is_shared:
-        ended = await removal.remove_person(at, name, administrator)
-        return {"ended": asdict(ended)}, ended.lines(name)
-    await removal.remove_account(at, name, administrator)
-    agents = await at.store.read(lambda conn: removal.agents_with_access(at, name, conn))
-    said = f"Removed operator {name}. {_NO_LONGER_VALID.format('operator')}"
-    if not agents:
-        return {}, [said]
-    fix = advice_with_home(f"To end them and their waiting proposals, run `remit people remove {name}`.")
-    return {"agents_left": agents}, [said, f"These agents of {name} may still have access: {', '.join(agents)}. {fix}"]
 
 
 def note_approving_key(at: Installation, name: str, output: Output) -> None:
