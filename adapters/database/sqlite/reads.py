@@ -9,8 +9,8 @@ from adapters.database.connection.session import Row, Session
 from adapters.database.privacy.screening import require_screened
 from adapters.database.reads.diagnostics import Explain, checked_explain, split_explain
 from adapters.database.reads.reader import Reader
-from adapters.database.reads.results import VALUE_CHARS_MAX, Result, binary_text, bounded_result, with_notes
-from adapters.database.sqlite.quoted_names import quoted_name_warnings
+from adapters.database.reads.results import VALUE_CHARS_MAX, Result, binary_text, bounded_result
+from adapters.database.sqlite.quoted_names import require_known_names
 from adapters.database.sqlite.session import SqliteSession
 from adapters.database.statement.text import tokenize
 from remit import ErrorCode, Rejected
@@ -43,19 +43,8 @@ class SqliteReader(Reader):
         """Run or explain a query."""
         if not is_masked:  # the first attempt was screened, and screening would replace the masks' authorizer
             await require_screened(session, sql)
-        notes = await _quoted_name_notes(session, sql)
-        result = await bounded_result(_rows(session, explain.of(sql) if explain else sql), self.settings)
-        return with_notes(result, notes)
-
-
-async def _quoted_name_notes(session: Session, sql: str) -> list[str]:
-    if '"' not in sql:
-        return []
-    try:
-        text = tokenize(f"{sql}\n-- */", "sqlite")  # SQLite lets a comment stay open at the end
-    except Rejected:  # running it gives SQLite's own message
-        return []
-    return await quoted_name_warnings(session, text)
+        await require_known_names(session, sql)
+        return await bounded_result(_rows(session, explain.of(sql) if explain else sql), self.settings)
 
 
 async def _rows(session: Session, sql: str) -> AsyncGenerator[Row, None]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from adapters.database.preview.screening import StatementChecks
+from adapters.database.sqlite.quoted_names import require_known_names
 
 
 class SqliteStatementChecks(StatementChecks):
@@ -10,3 +11,7 @@ class SqliteStatementChecks(StatementChecks):
 
     explain = "EXPLAIN QUERY PLAN"
     checks_joined_columns = False
+
+    async def compile(self, sql: str) -> None:
+        await super().compile(sql)
+        await require_known_names(self.source.session, sql)

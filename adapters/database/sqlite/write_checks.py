@@ -6,16 +6,12 @@ from adapters.database.preview.deletion_order import Failure, check_deletion_ord
 from adapters.database.preview.prediction import Effect
 from adapters.database.preview.write_checks import WriteChecks
 from adapters.database.rows.references import References
-from adapters.database.sqlite.quoted_names import quoted_name_warnings
-from remit import RiskKind
 
 
 class SqliteWriteChecks(WriteChecks):
     """SQLite has no privileges, so the writer may make every change."""
 
     async def require_allowed(self, effect: Effect) -> None:
-        warnings = await quoted_name_warnings(self._source.session, effect.screened.statement.text)
-        effect.findings.add(RiskKind.WARNING, *warnings)
         await check_deletion_order(self._source, effect, _first_failure, rules=("restrict",))
 
 

@@ -1,8 +1,9 @@
-"""SQLite takes a name in double quotes for text if no column has it. The page and the agent are told."""
+"""SQLite takes a name in double quotes for text if no column has it. Remit refuses that in an agent's text."""
 
 import pytest
 
-from tests.adapters.database.wrapping import change, wrapped
+from tests.adapters.database.wrapping import wrapped
+from tests.adapters.database.writing import Writer, hiding
 from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import connected
 
@@ -10,14 +11,17 @@ TABLES = """
 CREATE TABLE customer (id INTEGER PRIMARY KEY, email TEXT, password TEXT);
 CREATE TABLE ban (id INTEGER PRIMARY KEY, reason TEXT);
 CREATE TRIGGER keep BEFORE UPDATE ON customer BEGIN SELECT OLD.password; END;
+CREATE VIEW spam AS SELECT id FROM ban WHERE reason = "spam";
+CREATE TRIGGER noted AFTER UPDATE ON ban BEGIN UPDATE customer SET email = "banned" WHERE id = NEW.id; END;
 INSERT INTO customer VALUES (1, 'ann@example.org', 'a'), (2, NULL, 'b');
 INSERT INTO ban VALUES (1, 'spam'), (2, 'spam');
 """
-STATEMENTS = {
-    'DELETE FROM customer WHERE "e_mail" IS NOT NULL': ["e_mail"],
-    'DELETE FROM customer WHERE "reason" IS NOT NULL AND id IN (SELECT id FROM ban)': ["reason"],
-    'UPDATE customer SET email = lower("Mail") WHERE "a`b" IS NOT NULL': ["Mail", "a`b"],
-    'UPDATE "ban" AS "b" SET "reason" = \'"x"\' WHERE "b"."ID" > 0 AND "rowid" > 0': [],
+MISSPELLED = {
+    'DELETE FROM customer WHERE "e_mail" IS NOT NULL': "e_mail",
+    'DELETE FROM customer WHERE "reason" IS NOT NULL AND id IN (SELECT id FROM ban)': "reason",
+    'UPDATE customer SET email = "full_name"': "full_name",
+    'UPDATE customer SET email = NULL WHERE "a`b" IS NULL': "a`b",
+    "INSERT INTO ban VALUES (1, 'a'), (2, 'b') ON CONFLICT (id) DO UPDATE SET reason = \"why\"": "why",
 }
 
 
@@ -29,19 +33,24 @@ async def shop(lite, tmp_path):
     return desk
 
 
-@pytest.mark.parametrize(("sql", "names"), STATEMENTS.items())
-async def test_a_write_warns_of_each_quoted_name_that_is_no_column(shop, sql, names):
-    async with connected(shop) as agent:
-        waiting = await agent.propose("shop_sql", change(sql, 2))
-        assert waiting["state"] == "AWAITING_APPROVAL", waiting
-        told = " ".join(waiting.get("warnings", ()))
-        assert (await agent.page(waiting)).count("is not a column") >= len(names)
-    assert told.count("is not a column") == len(names), told
-    assert all(f'"{name}" is not a column' in told for name in names)
+async def test_a_write_with_a_quoted_name_that_is_no_column_is_refused(lite):
+    writer = Writer(lite, TABLES, **hiding(lite, "customer.password"))
+    for sql, name in MISSPELLED.items():
+        refusal = await writer.refused(writer.propose((sql, 2)))
+        assert refusal.code == "invalid_sql"
+        assert f'"{name}" is not a column' in refusal.message
 
 
-async def test_a_read_has_a_note(shop):
+async def test_quoted_columns_and_the_databases_own_views_and_triggers_still_work(lite):
+    sql = 'UPDATE "ban" AS "b" SET "reason" = \'"x"\' WHERE "b"."ID" IN (SELECT "id" FROM spam) AND "rowid" > 0'
+    await Writer(lite, TABLES).run((sql, 2))
+    assert lite.sql("SELECT reason, email FROM ban JOIN customer USING (id)") == [('"x"', "banned")] * 2
+
+
+async def test_a_read_is_refused_too(shop):
     async with connected(shop) as agent:
         misspelt = await agent.read("shop_sql", sql='SELECT id FROM customer WHERE "e_mail" IS NOT NULL /* open')
-        correct = await agent.read("shop_sql", sql='SELECT "email" AS "e" FROM customer ORDER BY "e"')
-    assert ("is not a column" in str(misspelt), "is not a column" in str(correct)) == (True, False)
+        correct = await agent.read("shop_sql", sql='SELECT "email" AS "e" FROM customer, spam ORDER BY "e"')
+    assert "is not a column" in str(misspelt)
+    assert "invalid_sql" in str(misspelt)
+    assert "ann@example.org" in str(correct)
