@@ -135,6 +135,19 @@ def json_table(columns: Sequence[Column], rows: Sequence[Sequence[Stored]]) -> t
         collation = column.collation or "utf8mb4_bin"
         charset = collation.partition("_")[0]
         fields.append(f"c{index} LONGTEXT CHARACTER SET {charset} COLLATE {quoted(collation)} PATH '$[{index}]'")
-        items.append(f"j.c{index}" if column.collation else type_of(column).parsed(f"j.c{index}"))
+        items.append(
+            f"j.c{index}" if column.collation else _parsed(column, f"j.c{index}", [row[index] for row in rows])
+        )
     document = literal(json.dumps(list(rows), ensure_ascii=False))
     return f"JSON_TABLE({document}, '$[*]' COLUMNS (place FOR ORDINALITY, {', '.join(fields)})) AS j", items
+
+
+def _parsed(column: Column, sql: str, values: Sequence[Stored]) -> str:
+    """Return the expression that converts one column of `json_table` from text."""
+    kind = type_of(column)
+    parsed = kind.parsed(sql)
+    if column.base != "json":
+        return parsed
+    exact = {place: kind.exact(parsed, value) for place, value in enumerate(values, 1) if value}
+    cases = " ".join(f"WHEN {place} THEN {each}" for place, each in exact.items() if each != parsed)
+    return f"CASE j.place {cases} ELSE {parsed} END" if cases else parsed

@@ -1,4 +1,4 @@
-"""Warns of the values inside MySQL's binary JSON that text cannot express, such as a DECIMAL or a DATE."""
+"""Warns of the values inside MySQL's binary JSON that text cannot express, such as a DATE."""
 
 from __future__ import annotations
 
@@ -20,13 +20,10 @@ _TYPED_VALUE: Final = """
 SELECT 1 FROM {table} AS t,
   JSON_TABLE(JSON_EXTRACT(t.{column}, '$', '$**.*', '$**[*]'), '$[*]' COLUMNS (remit_part JSON PATH '$')) AS j
 WHERE {rows} AND JSON_TYPE(remit_part)
-  NOT IN ('OBJECT', 'ARRAY', 'STRING', 'INTEGER', 'UNSIGNED INTEGER', 'DOUBLE', 'BOOLEAN', 'NULL')
+  NOT IN ('OBJECT', 'ARRAY', 'STRING', 'INTEGER', 'UNSIGNED INTEGER', 'DOUBLE', 'DECIMAL', 'BOOLEAN', 'NULL')
 LIMIT 1
 """
-_CONSEQUENCE: Final = (
-    "Remit writes and restores whole documents as text, so a decimal becomes a double with about 16 digits, "
-    "and the others become strings."
-)
+_CONSEQUENCE: Final = "Remit writes and restores whole documents as text, so those become strings."
 
 
 async def warn_of_typed_values(database: Database, source: RowSource, effect: Effect) -> None:
@@ -34,9 +31,9 @@ async def warn_of_typed_values(database: Database, source: RowSource, effect: Ef
     for (table, name), rows in _rewritten(effect).items():
         subject = f"The JSON in {table.label}.{name}"
         if not (rows and table.visible_key and "select" in table.rights):
-            effect.notes.append(f"{subject} may have SQL decimals, times or binary values. {_CONSEQUENCE}")
+            effect.notes.append(f"{subject} may have SQL times or binary values. {_CONSEQUENCE}")
         elif await _has_typed_value(database, source, table, table.columns[name], rows):
-            effect.findings.add(RiskKind.WARNING, f"{subject} has an SQL decimal, time or binary value. {_CONSEQUENCE}")
+            effect.findings.add(RiskKind.WARNING, f"{subject} has an SQL time or binary value. {_CONSEQUENCE}")
 
 
 def _rewritten(effect: Effect) -> dict[tuple[Table, str], list[Row]]:

@@ -29,7 +29,8 @@ async def sent_ahead(session: Session, table: Table, columns: Sequence[str], row
         for start in range(0, len(content), _PIECE_BYTES):
             variables.append(f"@remit_{position}_{start}")
             await session.defer((f"SET {variables[-1]} = $1", [content[start : start + _PIECE_BYTES]]))
-        expressions[name] = type_of(table.columns[name]).from_bytes(f"CONCAT({', '.join(variables)})")
+        kind = type_of(table.columns[name])
+        expressions[name] = kind.exact(kind.from_bytes(f"CONCAT({', '.join(variables)})"), str(row[name]))
     return expressions
 
 

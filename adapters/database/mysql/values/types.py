@@ -13,6 +13,7 @@ from typing import Final
 
 from adapters.database.mysql.names import literal, quoted
 from adapters.database.mysql.text import unescaped
+from adapters.database.mysql.values.json_numbers import with_exact_numbers
 from adapters.database.rows.catalog import Column
 from adapters.database.rows.dialect import Misfit, shown_integer
 from adapters.database.rows.geometry import as_coordinates
@@ -61,6 +62,10 @@ class ValueType:
     def literal(self, value: str) -> str:
         """Return a constant for a value."""
         return literal(value)
+
+    def exact(self, sql: str, value: str) -> str:
+        """Correct the expression that `parsed` or `from_bytes` gave for this value, if it may lose something."""
+        return sql
 
     def to_bytes(self, value: str) -> bytes:
         """Return a long value in the form in which it is sent."""
@@ -225,16 +230,16 @@ class _Timestamp(ValueType):
 
 
 class _Json(ValueType):
-    """MySQL's binary JSON can hold decimals, whose text is read back as a double. So the text is parsed once more."""
-
-    def text(self, sql: str) -> str:
-        return super().text(self.assigned(sql))
+    """MySQL's binary JSON. Only text is parsed, because parsing a document again can change its numbers."""
 
     def assigned(self, sql: str) -> str:
-        return f"CAST(CONVERT({sql} USING utf8mb4) AS JSON)"
+        return f"CAST({sql} AS JSON)"
 
     def literal(self, value: str) -> str:
-        return self.parsed(literal(value))
+        return self.exact(self.parsed(literal(value)), value)
+
+    def exact(self, sql: str, value: str) -> str:
+        return with_exact_numbers(sql, value)
 
 
 class _Text(ValueType):
