@@ -8,7 +8,6 @@ again and writes them by key. So a statement whose rows not even the writer can 
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
@@ -22,7 +21,7 @@ from adapters.database.preview.derivation import Cell, Collect, Derivation, Sear
 from adapters.database.preview.inserts import Derivations, InsertDerivation, UpsertDerivation
 from adapters.database.preview.screening import Screened
 from adapters.database.rows.catalog import Column
-from adapters.database.rows.changes import Row, RowChange, RowId, Value, known, pick
+from adapters.database.rows.changes import Value
 from adapters.database.rows.source import RowSource
 from adapters.database.settings import quoted
 from adapters.database.statement.clauses import Assignment
@@ -32,7 +31,6 @@ from remit import ErrorCode, Rejected
 _HARMLESS_WARNINGS: Final = (1287, 1681, 3170, 3719, 3720, 3778)  # deprecations, and the optimizer's memory limit
 _UNION_ROWS_MAX: Final = 200
 _SEPARATELY: Final = "Propose an INSERT for the new rows and an UPDATE for the others."
-_Key = tuple[str, ...]
 
 
 class _Queries(Derivation):
@@ -253,31 +251,7 @@ class _Upsert(UpsertDerivation, _Insert):
             raise Rejected(
                 ErrorCode.UNSUPPORTED_STATEMENT, f"The rows are unknown, because {reason}. {_SEPARATELY}"
             ) from None
-        conflicting: defaultdict[_Key, list[Row]] = defaultdict(list)
-        updated: set[RowId] = set()
-        for change, conflicts in zip(proposed, await self._conflicts(proposed), strict=True):
-            if len(conflicts) > 1 or not updated.isdisjoint(conflicts):
-                problem = f"A new row conflicts with two rows of {self.table.label}, or two conflict with the same one."
-                raise Rejected(ErrorCode.AMBIGUOUS_UPDATE, f"{problem} {_SEPARATELY}")
-            updated.update(conflicts)
-            for key in conflicts.values():
-                conflicting[key].append(change.row)
-            if not conflicts:
-                collect(change)
-        for key, rows in conflicting.items():
-            await self._scan_updates(rows, key, collect, limit)
-
-    async def _conflicts(self, proposed: Sequence[RowChange]) -> list[dict[RowId, _Key]]:
-        """Return for each proposed row the existing rows with which it conflicts, and in which key."""
-        conflicts: list[dict[RowId, _Key]] = [{} for _ in proposed]
-        for key in self.table.uniques.values():
-            searched = [known(pick(change.row, key)) or () for change in proposed]
-            matches = await self.source.matching(self.table, key, filter(None, searched))
-            existing = {match.values: match.id for match in matches}
-            for values, found in zip(searched, conflicts, strict=True):
-                if values in existing:
-                    found.setdefault(existing[values], key)
-        return conflicts
+        await self._scan_proposed(proposed, list(self.table.unique_keys.values()), collect, limit)
 
 
 class MysqlDerivations(Derivations):

@@ -19,6 +19,7 @@ from adapters.database.rows.catalog import (
     Check,
     Column,
     ColumnKey,
+    Comparison,
     ExpressionIndex,
     ForeignKey,
     Name,
@@ -65,6 +66,14 @@ def _name(relation: str) -> str:
     )
 
 
+def _collation(oid: str) -> str:
+    """Select the qualified name of a collation that can equate different texts, or else an empty string."""
+    return (
+        "coalesce((SELECT format('%s.%I', collnamespace::regnamespace, collname) FROM pg_collation l "
+        f"WHERE l.oid = {oid} AND NOT collisdeterministic), '')"
+    )
+
+
 def _called_code(code: str) -> str:
     """Select the definitions of the functions that this code calls, at any depth. Any function of the name counts."""
     return f"""(
@@ -94,6 +103,11 @@ def _policies(role: str) -> str:
 
 
 # Fields that older releases lack are read through to_jsonb.
+_COMPARISON: Final = f"""
+'nulls_are_equal', to_jsonb(i) @> '{{"indnullsnotdistinct": true}}',
+'collations', ARRAY(
+  SELECT {_collation("indcollation[place]")} FROM generate_series(0, indnkeyatts - 1) place ORDER BY place)
+"""
 _TABLE: Final = f"""
 WITH RECURSIVE me AS (
   SELECT c.*, coalesce(pg_partition_root(c.oid)::oid, c.oid) AS root
@@ -120,11 +134,16 @@ SELECT json_build_object(
         WHERE classid = 'pg_constraint'::regclass AND objid = k.oid AND provolatile <> 'i'))
     FROM pg_constraint k WHERE conrelid = me.oid AND contype = 'c' AND NOT to_jsonb(k) @> '{{"conenforced": false}}'
     ORDER BY conname),
+  'domain_checks', ARRAY(
+    SELECT json_build_object('name', conname, 'condition', pg_get_expr(conbin, 0), 'column', attname)
+    FROM pg_attribute JOIN pg_constraint k ON contypid = atttypid
+    WHERE attrelid = me.oid AND NOT attisdropped AND contype = 'c' AND NOT convalidated ORDER BY attnum, conname),
   'expression_indexes', ARRAY(
     SELECT json_build_object(
       'name', x.relname, 'condition', coalesce(pg_get_expr(indpred, indrelid), 'true'),
-      'keys', ARRAY(SELECT pg_get_indexdef(indexrelid, place, true) FROM generate_series(1, indnkeyatts) place))
-    FROM pg_index JOIN pg_class x ON x.oid = indexrelid
+      'keys', ARRAY(SELECT pg_get_indexdef(indexrelid, place, true) FROM generate_series(1, indnkeyatts) place),
+      {_COMPARISON})
+    FROM pg_index i JOIN pg_class x ON x.oid = indexrelid
     WHERE indrelid = me.oid AND indisunique AND indisvalid AND (indpred IS NOT NULL OR indexprs IS NOT NULL)
     ORDER BY x.relname),
   'columns', ARRAY(
@@ -137,6 +156,7 @@ SELECT json_build_object(
       'name', attname, 'type', format_type(atttypid, atttypmod),
       'base', format_type(CASE WHEN typtype = 'd' THEN typbasetype ELSE atttypid END, -1),
       'default', coalesce(pg_get_expr(adbin, adrelid), pg_get_expr(typdefaultbin, 0), ''),
+      'key_collation', {_collation("attcollation")},
       'is_text', typcategory = 'S', 'is_required', attnotnull,
       'is_generated', attgenerated <> '', 'is_serial', attidentity <> '',
       'is_hidden', NOT (has_column_privilege($3::name, me.oid, attnum, 'select')
@@ -146,8 +166,9 @@ SELECT json_build_object(
   'uniques', ARRAY(
     SELECT json_build_object(
       'name', x.relname, 'is_immediate', indimmediate, 'is_of_root', indrelid = me.root,
-      'columns', {_names("indrelid", "(indkey::int2[])[0:indnkeyatts - 1]")})
-    FROM pg_index JOIN pg_class x ON x.oid = indexrelid
+      'columns', {_names("indrelid", "(indkey::int2[])[0:indnkeyatts - 1]")},
+      {_COMPARISON})
+    FROM pg_index i JOIN pg_class x ON x.oid = indexrelid
     WHERE indrelid IN (me.oid, me.root) AND indisunique AND indisvalid AND indpred IS NULL AND indexprs IS NULL
     ORDER BY NOT indisprimary, x.relname),
   'foreign_keys', ARRAY(
@@ -318,6 +339,7 @@ class PostgresqlCatalog(Catalog):
             columns=columns,
             key=next(keys, ()),
             uniques={each["name"]: tuple(each["columns"]) for each in found["uniques"] if each["is_immediate"]},
+            comparisons={each["name"]: _comparison(each, columns) for each in found["uniques"]},
             references=tuple(_foreign_key(each) for each in found["foreign_keys"] if each["is_from"]),
             referenced_by=tuple(_foreign_key(each) for each in found["foreign_keys"] if each["is_to"]),
             triggers=(*map(_trigger, found["triggers"]), *map(_rule, found["rules"])),
@@ -325,7 +347,7 @@ class PostgresqlCatalog(Catalog):
             has_row_security=found["has_row_security"],
             is_inherited=bool(found["heirs"]),
             heirs=tuple(quoted(*each) for each in found["heirs"]),
-            checks=tuple(Check(**each) for each in found["checks"]),
+            checks=(*(Check(**each) for each in found["checks"]), *map(_domain_check, found["domain_checks"])),
             expression_indexes=tuple(ExpressionIndex(**each) for each in found["expression_indexes"]),
             policies=_conditions(found["writer_policies"]),
             is_filtered=_conditions(found["reader_policies"]).get("select", "true") != "true",
@@ -350,6 +372,23 @@ def _conditions(policies: list[dict[str, Any]] | None) -> dict[str, str]:
         else:
             conditions[command] = " AND ".join(f"({each})" for each in required) or "true"
     return conditions
+
+
+def _comparison(index: dict[str, Any], columns: dict[str, Column]) -> Comparison:
+    """All deterministic collations agree on what is equal, so "C" stands for any of them."""
+    collations = (
+        collation or ('"C"' if columns[name].key_collation else "")
+        for name, collation in zip(index["columns"], index["collations"], strict=True)
+    )
+    return Comparison(tuple(collations), index["nulls_are_equal"])
+
+
+def _domain_check(found: dict[str, Any]) -> Check:
+    """Return a domain's NOT VALID constraint as one on a column. A cast tests new values, but old ones may fail it."""
+    text = tokens_of(found["condition"], "postgresql")
+    values = (text[index : index + 1] for index in range(len(text)) if text.at(index) == "value")
+    condition = text.substituting((each, quoted(found["column"])) for each in values)
+    return Check(found["name"], condition, is_testable=True, is_for_whole_row=False)
 
 
 def _foreign_key(found: dict[str, Any]) -> ForeignKey:

@@ -20,6 +20,8 @@ from remit import DecimalText
 
 _ATTEMPT_TIMEOUT_MS: Final = 5000
 _ARRAY_ROWS_MIN: Final = 100
+_LOOSELY_COMPARED: Final = ("numeric", "interval", "jsonb", "bpchar", "real", "double precision")
+"""The types in which equal values can have different texts, such as 1.0 and 1.00."""
 _NEXT_NUMBER: Final = re.compile(r"\(?nextval\('.+'::regclass\)(\)::\w+)?")
 
 
@@ -83,6 +85,9 @@ class PostgresqlDialect(Dialect):
 
     def lock(self, alias: str) -> str:
         return f" FOR UPDATE OF {alias}"
+
+    def equates_texts(self, column: Column, collation: str) -> bool:
+        return bool(collation) or column.base.endswith("citext") or column.type in _LOOSELY_COMPARED
 
     def is_cut(self, column: Column) -> bool:
         return column.is_text and column.type != "text"

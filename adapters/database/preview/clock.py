@@ -16,10 +16,11 @@ from adapters.database.connection.session import Session
 from adapters.database.parts import Part
 from adapters.database.preview.screening import Screened, StatementChecks
 from adapters.database.rows.catalog import Table
+from adapters.database.rows.dialect import Dialect
 from adapters.database.rows.display import joined, shortened
 from adapters.database.rows.source import RowSource
 from adapters.database.statement.conditions import condition_positions
-from adapters.database.statement.text import Fragment
+from adapters.database.statement.text import Fragment, tokenize
 from remit import ErrorCode, Rejected
 
 _ANY_MOMENT: Final = datetime(2000, 1, 1, tzinfo=UTC)
@@ -78,6 +79,16 @@ def reads_clock(text: Fragment) -> bool:
     """Whether an expression uses the current time."""
     clock = Clock.of(text.kind)()
     return any(clock.read_at(text, index, _ANY_MOMENT, ()) for index in range(len(text)))
+
+
+def varies_only_with_time(dialect: Dialect, text: Fragment) -> bool:
+    """Whether an expression uses the current time, and would have one value at a fixed time."""
+    clock = Clock.of(text.kind)()
+    reads = [read for index in range(len(text)) if (read := clock.read_at(text, index, _ANY_MOMENT, ()))]
+    if not reads or not all(read.fixed for read in reads):
+        return False
+    reads.sort(key=lambda read: read.piece.tokens[0].start)
+    return not dialect.varies(tokenize(text.substituting((read.piece, f" {read.fixed} ") for read in reads), text.kind))
 
 
 def clock_reads(screened: Screened, moment: datetime = _ANY_MOMENT) -> list[ClockRead]:

@@ -10,11 +10,11 @@ from collections import Counter
 from collections.abc import Collection, Coroutine, Iterable, Iterator, Sequence
 from typing import Any
 
-from adapters.database.connection.rounds import together
+from adapters.database.connection.rounds import together, together_by_key
 from adapters.database.preview.expression_constraints import failed_check, require_unique_expression
 from adapters.database.preview.trigger_adjustments import settable_columns
 from adapters.database.rows.cascades import Cascade
-from adapters.database.rows.catalog import Column, ForeignKey, Table
+from adapters.database.rows.catalog import Column, ForeignKey, Table, UniqueKey
 from adapters.database.rows.changes import RowChange, by_table, known, pick
 from adapters.database.rows.display import row_name, shown_values
 from adapters.database.rows.source import RowSource
@@ -55,9 +55,9 @@ def _tests(source: RowSource, table: Table, changes: Sequence[RowChange]) -> Ite
 
     yield require_allowed_values()
     if not source.overlay.is_disturbed(table):
-        for columns in table.uniques.values():
-            if set(columns) <= certain:
-                yield _require_unique(source, table, columns, _new_values(changes, columns))
+        for unique in table.unique_keys.values():
+            if set(unique.columns) <= certain:
+                yield _require_unique(source, table, unique, changes)
         for index in table.expression_indexes:
             yield require_unique_expression(source, table, index, changes, stored & set(table.visible))
     for key in table.references:
@@ -113,26 +113,57 @@ def _new_values(changes: Iterable[RowChange], columns: Sequence[str]) -> list[tu
     return [values for values in found if values]
 
 
-async def _require_unique(
-    source: RowSource, table: Table, columns: Sequence[str], values: list[tuple[str, ...]]
-) -> None:
-    counts = Counter(match.values for match in await source.matching(table, columns, values, is_only=True))
-    for each, count in counts.items():
+async def _require_unique(source: RowSource, table: Table, key: UniqueKey, changes: Sequence[RowChange]) -> None:
+    values = filter(None, (key.entry(change.row) for change in changes if change.alters(key.columns)))
+    matches = await source.matching(table, key.columns, values, is_only=True, comparison=key.comparison)
+    for each, count in Counter(match.values for match in matches).items():
         if count > 1:
-            raise _violation(
-                f"Two rows of {table.label} would have {shown_values(source.dialect, table, columns, each)}."
-            )
+            shown = shown_values(source.dialect, table, key.columns, each)
+            raise _violation(f"Two rows of {table.label} would have {shown}.")
 
 
 async def _require_parents(source: RowSource, table: Table, key: ForeignKey, values: list[tuple[str, ...]]) -> None:
     parent = await source.table(key.parent)
+    if not source.overlay.rows[parent.root] and (missing := await _missing_parent(source, table, key, values)):
+        raise _violation(missing)
+
+
+async def _missing_parent(source: RowSource, table: Table, key: ForeignKey, values: list[tuple[str, ...]]) -> str:
+    """Return a sentence on values that certainly have no parent, if there are any."""
+    parent = await source.table(key.parent)
     overlay = source.overlay
-    is_unsure = overlay.rows[parent.root] or overlay.is_disturbed(parent) or parent.has_row_security
-    if is_unsure or not set(key.parent_columns) <= set(parent.visible):
-        return
+    is_unsure = overlay.is_disturbed(parent) or parent.has_row_security
+    if is_unsure or not set(key.parent_columns) <= set(parent.visible) - overlay.unknown_columns(parent.root):
+        return ""
     types = [table.columns[name] for name in key.columns]
-    found = {match.values for match in await source.matching(parent, key.parent_columns, values, types=types)}
+    matches = await source.matching(parent, key.parent_columns, values, types=types, comparison=parent.referred_as(key))
+    found = {match.values for match in matches}
     for each in values:
         if each not in found:
             shown = shown_values(source.dialect, table, key.columns, each)
-            raise _violation(f"A row of {table.label} would have {shown}, which does not exist in {parent.label}.")
+            return f"A row of {table.label} would have {shown}, which does not exist in {parent.label}."
+    return ""
+
+
+async def invalid_old_rows(source: RowSource, changes: Sequence[RowChange]) -> dict[Table, str]:
+    """Return why the database would not take each table's old rows back. The overlay must lack these changes.
+
+    Rows can be older than a constraint, or have been written while it was turned off.
+    """
+    old = (change for change in changes if change.before is not None and change.alters(change.written))
+    groups = by_table(change.with_rows(change.after, change.before) for change in old)
+    tests = {table: _violation_on_return(source, table, group) for table, group in groups.items()}
+    return {
+        table: f"The earlier rows already violate a constraint, so the database would refuse an undo: {violation}"
+        for table, violation in (await together_by_key(source.session, tests)).items()
+        if violation
+    }
+
+
+async def _violation_on_return(source: RowSource, table: Table, restored: Sequence[RowChange]) -> str:
+    tests = [failed_check(source, table, restored, table.visible)]
+    for key in table.references:
+        if set(key.columns) <= set(table.visible) and (values := _new_values(restored, key.columns)):
+            tests.append(_missing_parent(source, table, key, values))
+    found = next(filter(None, await together(source.session, tests)), "")
+    return found and f"{found.removesuffix('.')}."

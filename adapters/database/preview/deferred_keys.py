@@ -92,10 +92,15 @@ async def _dangling(source: RowSource, reference: _Reference) -> _Values | None:
         return None
     table, names = (child, key.columns) if reference.is_new else (parent, key.parent_columns)
     types = [table.columns[name] for name in names]
-    parents = await source.matching(parent, key.parent_columns, reference.values, types=types, is_only=True)
+    comparison = parent.referred_as(key)
+    parents = await source.matching(
+        parent, key.parent_columns, reference.values, types=types, is_only=True, comparison=comparison
+    )
     present = {match.values for match in parents}
     missing = [values for values in reference.values if values not in present]
-    children = await source.matching(child, key.columns, missing, types=types, is_only=True, limit=1)
+    children = await source.matching(
+        child, key.columns, missing, types=types, is_only=True, limit=1, comparison=comparison
+    )
     return children[0].values if children else None
 
 

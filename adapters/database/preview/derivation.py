@@ -60,6 +60,7 @@ class Derivation(ABC):
         }
         self.indirect = IndirectReads(source, screened, self.statement.text)
         self.written: tuple[str, ...] = ()
+        self.notes: list[str] = []
 
     @abstractmethod
     async def check(self) -> None:
@@ -156,7 +157,7 @@ class Derivation(ABC):
     def cell(self, column: Column, text: Fragment, sql: str, *, is_unknown: bool) -> Cell:
         """Decide whether the preview can evaluate an expression."""
         if is_unknown or self.varies(text, column) or self.indirect.in_value(text):
-            return Cell(column, value=Unknown(str(text)))
+            return Cell(column, value=Unknown(str(text), sql=str(text)))
         return Cell(column, sql, names=text.names)
 
     def stamped_cell(self, cell: Cell, text: Fragment | str, stamped: Collection[str]) -> Cell:

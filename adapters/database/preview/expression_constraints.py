@@ -18,13 +18,17 @@ from remit import ErrorCode, Rejected
 
 async def failed_check(source: RowSource, table: Table, changes: Sequence[RowChange], certain: Collection[str]) -> str:
     """Return a clause that names a row and a CHECK constraint on `certain` columns that it fails, if there is one."""
-    rows = [change.row for change in changes]
-    tests = [
-        _check_failure(source, table, rows, check)
-        for check in table.checks
-        if check.is_testable and set(columns_in(source, table, check.condition)) <= set(certain)
-    ]
+    tests = []
+    for check in table.checks:
+        columns = set(columns_in(source, table, check.condition))
+        if check.is_testable and columns <= set(certain):
+            tested = (each for each in changes if check.is_for_whole_row or _assigns_any(each, columns))
+            tests.append(_check_failure(source, table, [change.row for change in tested], check))
     return next(filter(None, await together(source.session, tests)), "")
+
+
+def _assigns_any(change: RowChange, columns: set[str]) -> bool:
+    return change.before is None or not columns.isdisjoint(change.written)
 
 
 async def _check_failure(source: RowSource, table: Table, rows: Sequence[Row], check: Check) -> str:
@@ -70,12 +74,12 @@ async def _repeats_planned_row(source: RowSource, table: Table, index: Expressio
     rows = with_values(source.overlay.rows[table.root].values(), columns)
     if len(rows) < 2:
         return False
-    keys = _key_names(index)
+    keys = [index.comparison.collated(name, position) for position, name in enumerate(_key_names(index))]
+    has_entry = "true" if index.nulls_are_equal else " AND ".join(f"{key} IS NOT NULL" for key in keys)
     result = await attempt(
         source,
         f"SELECT 1 FROM {_entries(index, as_table(source, table, rows, columns))} AS planned "
-        f"WHERE {' AND '.join(f'{key} IS NOT NULL' for key in keys)} "
-        f"GROUP BY {', '.join(keys)} HAVING count(*) > 1 LIMIT 1",
+        f"WHERE {has_entry} GROUP BY {', '.join(keys)} HAVING count(*) > 1 LIMIT 1",
     )
     return not isinstance(result, Rejected) and bool(result)
 
@@ -87,7 +91,10 @@ async def _repeats_stored_row(
     removed = source.overlay.removed[table.root]
     stored = _entries(index, f"{'ONLY ' if table.is_inherited else ''}{table.sql}", source.select_list(table, key))
     selected = ", ".join([*(f"existing.remit_{position}" for position in range(len(key))), "1"])
-    is_same = " AND ".join(f"existing.{name} = planned.{name}" for name in _key_names(index))
+    is_same = " AND ".join(
+        index.comparison.condition(f"existing.{name}", f"planned.{name}", position, may_be_null=True)
+        for position, name in enumerate(_key_names(index))
+    )
     result = await attempt(
         source,
         f"SELECT {selected} FROM {_entries(index, as_table(source, table, rows, columns))} AS planned "

@@ -5,21 +5,25 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, ClassVar, Final
 
 from adapters.database.connection.rounds import together
 from adapters.database.parts import Part
+from adapters.database.preview.conflict_keys import Proposal, adjusted_columns, find_conflicts
 from adapters.database.preview.derivation import Cell, Collect, Derivation, SearchDerivation, Underivable
 from adapters.database.preview.screening import Screened, require_assignable, writable_column
-from adapters.database.rows.catalog import Column
-from adapters.database.rows.changes import LISTED_ROWS_MAX, Budget, Row, RowChange, Unknown, Value, known, pick
+from adapters.database.rows.catalog import Column, UniqueKey
+from adapters.database.rows.changes import LISTED_ROWS_MAX, Budget, Row, RowChange, RowId, Unknown, Value
 from adapters.database.rows.dialect import SEQUENCE_FUNCTIONS
-from adapters.database.rows.source import RowSource
+from adapters.database.rows.display import joined
+from adapters.database.rows.source import RowSource, Searched
 from adapters.database.settings import quoted
 from adapters.database.statement.clauses import Malformed, OnConflict
 from adapters.database.statement.text import Fragment, tokenize
+from remit import ErrorCode, Rejected
 
 _EXCLUDED: Final = "excluded."
 _RENAMED: Final = re.compile(r'excluded\."excluded\.((?:[^"]|"")+)"')
@@ -200,7 +204,7 @@ class InsertDerivation(Derivation):
                 row[column.name] = Unknown("generated")
         for name in self.table.visible_key:  # each row's unknown key is a different one
             if isinstance(value := row[name], Unknown):
-                row[name] = Unknown(value.description)
+                row[name] = Unknown(value.description, sql=value.sql)
         return row
 
 
@@ -212,7 +216,7 @@ class UpsertDerivation(InsertDerivation):
         assert self.statement.conflict is not None
         return self.statement.conflict
 
-    def update(self, proposed: str, columns: Sequence[str] = ()) -> SearchDerivation:
+    def update(self, proposed: str, key: UniqueKey | None = None) -> SearchDerivation:
         """Return DO UPDATE as an UPDATE. The proposed columns are renamed, so that plain names mean the table's."""
         renamed = {
             ("excluded", self.dialect.name(name)): f"excluded.{quoted(_EXCLUDED + name)}" for name in self.table.visible
@@ -224,7 +228,7 @@ class UpsertDerivation(InsertDerivation):
         update = Derivations.of(self.dialect.kind).search(self.source, self.screened)
         update.assign([replace(each, value=rewritten(each.value)) for each in self._conflict.assignments])
         update.joined = f"({proposed}) AS excluded"
-        conditions = [f"{update.alias}.{quoted(name)} = excluded.{quoted(_EXCLUDED + name)}" for name in columns]
+        conditions = _same_key(key, update.alias) if key else []
         update.where = " AND ".join([*conditions, f"({rewritten(self._conflict.where) or 'true'})"])
         return update
 
@@ -240,39 +244,75 @@ class UpsertDerivation(InsertDerivation):
         await self.scan(found.append, LISTED_ROWS_MAX + 1)
         return len(found)
 
-    def _conflict_keys(self) -> list[tuple[str, ...]]:
+    def conflict_keys(self) -> list[UniqueKey]:
+        """Return the keys in which a conflict is handled. Raises Underivable."""
         target = self._conflict.target
-        keys = list(self.table.uniques.values())
+        keys = list(self.table.unique_keys.values())
         if target.at(0) == "on":
-            keys = [columns for name, columns in self.table.uniques.items() if name == target.tokens[-1].text]
+            keys = [key for name, key in self.table.unique_keys.items() if name == target.tokens[-1].text]
         elif target:
             names = {
                 str(item) if len(item) > 1 else item.tokens[0].text for item in (target.inside() or target).split()
             }
-            keys = [columns for columns in keys if set(map(self.dialect.name, columns)) == names][:1]
-        if not (keys and self.table.visible_key) or any(not set(key) <= set(self.table.visible) for key in keys):
+            keys = [key for key in keys if set(map(self.dialect.name, key.columns)) == names]
+        if not (keys and self.table.visible_key) or any(
+            not set(key.columns) <= set(self.table.visible) for key in keys
+        ):
             raise Underivable("Remit cannot tell which of them conflict")
         return keys
 
     async def scan(self, collect: Collect, limit: int, *, is_slim: bool = False) -> None:
-        keys = self._conflict_keys()
+        keys = self.conflict_keys()
         self.require_no_sequences(self._conflict.where)
-        proposed = await self._proposed(is_slim)
-        taken = {}
-        for key in keys:
-            searched = (values for change in proposed if (values := known(pick(change.row, key))))
-            taken[key] = {match.values for match in await self.source.matching(self.table, key, searched)}
-        conflicting = []
-        for change in proposed:
-            unique = {key: each for key in keys if (each := known(pick(change.row, key)))}
-            if any(each in taken[key] for key, each in unique.items()):
-                conflicting.append(change.row)
-                continue
-            collect(change)
-            for key, each in unique.items():
-                taken[key].add(each)
-        if conflicting and self._conflict.assignments:
-            await self._scan_updates(conflicting, keys[0], collect, limit)
+        await self._scan_proposed(await self._proposed(is_slim), keys, collect, limit)
+
+    async def _scan_proposed(
+        self, proposed: Sequence[RowChange], keys: Sequence[UniqueKey], collect: Collect, limit: int
+    ) -> None:
+        """Pass on the new rows, and then the updates of the rows with which the others conflict."""
+        proposals = await find_conflicts(self.source, self.table, keys, [change.row for change in proposed])
+        conflicting: defaultdict[UniqueKey, list[Row]] = defaultdict(list)
+        taken: set[tuple[UniqueKey, Searched]] = set()
+        updated: set[RowId] = set()
+        created = []
+        for change, proposal in zip(proposed, proposals, strict=True):
+            is_repeated = not (taken.isdisjoint(proposal.entries) and updated.isdisjoint(proposal.stored))
+            if self._conflict.assignments and (is_repeated or len(proposal.stored) > 1):
+                raise Rejected(
+                    ErrorCode.AMBIGUOUS_UPDATE,
+                    f"A new row conflicts with two rows of {self.table.label}, or two conflict with each other or with "
+                    "the same one. Propose an INSERT for the new rows and an UPDATE for the others.",
+                )
+            updated.update(proposal.stored)
+            for key in proposal.stored.values():
+                conflicting[key].append(proposal.row)
+            if not (proposal.stored or is_repeated):
+                taken |= proposal.entries
+                created.append(proposal)
+                collect(change)
+        self._state_doubts(created, keys, are_too_many=len(created) >= limit)
+        for key, rows in conflicting.items() if self._conflict.assignments else ():
+            await self._scan_updates(rows, key, collect, limit)
+
+    def _state_doubts(self, created: Sequence[Proposal], keys: Sequence[UniqueKey], *, are_too_many: bool) -> None:
+        """Raises Underivable, or adds a note, if rows that seem new may conflict after all.
+
+        The write of listed rows never updates a row that was not listed, so a wrong guess only rolls it back.
+        """
+        if not created or self.source.evaluates:
+            return
+        unknown = [name for proposal in created for name in proposal.unknown]
+        if not self._conflict.target:
+            unknown += [f"the index {index.name}" for index in self.table.expression_indexes]
+        names = joined(list(dict.fromkeys([*unknown, *adjusted_columns(self.dialect, self.table, keys)])) or [""])
+        if not names:
+            return
+        if are_too_many or (unknown and self._conflict.assignments):
+            raise Underivable(f"only the write will tell whether existing rows conflict with them in {names}")
+        self.notes = [
+            f"Remit cannot tell whether an existing row of {self.table.label} conflicts with a new one in {names}. "
+            "If one does, the call is rolled back."
+        ]
 
     async def _proposed(self, is_slim: bool) -> list[RowChange]:
         """Return the rows that would be inserted if none conflicted."""
@@ -283,7 +323,7 @@ class UpsertDerivation(InsertDerivation):
             raise Underivable("there are too many to find their conflicts")
         return proposed
 
-    async def _scan_updates(self, conflicting: Sequence[Row], key: Sequence[str], collect: Collect, limit: int) -> None:
+    async def _scan_updates(self, conflicting: Sequence[Row], key: UniqueKey, collect: Collect, limit: int) -> None:
         """Pass on the updates of the rows with which these proposed ones conflict in a key."""
         update = self.update(self.source.listed(self.table, conflicting, _EXCLUDED), key)
         update.unknown_names |= {
@@ -293,6 +333,12 @@ class UpsertDerivation(InsertDerivation):
             if isinstance(value, Unknown)
         }
         await update.scan(lambda change: collect(_with_proposed_values(change, conflicting)), limit)
+
+
+def _same_key(key: UniqueKey, alias: str) -> list[str]:
+    """Return the conditions that join a stored row to the proposed one with which it conflicts."""
+    pairs = ((f"{alias}.{quoted(name)}", f"excluded.{quoted(_EXCLUDED + name)}") for name in key.columns)
+    return [key.comparison.condition(*pair, position, may_be_null=True) for position, pair in enumerate(pairs)]
 
 
 def _with_proposed_values(change: RowChange, proposed: Sequence[Row]) -> RowChange:

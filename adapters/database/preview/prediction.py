@@ -278,7 +278,8 @@ async def list_rows(derivation: Derivation, rows: int) -> Effect:
         raise
     changes = list(cascade.changes.values())
     digest = 0 if source.sees_hidden else digest_of(changes)  # the writer compares the rows themselves
-    return Effect(derivation.screened, derivation.written, rows, Mode.LISTED, changes, cascade, digest)
+    notes = list(derivation.notes)
+    return Effect(derivation.screened, derivation.written, rows, Mode.LISTED, changes, cascade, digest, notes=notes)
 
 
 async def count_rows(derivation: Derivation, rows: int) -> Effect:
@@ -377,4 +378,6 @@ def reached_condition(derivation: SearchDerivation, path: Sequence[Link]) -> str
         parents = (
             f"SELECT {column_list(key.parent_columns)} FROM {relation} WHERE {reached_condition(derivation, path[:-1])}"
         )
-    return f"({column_list(key.columns)}) IN ({parents})"
+    comparison = path[-1].parent.referred_as(key)
+    columns = (comparison.collated(column_list([name]), index) for index, name in enumerate(key.columns))
+    return f"({', '.join(columns)}) IN ({parents})"

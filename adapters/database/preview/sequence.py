@@ -13,7 +13,12 @@ from adapters.database.connection.client import Database
 from adapters.database.connection.rounds import both, together
 from adapters.database.connection.savepoint import rolled_back
 from adapters.database.preview.announcements import announce
-from adapters.database.preview.constraints import doubtful_checks, require_no_blockers, require_valid_rows
+from adapters.database.preview.constraints import (
+    doubtful_checks,
+    invalid_old_rows,
+    require_no_blockers,
+    require_valid_rows,
+)
 from adapters.database.preview.cut_values import refuse_cut_values
 from adapters.database.preview.independence import ROWS_MAX, independent_groups
 from adapters.database.preview.pinning import Pinning
@@ -64,7 +69,7 @@ class StatementSequence:
         self._pinning = pinning
         self._masker = finder_of(database).masker(source.catalog.secrets)
         self._checks = WriteChecks.of(database.settings.kind)(database, source)
-        self._unvalidated: dict[int, RowSource] = {}
+        self._unvalidated: dict[int, tuple[RowSource, RowSource]] = {}
         self.effects: list[Effect] = []
         self.obstacles: list[dict[Table, str]] = []
 
@@ -90,19 +95,20 @@ class StatementSequence:
 
     async def validate(self) -> None:
         """Test the rows of the latest effects against the constraints, each as its statement leaves the tables."""
-        tests = [self._validate(index, source) for index, source in self._unvalidated.items()]
+        tests = [self._validate(index, *sources) for index, sources in self._unvalidated.items()]
         self._unvalidated.clear()
         await together(self._source.session, tests)
 
-    async def _validate(self, index: int, source: RowSource) -> None:
+    async def _validate(self, index: int, earlier: RowSource, source: RowSource) -> None:
         effect = self.effects[index]
         listed = effect.changes if effect.mode is Mode.LISTED else ()
         with self._explaining(index):
             require_no_blockers(source, effect.cascade)
-            _, doubts = await both(
-                source.session, require_valid_rows(source, listed), doubtful_checks(source, effect.changes)
-            )
+            new_rows = both(source.session, require_valid_rows(source, listed), doubtful_checks(source, effect.changes))
+            old_rows = invalid_old_rows(earlier, () if self.obstacles[index] else listed)
+            (_, doubts), unrestorable = await both(source.session, new_rows, old_rows)
         effect.notes += doubts
+        self.obstacles[index] |= unrestorable
 
     async def _predict_at_once(self, group: Mapping[int, Screened]) -> dict[int, Effect]:
         """Return the effects of independent statements. Empty if they must be predicted in turn after all."""
@@ -154,8 +160,9 @@ class StatementSequence:
         await self._checks.require_allowed(effect)
         announce(source.dialect, effect)
         self.obstacles.append(await obstacles(source, effect) or await self._checks.undo_obstacles(effect))
+        earlier = replace(source, overlay=source.overlay.copy())
         effect.add_to(source.overlay)
-        self._unvalidated[len(self.effects)] = replace(source, overlay=source.overlay.copy())
+        self._unvalidated[len(self.effects)] = (earlier, replace(source, overlay=source.overlay.copy()))
         self.effects.append(effect)
 
     @contextmanager

@@ -43,6 +43,21 @@ def updated_elsewhere(dialect: Dialect, table: Table, trigger: Trigger) -> set[s
     return {name for name in table.columns if dialect.name(name) in names}
 
 
+def assigned_values(dialect: Dialect, table: Table, trigger: Trigger, column: str) -> Iterator[Fragment]:
+    """Yield the expressions that the UPDATEs of a trigger and its functions assign to a column of this table."""
+    text = tokens_of(trigger.called_code or trigger.code, dialect.kind)
+    if dialect.kind == "postgresql":  # the definition of a function has its body as a string
+        bodies = (tokens_of(token.text, dialect.kind) for token in text.tokens if token.kind == "string")
+        texts = [tokens_of(trigger.code, dialect.kind), *bodies]
+    else:
+        texts = [text]
+    for code in texts:
+        for index in (index for index in range(len(code)) if code.at(index) == "update"):
+            for target, value in _assignments(code[index + 1 :], dialect.name(table.name)):
+                if dialect.name(column) in target.names:
+                    yield value
+
+
 def certain_assignment(dialect: Dialect, trigger: Trigger, action: Action, column: str) -> Fragment | None:
     """Return the expression that a trigger always assigns to a column, if it assigns no other."""
     text = tokens_of(trigger.code, dialect.kind)
@@ -78,11 +93,18 @@ def _field(target: Fragment) -> str:
 
 def _updated_columns(rest: Fragment, table: str) -> Iterator[str]:
     """Yield the columns that an UPDATE of this table assigns. That is how a SQLite trigger adjusts a row."""
+    for target, _ in _assignments(rest, table):
+        yield from target.names
+
+
+def _assignments(rest: Fragment, table: str) -> Iterator[tuple[Fragment, Fragment]]:
+    """Yield the two sides of each assignment, given what follows the word UPDATE, if it updates this table."""
     statement = rest[: rest.find("where", ";")]
     start = statement.find("set")
     if table in statement[:start].names:
         for assignment in statement[start + 1 :].split():
-            yield from assignment[: assignment.find("=")].names
+            sign = assignment.find("=")
+            yield assignment[:sign], assignment[sign + 1 :]
 
 
 def skips_row(dialect: Dialect, trigger: Trigger, action: Action) -> Reach:

@@ -113,8 +113,7 @@ async def _reached(source: RowSource, link: Link, parents: list[RowChange]) -> t
     """Return the rows that refer to the parents, and the values that SET NULL or SET DEFAULT gives them."""
     child = link.child
     keyed = _by_old_key(link, parents)
-    types = [link.parent.columns[name] for name in link.key.parent_columns]
-    matches = await source.matching(child, link.key.columns, keyed, types=types, is_only=True, budget=source.budget)
+    matches = await source.children(link.parent, link.key, keyed, budget=source.budget)
     assigned: Row = dict.fromkeys(link.written)
     if matches and link.rule == "set default":
         assigned = await source.defaults([child.columns[name] for name in link.written])
@@ -163,9 +162,8 @@ async def _blocked_parent(
     if link.rule == "no action":  # another row may take over the key
         for parent in parents:
             keyed.pop(known(pick(parent.after, link.key.parent_columns)) or () if parent.after else (), None)
-    types = [link.parent.columns[name] for name in link.key.parent_columns]
     changed = sum(root == link.child.root for root, _ in cascade.changes)
-    matches = await source.matching(link.child, link.key.columns, keyed, types=types, is_only=True, limit=changed + 1)
+    matches = await source.children(link.parent, link.key, keyed, limit=changed + 1)
     for match in matches:
         change = cascade.changes.get((link.child.root, match.id))
         if change is None or _still_refers(link, change):

@@ -57,6 +57,7 @@ class Column:
         is_unreviewed: It looks secret and setup has not seen it, so its stored values are shown to nobody.
         on_update: The expression that the database stores whenever another column changes.
         collation: Its collation, where a value must name it to be compared as the column is.
+        key_collation: The SQL name of the collation by which foreign keys to it are compared, if they must name it.
         is_invisible: An INSERT without a column list skips it.
     """
 
@@ -75,16 +76,46 @@ class Column:
     is_unreviewed: bool = False
     on_update: str = ""
     collation: str = ""
+    key_collation: str = ""
     is_invisible: bool = False
 
 
 @dataclass(frozen=True)
 class Check:
-    """A CHECK constraint. It is testable if it applies to every row, and depends on nothing but the row."""
+    """A CHECK constraint. It is testable if it applies to every row, and depends on nothing but the row.
+
+    Without `is_for_whole_row`, an update is tested only if it assigns one of the constraint's columns.
+    """
 
     name: str
     condition: str
     is_testable: bool
+    is_for_whole_row: bool = True
+
+
+@dataclass(frozen=True)
+class Comparison:
+    """How a unique or foreign key compares its columns, which can differ from `=` on them.
+
+    Attributes:
+        collations: For each column, the SQL name of a collation, or an empty string for the column's own.
+        nulls_are_equal: The key is declared NULLS NOT DISTINCT.
+    """
+
+    collations: Sequence[str] = ()
+    nulls_are_equal: bool = False
+
+    def collated(self, sql: str, position: int) -> str:
+        """Return an expression for the column at this position with the key's collation."""
+        collation = self.collations[position] if self.collations else ""
+        return f"{sql} COLLATE {collation}" if collation else sql
+
+    def condition(self, stored: str, given: str, position: int, *, may_be_null: bool) -> str:
+        """Return the condition that a stored value equals a given one."""
+        equal = f"{self.collated(stored, position)} = {given}"
+        if self.nulls_are_equal and may_be_null:
+            return f"({equal} OR ({stored} IS NULL AND {given} IS NULL))"
+        return equal
 
 
 @dataclass(frozen=True)
@@ -94,6 +125,13 @@ class ExpressionIndex:
     name: str
     keys: Sequence[str]
     condition: str
+    collations: Sequence[str] = ()
+    nulls_are_equal: bool = False
+
+    @property
+    def comparison(self) -> Comparison:
+        """How it compares its keys."""
+        return Comparison(self.collations, self.nulls_are_equal)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -109,6 +147,26 @@ class ForeignKey:
     on_update: Referential
     is_deferred: bool
     name: str = ""
+
+
+class UniqueKey(NamedTuple):
+    """A unique key on plain columns."""
+
+    columns: tuple[str, ...]
+    comparison: Comparison
+
+    def entry(self, row: Mapping[str, object]) -> tuple[str | None, ...] | None:
+        """Return a row's values in the key, unless one is unknown, or is a null that equals nothing."""
+        values: list[str | None] = []
+        for name in self.columns:
+            value = row[name]
+            if isinstance(value, str):
+                values.append(value)
+            elif value is None and self.comparison.nulls_are_equal:
+                values.append(None)
+            else:
+                return None
+        return tuple(values)
 
 
 class ColumnKey(NamedTuple):
@@ -205,6 +263,7 @@ class Table:
         root: The quoted name of the partitioned table that it belongs to, or its own.
         key: The primary key, or else a unique key without nulls.
         uniques: The columns of each unique key that is checked at once, by name.
+        comparisons: How those keys compare values, by name. See `unique_keys`.
         rights: What the writer may do.
         policies: The SQL conditions that row security sets the writer, if it applies. The keys `select`, `update` and
             `delete` are for existing rows, and `insert` and `updated` are for new ones.
@@ -231,6 +290,7 @@ class Table:
     referenced_by: tuple[ForeignKey, ...]
     triggers: tuple[Trigger, ...]
     rights: frozenset[str]
+    comparisons: Mapping[str, Comparison] = field(default_factory=dict)
     has_row_security: bool = False
     is_inherited: bool = False
     heirs: tuple[str, ...] = ()
@@ -275,6 +335,15 @@ class Table:
     def visible_key(self) -> tuple[str, ...]:
         """The key, unless a part of it is left out."""
         return self.key if set(self.key) <= set(self.visible) else ()
+
+    @cached_property
+    def unique_keys(self) -> dict[str, UniqueKey]:
+        """The keys of `uniques`, each with its way to compare values."""
+        return {name: UniqueKey(each, self.comparisons.get(name, Comparison())) for name, each in self.uniques.items()}
+
+    def referred_as(self, key: ForeignKey) -> Comparison:
+        """Return how a foreign key to this table compares values. The parent's collations decide that."""
+        return Comparison(tuple(self.columns[name].key_collation for name in key.parent_columns))
 
     @property
     def can_lock(self) -> bool:

@@ -24,10 +24,12 @@ class Unknown:
     """A value that only the write will tell. It equals no other value.
 
     A preview's state covers `description`. `expression` replaces it on a page, if it has names that only Remit uses.
+    `sql` is the expression that gives the value, if nothing else can.
     """
 
     description: str
     expression: str = field(default="", repr=False)
+    sql: str = field(default="", repr=False)
 
     @property
     def shown(self) -> str:
@@ -56,6 +58,7 @@ class RowChange:
         id: The row's key before the change. A row without one has a longer ID.
         written: The columns that an UPDATE assigns or an INSERT names.
         cause: The table whose foreign key causes the change. Empty for the statement's own rows.
+        rowid: Where SQLite stored a deleted row, if no column says so. An undo puts the row there again.
         action: What happens to the row.
         row: The row as the change leaves it, or as it was if it is deleted.
         signature_hash: Where the function of that name keeps its result.
@@ -67,6 +70,7 @@ class RowChange:
     after: Row | None
     written: tuple[str, ...] = ()
     cause: str = ""
+    rowid: int | None = None
     action: Action = field(init=False, repr=False, compare=False)
     row: Row = field(init=False, repr=False, compare=False)
     signature_hash: bytes = field(default=b"", init=False, repr=False, compare=False)

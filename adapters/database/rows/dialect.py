@@ -79,6 +79,10 @@ class Dialect(Part):
         """Return a column of `values` in a form that is compared as the table's column is."""
         return sql
 
+    def equates_texts(self, column: Column, collation: str) -> bool:
+        """Whether a key can take two different values of this column as equal, under a `Comparison`'s collation."""
+        return bool(collation or column.collation)
+
     def is_cut(self, column: Column) -> bool:
         """Whether `assigned` can cut text that an assignment would refuse, so that a query must return both."""
         return False

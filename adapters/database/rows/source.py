@@ -10,11 +10,11 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from adapters.database.connection.client import Database
-from adapters.database.connection.rounds import ask, ask_rows, together_by_key
+from adapters.database.connection.rounds import ask, ask_rows, both, together_by_key
 from adapters.database.connection.session import Session
 from adapters.database.privacy.known_secrets import KnownSecrets
 from adapters.database.privacy.secret_sources import finder_of
-from adapters.database.rows.catalog import Catalog, Column, Name, Table
+from adapters.database.rows.catalog import Catalog, Column, Comparison, ForeignKey, Name, Table, UniqueKey
 from adapters.database.rows.changes import (
     Budget,
     Identifier,
@@ -31,6 +31,8 @@ from adapters.database.rows.dialect import Dialect, column_list
 from adapters.database.settings import quoted
 from adapters.database.statement.text import tokenize
 
+Searched = tuple[Any, ...]
+"""Stored values to look for. They include a null only for a key that takes nulls as equal."""
 StoredRows = defaultdict[Table, dict[RowId, Row]]
 
 
@@ -41,7 +43,7 @@ class TooManyRows(Exception):
 class Match(NamedTuple):
     """A row, and the searched values that found it."""
 
-    values: tuple[str, ...]
+    values: Searched
     id: RowId
     row: Row
 
@@ -149,16 +151,18 @@ class RowSource:
         self,
         table: Table,
         columns: Sequence[str],
-        searched: Iterable[tuple[str, ...]],
+        searched: Iterable[Searched],
         *,
         types: Sequence[Column] = (),
         is_only: bool = False,
         limit: int | None = None,
         budget: Budget | None = None,
+        comparison: Comparison | None = None,
     ) -> list[Match]:
         """Return the rows whose columns equal one of the searched tuples, which have these `types` or the columns'.
 
         Raises TooManyRows if they exceed `budget`. `is_only` leaves out the tables that inherit from this one.
+        With a key's `comparison`, the rows are those that the key takes as equal, also in the overlay.
         """
         wanted = list(dict.fromkeys(searched))
         if not wanted:
@@ -167,7 +171,7 @@ class RowSource:
         listed = self.dialect.numbered(types, wanted)
         names = self.columns(table)
         removed = self.overlay.removed[table.root]
-        condition = " AND ".join(f"t.{quoted(name)} = v.column{index + 1}" for index, name in enumerate(columns))
+        condition = _same_values(columns, wanted, comparison or Comparison())
         only = "ONLY " if is_only and table.is_inherited else ""
         query = (
             f"SELECT {', '.join(self.select_list(table, names, 't'))}, v.column{len(columns) + 1} FROM ({listed}) AS v "
@@ -187,15 +191,67 @@ class RowSource:
                 fits = budget is None or budget.take(row)
                 found.append(Match(wanted[int(result[-1])], row_id, row))
 
-        await ask_rows(self.session, query + self.lock(table, "t"), collect)
+        _, planned = await both(
+            self.session,
+            ask_rows(self.session, query + self.lock(table, "t"), collect),
+            self._matching_overlay(table, columns, wanted, comparison),
+        )
         if not fits:
             raise TooManyRows
-        return found + self._matching_overlay(table, columns, set(wanted))
+        return found + planned
 
-    def _matching_overlay(self, table: Table, columns: Sequence[str], wanted: set[tuple[str, ...]]) -> list[Match]:
+    async def _matching_overlay(
+        self, table: Table, columns: Sequence[str], wanted: Sequence[Searched], comparison: Comparison | None
+    ) -> list[Match]:
+        key = UniqueKey(tuple(columns), comparison or Comparison())
         rows = self.overlay.rows[table.root].items()
-        keyed = ((known(pick(row, columns)), row_id, row) for row_id, row in rows)
-        return [Match(values, row_id, row) for values, row_id, row in keyed if values and values in wanted]
+        keyed = [(values, row_id, row) for row_id, row in rows if (values := key.entry(row))]
+        if not keyed:
+            return []
+        same = await self.representatives(table, key, [*wanted, *(each[0] for each in keyed)]) if comparison else {}
+        searched = defaultdict(list)
+        for values in wanted:
+            searched[same.get(values, values)].append(values)
+        return [
+            Match(each, row_id, row) for values, row_id, row in keyed for each in searched[same.get(values, values)]
+        ]
+
+    async def representatives(
+        self, table: Table, key: UniqueKey, values: Iterable[Searched]
+    ) -> dict[Searched, Searched]:
+        """Map each of these values to the first one that the key takes as equal, such as `bob` to `Bob`."""
+        distinct = list(dict.fromkeys(values))
+        types = [table.columns[name] for name in key.columns]
+        collations = key.comparison.collations or [""] * len(types)
+        if len(distinct) < 2 or not any(map(self.dialect.equates_texts, types, collations)):
+            return dict(zip(distinct, distinct, strict=True))
+        groups = ", ".join(key.comparison.collated(f"column{index + 1}", index) for index in range(len(types)))
+        position = f"column{len(types) + 1}"
+        listed = self.dialect.numbered(types, distinct)
+        query = f"SELECT {position}, min({position}) OVER (PARTITION BY {groups}) FROM ({listed}) AS v"
+        result = await ask(self.session, await self.dialect.exact(self.session, query, types, distinct))
+        return {distinct[int(own)]: distinct[int(first)] for own, first in result.rows}
+
+    async def children(
+        self,
+        parent: Table,
+        key: ForeignKey,
+        searched: Iterable[Searched],
+        *,
+        limit: int | None = None,
+        budget: Budget | None = None,
+    ) -> list[Match]:
+        """Return the rows that refer through a foreign key to these values of the parent."""
+        return await self.matching(
+            await self.table(key.child),
+            key.columns,
+            searched,
+            types=[parent.columns[name] for name in key.parent_columns],
+            is_only=True,
+            limit=limit,
+            budget=budget,
+            comparison=parent.referred_as(key),
+        )
 
     async def by_key(self, table: Table, rows: Iterable[Row]) -> dict[RowId, Row]:
         """Return the current rows that have the keys of these rows."""
@@ -214,10 +270,12 @@ class RowSource:
         constants = []
         for column in columns:
             text = tokenize(column.default, self.dialect.kind)
-            if column.is_generated or column.is_serial or "nextval" in text.calls:
+            if column.is_generated or column.is_serial:
                 found[column.name] = Unknown("generated")
+            elif "nextval" in text.calls:
+                found[column.name] = Unknown("generated", sql=column.default)
             elif self.dialect.is_computed_default(text, column):
-                found[column.name] = Unknown(column.default)
+                found[column.name] = Unknown(column.default, sql=column.default)
             elif text:
                 constants.append(column)
             else:
@@ -231,3 +289,14 @@ class RowSource:
 
 def _stored(value: str | Unknown | None) -> str | None:
     return None if isinstance(value, Unknown) else value
+
+
+def _same_values(columns: Sequence[str], wanted: Sequence[Searched], comparison: Comparison) -> str:
+    """Return the condition that joins the table `t` to the list `v` of searched values."""
+    conditions = []
+    for index, name in enumerate(columns):
+        may_be_null = comparison.nulls_are_equal and any(values[index] is None for values in wanted)
+        conditions.append(
+            comparison.condition(f"t.{quoted(name)}", f"v.column{index + 1}", index, may_be_null=may_be_null)
+        )
+    return " AND ".join(conditions)

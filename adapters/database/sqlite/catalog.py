@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from itertools import groupby
 from typing import Final, Self
@@ -15,6 +15,7 @@ from adapters.database.rows.catalog import (
     Check,
     Column,
     ColumnKey,
+    Comparison,
     ExpressionIndex,
     ForeignKey,
     Name,
@@ -47,12 +48,14 @@ FROM pragma_table_list t LEFT JOIN sqlite_master m ON m.name = t.name AND m.type
 """
 _COLUMNS: Final = 'SELECT name, type, "notnull", dflt_value, pk, hidden FROM pragma_table_xinfo(?1) ORDER BY cid'
 _UNIQUES: Final = """
-SELECT i.name, i.origin, c.name FROM pragma_index_list(?1) i, pragma_index_info(i.name) c
-WHERE i."unique" AND NOT i.partial ORDER BY i.name, c.seqno
+SELECT i.name, i.origin, c.name, c.coll FROM pragma_index_list(?1) i, pragma_index_xinfo(i.name) c
+WHERE i."unique" AND c.key AND NOT i.partial ORDER BY i.name, c.seqno
 """
 _EXPRESSION_INDEXES: Final = """
-SELECT i.name, m.sql FROM pragma_index_list(?1) i JOIN sqlite_master m ON m.name = i.name AND m.type = 'index'
-WHERE i."unique" AND (i.partial OR EXISTS (SELECT 1 FROM pragma_index_info(i.name) c WHERE c.name IS NULL)) ORDER BY 1
+SELECT i.name, m.sql, k.coll
+FROM pragma_index_list(?1) i JOIN sqlite_master m ON m.name = i.name AND m.type = 'index', pragma_index_xinfo(i.name) k
+WHERE i."unique" AND k.key AND (i.partial OR EXISTS (SELECT 1 FROM pragma_index_info(i.name) c WHERE c.name IS NULL))
+ORDER BY 1, k.seqno
 """
 _FOREIGN_KEYS: Final = """
 SELECT m.name, f.id, f."table", f.on_delete, f.on_update, f."from", p.name
@@ -127,6 +130,7 @@ class SqliteCatalog(Catalog):
         indexes = (await session.run(_UNIQUES, [table])).rows
         primary = tuple(row[0] for row in sorted(described, key=lambda row: row[4]) if row[4])
         is_rowid = len(primary) == 1 and not any(row[1] == "pk" for row in indexes)
+        collations = _collations(definition)
         columns = {
             column: Column(
                 name=column,
@@ -138,6 +142,7 @@ class SqliteCatalog(Catalog):
                 is_required=bool(is_required),
                 is_generated=bool(is_generated),
                 is_serial=is_rowid and column in primary,
+                key_collation=quoted(collations.get(fold(column), "BINARY")),
             )
             for column, declared, is_required, default, _, is_generated in described
         }
@@ -155,13 +160,20 @@ class SqliteCatalog(Catalog):
             columns=columns,
             key=primary or next(keys, ()),
             uniques=uniques | ({"rowid": primary} if is_rowid else {}),
+            comparisons={
+                index: Comparison(tuple(quoted(row[3]) for row in rows))
+                for index, rows in groupby(indexes, lambda row: row[0])
+            },
             references=tuple(each for each in foreign_keys if each.child[1] == table),
             referenced_by=tuple(each for each in foreign_keys if each.parent[1] == table),
             triggers=tuple(_trigger(row[0], row[1], columns) for row in (await session.run(_TRIGGERS, [table])).rows),
             rights=frozenset({"select", *ACTIONS}),
             replaces_rows=re.search(r"\bconflict\s+replace\b", definition, re.I) is not None,
             checks=_checks(definition),
-            expression_indexes=tuple(_expression_index(*row) for row in expression_indexes),
+            expression_indexes=tuple(
+                _expression_index(index, sql, [row[2] for row in rows])
+                for (index, sql), rows in groupby(expression_indexes, lambda row: row[:2])
+            ),
         )
 
     async def _foreign_keys(self, session: Session, table: str) -> list[ForeignKey]:
@@ -199,17 +211,26 @@ def _bracketed(text: Fragment) -> Fragment:
     return text[1 : text.find(")")]
 
 
+def _collations(definition: str) -> dict[str, str]:
+    """Return the collation of each column that declares one, which no pragma tells."""
+    text = tokens_of(definition, "sqlite")
+    found = {}
+    for part in _bracketed(text[text.find("(") :]).split():
+        if name := part[part.find("collate") + 1 :]:
+            found[fold(part.tokens[0].text)] = name.tokens[0].text
+    return found
+
+
 def _checks(definition: str) -> tuple[Check, ...]:
     """Rows that are not stored lack their columns' collations, so a constraint on such a column is not testable."""
     text = tokens_of(definition, "sqlite")
-    parts = _bracketed(text[text.find("(") :]).split()
-    collated = {fold(part.tokens[0].text) for part in parts if part.find("collate") < len(part)}
+    collated = set(_collations(definition))
     checks = []
     for index in range(len(text)):
         if text.at(index) == "check" and text.at(index + 1) == "(":
             name = text.tokens[index - 1].text if text.at(index - 2) == "constraint" else ""
             condition = _bracketed(text[index + 1 :])
-            checks.append(Check(name, str(condition), is_testable=collated.isdisjoint(condition.names)))
+            checks.append(Check(name, str(condition), collated.isdisjoint(condition.names), is_for_whole_row=False))
     return tuple(checks)
 
 
@@ -226,10 +247,11 @@ def _deferred_keys(definition: str) -> set[int]:
     return {number for number, is_deferred in enumerate(reversed(are_deferred)) if is_deferred}
 
 
-def _expression_index(name: str, definition: str) -> ExpressionIndex:
+def _expression_index(name: str, definition: str, collations: Sequence[str]) -> ExpressionIndex:
     text = tokenize(definition, "sqlite")
     keys = [key[: key.find("asc", "desc")] for key in _bracketed(text[text.find("(") :]).split()]
-    return ExpressionIndex(name, tuple(map(str, keys)), str(text[text.find("where") + 1 :]) or "true")
+    condition = str(text[text.find("where") + 1 :]) or "true"
+    return ExpressionIndex(name, tuple(map(str, keys)), condition, tuple(map(quoted, collations)))
 
 
 def _trigger(name: str, definition: str, columns: Collection[str]) -> Trigger:

@@ -96,6 +96,9 @@ class SqliteDialect(Dialect):
         kept = {"INTEGER": {"i"}, "NUMERIC": {"i", "r"}, "REAL": {"r"}, "TEXT": {"t"}}.get(column.type)
         return f"CAST({sql} AS {column.type})" if kept and classes <= kept else sql
 
+    def equates_texts(self, column: Column, collation: str) -> bool:
+        return collation.upper() not in ("", '"BINARY"')
+
     def is_computed_default(self, text: Fragment, column: Column) -> bool:
         is_bare_name = len(text) == 1 and not text.is_constant  # a string in a default, but not in a query
         return is_bare_name or super().is_computed_default(text, column)

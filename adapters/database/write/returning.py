@@ -16,8 +16,11 @@ from adapters.database.preview.prediction import (
 from adapters.database.rows.changes import (
     Row,
     RowChange,
+    known,
     pick,
 )
+from adapters.database.rows.dialect import column_list
+from adapters.database.settings import quoted
 from adapters.database.write.runner import StatementRunner
 from adapters.database.write.verification import (
     other_outcome,
@@ -42,13 +45,34 @@ class ReturningRunner(StatementRunner):
     def _returned_items(self, effect: Effect, columns: Sequence[str]) -> list[str]:
         """Return the expressions of a RETURNING clause for these columns."""
 
-    def _returning(self, effect: Effect, columns: Sequence[str]) -> str:
-        return f"{effect.screened.statement.sql}\nRETURNING {', '.join(self._returned_items(effect, columns))}"
+    def _returning(self, effect: Effect, sql: str, columns: Sequence[str]) -> str:
+        return f"{sql}\nRETURNING {', '.join(self._returned_items(effect, columns))}"
+
+    def _confined(self, effect: Effect, own: Sequence[RowChange]) -> str:
+        """Return the statement, in which DO UPDATE skips every row but the approved and locked ones.
+
+        RETURNING does not tell an updated row from a new one. With this condition every other returned row is new, and
+        a conflict that the page did not show leaves the count too low.
+        """
+        statement = effect.screened.statement
+        if statement.conflict is None or not statement.conflict.assignments:
+            return statement.sql
+        table = effect.table
+        alias = quoted(statement.alias or table.name)
+        keys = [known(pick(change.before or {}, table.key)) for change in own]
+        tests = [f"{column_list([name], alias)} IS NULL" for name in table.key if None in keys]
+        if values := [key for key in keys if key]:
+            listed = self.source.dialect.values([table.columns[name] for name in table.key], values)
+            tests.append(f"({column_list(table.key, alias)}) IN ({listed})")
+        is_approved = " OR ".join(tests) or "1 = 0"
+        if where := statement.conflict.where:
+            return statement.text.substituting([(where, f"({where}) AND ({is_approved})")])
+        return f"{statement.sql}\nWHERE {is_approved}"
 
     async def _returned_rows(self, effect: Effect, own: Sequence[RowChange], key: Sequence[str]) -> list[Row]:
         """Run the statement, and return the keys of its rows, or whole rows if `key` is empty."""
         names = key or self.source.columns(effect.table)
-        result = await ask(self.source.session, self._returning(effect, names))
+        result = await ask(self.source.session, self._returning(effect, self._confined(effect, own), names))
         return [self.source.decode(names, row) for row in result.rows]
 
     async def _run_counted(self, effect: Effect) -> None:
@@ -57,7 +81,9 @@ class ReturningRunner(StatementRunner):
             return
         outcome = SetDigest()
         count = 0
-        async with self.source.session.stream(self._returning(effect, effect.checked)) as results:
+        async with self.source.session.stream(
+            self._returning(effect, effect.screened.statement.sql, effect.checked)
+        ) as results:
             async for result in results:
                 outcome.add(tuple(map(self.source.dialect.decode, result)))
                 count += 1

@@ -10,6 +10,7 @@ from typing import Final
 from adapters.database.preview.inserts import derive
 from adapters.database.preview.prediction import (
     Effect,
+    Mode,
     count_rows,
     counted,
 )
@@ -151,9 +152,10 @@ def unmatched(patterns: Sequence[Row], rows: Sequence[Row]) -> list[Row]:
 def require_count(effect: Effect, count: int) -> None:
     """Require the statement to have changed the approved number of rows."""
     if count != effect.rows:
-        raise other_outcome(
-            effect.triggers, f"changed {counted(count)} of {effect.table.label} instead of {effect.rows}"
-        )
+        what = f"changed {counted(count)} of {effect.table.label} instead of {effect.rows}"
+        if effect.screened.statement.conflict and effect.mode is Mode.LISTED and count < effect.rows:
+            what += ", as it does if a row that was shown as new exists already"
+        raise other_outcome(effect.triggers, what)
 
 
 def other_outcome(triggers: Mapping[Trigger, Table], what: str) -> Rejected:
