@@ -84,7 +84,7 @@ class Leftovers:
             table = change.table
             versions = table.stamped(table.triggers)
             for name in change.written:
-                if _is_timestamp(dialect, table, name, change.row[name]):
+                if is_timestamp(dialect, table, name, change.row[name]):
                     is_wrong = carries_meaning(table.columns[name])
                 else:
                     is_wrong = name not in versions
@@ -93,11 +93,12 @@ class Leftovers:
         return sorted(set(names))
 
 
-def _is_timestamp(dialect: Dialect, table: Table, name: str, value: Value) -> bool:
+def is_timestamp(dialect: Dialect, table: Table, name: str, value: Value) -> bool:
+    """Whether a value has a date and a time."""
     return isinstance(value, str) and _TIMESTAMP.match(str(dialect.show(value, table.columns[name]))) is not None
 
 
-def _paired(
+def paired(
     of_write: Sequence[TableEffect], of_undo: Sequence[TableEffect]
 ) -> Iterator[tuple[TableEffect, TableEffect]]:
     """Return the write's and the undo's effect on each table that has one of them."""
@@ -112,7 +113,7 @@ async def require_only_own_deletions(
     of_write: Sequence[TableEffect], of_undo: Sequence[TableEffect], attribution: Attribution
 ) -> None:
     """Refuse an undo whose triggers delete rows other than those that the write's triggers inserted."""
-    for write, undo in _paired(of_write, of_undo):
+    for write, undo in paired(of_write, of_undo):
         if not undo.lost_rows:
             continue
         own = max(write.counts["insert"] - write.counts["delete"], 0)
@@ -141,12 +142,12 @@ async def compare(source: RowSource, of_write: Sequence[TableEffect], of_undo: S
     """Return the leftovers. Call it after the undo's last statement."""
     found = Leftovers()
     comparisons = []
-    for write, undo in _paired(of_write, of_undo):
+    for write, undo in paired(of_write, of_undo):
         table = write.table
         counts = write.counts + undo.counts
         if growth := counts["insert"] - counts["delete"]:
             found.growth[table.label] = growth
-        if any(each.counts["update"] > len(each.changes("update")) for each in (write, undo)):
+        if write.has_unread_updates or undo.has_unread_updates:
             found.uncompared.append(table.label)
         if write.may_have_more or undo.may_have_more:
             found.uncounted.append(table.label)

@@ -42,6 +42,11 @@ class TableEffect:
         return [change for change in self.rows if change.action == action]
 
     @property
+    def has_unread_updates(self) -> bool:
+        """Whether it counts more updates than it has rows for."""
+        return self.counts["update"] > len(self.changes("update"))
+
+    @property
     def lost_rows(self) -> int:
         """How many rows were deleted and not replaced by an equal row."""
         if not self.is_complete:

@@ -82,6 +82,8 @@ def _compared_with_listed(
             continue
         key = keys.pop()
         if change.before is None:
+            if key in first_versions and key not in expected and key not in renumbered:
+                yield RowChange(table, key, first_versions[key], None)  # a trigger has made room for the new row
             expected[key] = change.row
         else:
             start = expected.get(key) or {**change.before, **first_versions.get(key, {})}

@@ -15,10 +15,9 @@ from typing import Final
 from adapters.database.connection.session import Session
 from adapters.database.rows.catalog import Column, Table
 from adapters.database.settings import quoted
-from adapters.database.statement.text import fold, tokenize
+from adapters.database.sqlite.rowids import rowid_name
+from adapters.database.statement.text import tokenize
 
-_ROWID_NAMES: Final = ("rowid", "_rowid_", "oid")
-_HAS_ROWID: Final = "SELECT NOT wr FROM pragma_table_list(?1) WHERE schema = 'main'"
 _UNIQUE_KEYS: Final = """
 SELECT i.name, c.name, c.coll FROM pragma_index_list(?1) i, pragma_index_xinfo(i.name) c
 WHERE i."unique" AND c.key ORDER BY i.name, c.seqno
@@ -42,9 +41,7 @@ async def conflicts_of(session: Session, table: Table) -> Conflicts:
     """Return the conditions for a table's rowid and unique indexes."""
     identity = table.key
     conditions = []
-    taken = set(map(fold, table.columns))
-    rowid = next((name for name in _ROWID_NAMES if name not in taken), None)
-    if rowid and (await session.run(_HAS_ROWID, [table.name])).rows[0][0]:
+    if rowid := await rowid_name(session, table):
         identity = (rowid,)
         conditions.append(f"{rowid} = NEW.{rowid}")
     keys = (await session.run(_UNIQUE_KEYS, [table.name])).rows

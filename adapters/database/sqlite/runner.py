@@ -1,18 +1,27 @@
 """Runs approved statements on SQLite."""
 
+# ruff: noqa: S608 (names are quoted, and values are escaped as literals)
+
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from adapters.database.preview.prediction import (
     Effect,
 )
+from adapters.database.rows.catalog import Table
 from adapters.database.rows.changes import (
     Row,
     RowChange,
+    RowId,
+    by_table,
+    known,
     pick,
 )
+from adapters.database.sets.storage import joined_on
 from adapters.database.settings import quoted
+from adapters.database.sqlite.rowids import separate_rowid
 from adapters.database.write.returning import ReturningRunner
 from adapters.database.write.verification import (
     require_count,
@@ -33,6 +42,22 @@ class SqliteRunner(ReturningRunner):
             keys = {pick(row, key) for row in returned}
             returned += [change.row for change in own if change.id not in keys]
         return returned
+
+    async def _lock(self, effect: Effect) -> list[RowChange]:
+        locked = await super()._lock(effect)
+        rowids: dict[tuple[Table, RowId], int] = {}
+        for table, deleted in by_table(change for change in locked if change.after is None).items():
+            keys = [key for change in deleted if (key := known(pick(change.row, table.key)))]
+            if keys and (rowid := await separate_rowid(self.source.session, table)):
+                listed = self.source.dialect.numbered([table.columns[name] for name in table.key], keys)
+                result = await self.source.session.run(
+                    f"SELECT v.column{len(table.key) + 1}, t.{rowid} "
+                    f"FROM ({listed}) AS v CROSS JOIN {table.sql} AS t ON {joined_on(table.key)}"
+                )
+                rowids |= {(table, keys[position]): number for position, number in result.rows}
+        if not rowids:
+            return locked
+        return [replace(change, rowid=rowids.get((change.table, change.id))) for change in locked]
 
     async def _run_unknown(self, effect: Effect) -> None:
         await self.source.session.run(effect.screened.statement.sql)

@@ -114,8 +114,7 @@ async def _children(
         child = await source.table(key.child)
         if child in refilled and child is not table:
             searched = (values for change in groups[table] if (values := known(pick(change.row, key.parent_columns))))
-            types = [table.columns[name] for name in key.parent_columns]
-            matches = await source.matching(child, key.columns, searched, types=types)
+            matches = await source.children(table, key, searched)
             children[child] |= {match.id: match.row for match in matches}
 
     reads = [read(table, key) for table in groups if table.fired_by("insert") for key in table.referenced_by]

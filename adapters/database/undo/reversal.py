@@ -196,7 +196,7 @@ async def reversed_changes(
                 added = await source.defaults([each for name, each in table.columns.items() if name not in row])
                 require_values(table, added)
                 written = tuple(name for name in row if not table.columns[name].is_generated)
-                changes.append(RowChange(table, (object(),), None, {**row, **added}, written))
+                changes.append(RowChange(table, (object(),), None, {**row, **added}, written, rowid=change.rowid))
                 continue
             row_id = pick(change.after, table.key)
             if row_id not in current:

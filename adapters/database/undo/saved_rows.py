@@ -29,6 +29,8 @@ class Saved:
         side_effects: What triggers did. None if release 0.4.0 made the write, which did not measure that.
         migration: What has happened to the columns since. The rows have today's names.
         bookkeeping: By table, the columns in which a newer time is no edit. Releases up to 0.5.0 recorded none.
+        has_checked_new_rows: The write made sure that it created each row that it recorded as new.
+        has_first_values: The write made sure that no trigger changed a value before a statement did.
     """
 
     steps: Sequence[Sequence[RowChange]]
@@ -38,6 +40,8 @@ class Saved:
     side_effects: Sequence[TableEffect] | None
     migration: Migration
     bookkeeping: Mapping[str, Sequence[str]]
+    has_checked_new_rows: bool
+    has_first_values: bool
 
 
 def dependent_digest(change: RowChange, former_names: Mapping[str, str]) -> str:
@@ -56,6 +60,8 @@ async def save(source: RowSource, steps: Sequence[Sequence[RowChange]]) -> dict[
     tables = dict.fromkeys(change.table for step in trimmed for change in step)
     left, layouts = await both(source.session, _left(source, trimmed), record_layouts(source, tables))
     document: dict[str, Any] = {"steps": list(map(_encode, trimmed)), "left": _encode(left)}
+    if any(change.rowid is not None for step in trimmed for change in step):
+        document["rowids"] = [[each.rowid for group in by_table(step).values() for each in group] for step in trimmed]
     if any(triggers_of(step) for step in steps):
         inserted = [replace(change, before=change.after, after=None) for change in left if change.before is None]
         try:
@@ -69,7 +75,7 @@ async def save(source: RowSource, steps: Sequence[Sequence[RowChange]]) -> dict[
             source, (each for each in by_table(cascade.changes.values()) if each not in tables)
         )
         document["blocked_by"] = [link.child.root for link, _ in cascade.blockers]
-    return document | {"layouts": layouts}
+    return document | {"layouts": layouts, "has_checked_new_rows": True}
 
 
 def _trimmed(change: RowChange) -> RowChange:
@@ -138,6 +144,8 @@ async def load(source: RowSource, document: Mapping[str, Any]) -> Saved:
     }
     document, migration = await migrate(source, document)
     steps = [await decode_changes(source, step) for step in document["steps"]]
+    for index, rowids in enumerate(document.get("rowids", ())):
+        steps[index] = [replace(change, rowid=rowid) for change, rowid in zip(steps[index], rowids, strict=True)]
     steps = [[change for change in step if change.written or change.action != "update"] for step in steps]
     if migration.lost and not any(steps):
         raise Rejected(SCHEMA_CHANGED, f"{migration.loss} The command changed nothing else.")
@@ -145,7 +153,17 @@ async def load(source: RowSource, document: Mapping[str, Any]) -> Saved:
     dependents = frozenset(document.get("dependents", ()))
     effects = await decode(source, document["side_effects"]) if "side_effects" in document else None
     blocked_by = frozenset(document.get("blocked_by", ()))
-    return Saved(steps, left, dependents, blocked_by, effects, migration, document.get("bookkeeping", {}))
+    return Saved(
+        steps,
+        left,
+        dependents,
+        blocked_by,
+        effects,
+        migration,
+        document.get("bookkeeping", {}),
+        has_checked_new_rows=document.get("has_checked_new_rows", False),
+        has_first_values=document.get("has_first_values", False),
+    )
 
 
 async def decode_changes(source: RowSource, groups: Sequence[Any]) -> list[RowChange]:

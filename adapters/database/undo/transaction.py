@@ -16,6 +16,7 @@ from adapters.database.preview.masked_values import page_salt
 from adapters.database.preview.overwritten_columns import as_stored, overwrite_notes
 from adapters.database.preview.reversibility import REVERSE
 from adapters.database.preview.trigger_guard import UNDO_GUARD, undo_scope
+from adapters.database.preview.trigger_scope import TriggerScope
 from adapters.database.preview.undo_triggers import events_of
 from adapters.database.privacy.secret_sources import finder_of
 from adapters.database.review.listing import Part, list_changes
@@ -32,10 +33,13 @@ from adapters.database.side_effects.attribution import Attribution
 from adapters.database.side_effects.counters import RowCounter
 from adapters.database.side_effects.model import Counts
 from adapters.database.side_effects.observer import Observer
+from adapters.database.side_effects.unreversed import TriggerComparison
+from adapters.database.undo.cancelling import cancel_unreversed, cancellation_note
 from adapters.database.undo.edited_values import EditedRow, report_edited_row
 from adapters.database.undo.restoring import restore
-from adapters.database.undo.reversal import plan_reversal
+from adapters.database.undo.reversal import Reversal, plan_reversal
 from adapters.database.undo.saved_rows import Saved, load
+from adapters.database.undo.unchecked_upserts import STATE_SUFFIX, existing_rows_warning
 from adapters.database.undo.unseen_rows import unseen_rows_warning
 from remit import Call, ChangeList, Preview, Rejected, Result, RiskKind
 
@@ -90,15 +94,20 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
     unrestored = scope.unrestored_note(source.dialect, ((each.table, REVERSE[each.action]) for each in changes))
     notes = tuple(display.trigger_notes(scope.others, is_undo=True))
     notes += tuple(report.undo_notes(source.dialect, report.in_other_rows(effects, changes)))
+    if saved.side_effects is not None:
+        notes += tuple(filter(None, [cancellation_note(scope)]))
     notes += tuple(overwrite_notes(source.dialect, (change.table for change in changes if change.before is None)))
     notes += tuple(filter(None, (*saved.migration.renamed, reversal.newer.notice)))
     findings = Findings()
+    may_have_existed = existing_rows_warning(source.dialect, call.args.statements, saved)
+    findings.add(RiskKind.POSSIBLE_LOSS, may_have_existed)
+    warned = STATE_SUFFIX if may_have_existed else ""
     findings.add(RiskKind.WARNING, saved.migration.warning)
     findings.add(RiskKind.MAY_FAIL, unseen_warning)
     findings.add(RiskKind.DETAIL, *listed.notes)
     return Preview(
         scope.applied_to(replace(listed, notes=(*notes, *listed.notes)), unrestored),
-        state=original.key + salt + saved.migration.state_suffix,  # the marker fixes the rows and their values
+        state=original.key + salt + warned + saved.migration.state_suffix,  # the marker fixes the rows and their values
         findings=tuple(findings),
         facts=display.facts(
             {(change.table.label, change.action) for change in changes},
@@ -148,9 +157,14 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
     saved = await _load(source, await original.document())
     if not saved.migration.is_covered_by(str(call.approved)):
         raise Rejected(SCHEMA_CHANGED, "Columns were changed or dropped after the approval. Ask for the undo again.")
+    if existing_rows_warning(source.dialect, call.args.statements, saved) and STATE_SUFFIX not in str(call.approved):
+        raise Rejected(
+            CHANGED_SINCE, "The undo may delete rows that existed before the command. Ask for it again, to see why."
+        )
     known_steps = Attribution(original)
     reversal = await plan_reversal(source, saved, known_steps)
-    UNDO_GUARD.require_approved(await undo_scope(source, events_of(reversal.changes)), call.memo)
+    scope = await undo_scope(source, events_of(reversal.changes))
+    UNDO_GUARD.require_approved(scope, call.memo)
     _remember_secrets(source.dialect, reversal.changes)
     source = replace(source, overlay=Overlay())
     tables = {change.table for change in reversal.changes}
@@ -159,11 +173,26 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
     )
     with without_hidden_values(tables, source.session.settings.kind):
         await restore(source, reversal.steps)
-    unseen = [(*each.guarded, *(link.child for link in each.blind)) for each in reversal.cascades]
-    if reached := await counter.unexplained(reversal.cascades, only={each.root for some in unseen for each in some}):
+    if reached := await counter.unexplained(reversal.cascades, only=_counted_tables(reversal)):
         raise Rejected(CHANGED_SINCE, f"The undo would also change rows in {reached[0]} that Remit cannot see.")
+    return await _settle_triggers(observer, marker, saved, reversal, scope, known_steps)
+
+
+async def _settle_triggers(
+    observer: Observer, marker: Marker, saved: Saved, reversal: Reversal, scope: TriggerScope, known_steps: Attribution
+) -> dict[str, Any]:
+    """Check what the undo's triggers have done, and return the document for its marker. Raises Rejected."""
+    source = observer.writer
     document: dict[str, Any] = {"counts": {"rows": len(reversal.changes)}}
-    effects = await observer.side_effects(reversal.own_changes, Counts())
+    if saved.side_effects is None:
+        effects = await observer.side_effects(reversal.own_changes, Counts())
+        cancelled = ""
+    else:
+        fired = [trigger for trigger, _ in scope.fired]
+        comparison = TriggerComparison(
+            source.dialect, saved.side_effects, fired, reversal.own_changes, saved.has_first_values
+        )
+        effects, cancelled = await cancel_unreversed(observer, comparison)
     if effects:
         document["output"] = {"by_triggers": report.output(source.dialect, effects)}
     if saved.side_effects is None:
@@ -178,7 +207,16 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
         document.setdefault("output", {})["still_different"] = report.first_rows(source.dialect, left.rows)
     if fields := left.wrong_fields(source.dialect, reversal.own_changes):
         document["data"] = {"stored_differently": fields[: display.PARTS_MAX]}
-    return document | {"notice": " ".join(filter(None, [saved.migration.loss, reversal.newer.notice, left.notice]))}
+    notices = [saved.migration.loss, reversal.newer.notice, cancelled, left.notice]
+    return document | {"notice": " ".join(filter(None, notices))}
+
+
+def _counted_tables(reversal: Reversal) -> set[str] | None:
+    """Return the tables whose counts must match the page, or None for all. Triggers and corrections add to counts."""
+    if all(change.after is None and not change.table.triggers for change in reversal.changes):
+        return None
+    unseen = [(*each.guarded, *(link.child for link in each.blind)) for each in reversal.cascades]
+    return {table.root for tables in unseen for table in tables}
 
 
 def _with_secret(marker: Marker, call: Call[Any, Database]) -> Marker:

@@ -196,6 +196,7 @@ async def _write(call: Call[SqlWrite, Database], marker: Marker, found: Forecast
     effects = await observer.side_effects(listed, unlisted, stored)
     if is_undoable:
         document["side_effects"] = encode(effects)
+        document["has_first_values"] = _has_first_values(found, steps)
         statements = (effect.screened.statement for effect in found.effects)
         document["bookkeeping"] = movable_columns(found.dialect, zip(statements, steps, strict=True))
         named = found.triggers | found.undo.triggers
@@ -208,6 +209,19 @@ async def _write(call: Call[SqlWrite, Database], marker: Marker, found: Forecast
     if notice := f"{_trigger_notice(found, effects, listed, unlisted)} {unrestored}".strip():
         document["notice"] = notice
     return await marker.commit(Record(_summary(found), call.command_id), document)
+
+
+def _has_first_values(found: Forecast, steps: commit.Steps) -> bool:
+    """Whether each statement found the old values that the preview had, which knows nothing of triggers' changes."""
+    if not found.triggers:
+        return True
+    for effect, step in zip(found.effects, steps, strict=True):
+        previewed = {(change.table.root, change.id): change.before for change in effect.changes}
+        for change in (each for each in step if each.before is not None):
+            old = previewed.get((change.table.root, change.id)) or {}
+            if not old or any((change.before or {})[name] != old.get(name) for name in change.written or old):
+                return False
+    return True
 
 
 def _trigger_notice(

@@ -26,7 +26,7 @@ def forum(db):
 
 @pytest.mark.parametrize("is_large", [False, True])
 @on_all_databases
-async def test_a_total_follows_or_the_undo_reports_the_difference(db, is_large, monkeypatch):
+async def test_a_total_follows_or_the_undo_cancels_its_own_effect(db, is_large, monkeypatch):
     if is_large:
         monkeypatch.setattr("adapters.database.postgresql.side_effects.SCANNED_BYTES_MAX", 0)
         monkeypatch.setattr("adapters.database.mysql.writing.table_comparison.SCANNED_ROWS_MAX", 0)
@@ -41,9 +41,8 @@ async def test_a_total_follows_or_the_undo_reports_the_difference(db, is_large, 
     assert (undo.result.notice, undo.result.data) == ("", {"rows": 1})
 
     undo = await (await writer.run("DELETE FROM note")).undo()
-    assert db.sql("SELECT score FROM author") == [(8,)]
-    assert undo.result.data["stored_differently"] == ["author.score"]
-    assert undo.result.output["still_different"] == [row | {"before": {"score": 4}, "after": {"score": 8}}]
+    assert db.sql("SELECT score FROM author") == [(4,)]
+    assert "stored_differently" not in undo.result.data
     assert await undo.operation.lookup(undo.call) == undo.result
 
 
@@ -115,21 +114,22 @@ async def test_a_deletion_by_a_nested_trigger_is_rolled_back_and_asked_again(db,
 
 async def test_the_status_of_an_undo_and_of_a_rollback_says_what_is_still_different(db, tmp_path):
     refuse = "SELECT RAISE(ABORT, 'no')" if db.is_sqlite else "RAISE 'no'"
-    db.sql(f"{forum(db)}; CREATE TABLE locked (id integer PRIMARY KEY)")
+    drop = "DROP TRIGGER unvoted" if db.is_sqlite else "DROP TRIGGER unvoted ON vote"
+    db.sql(f"{forum(db)}; {drop}; CREATE TABLE locked (id integer PRIMARY KEY)")
     db.sql(trigger(db, "refused", "BEFORE INSERT", "locked", refuse))
     desk = await asyncio.to_thread(home_for, db, tmp_path)
     async with connected(desk) as agent:
-        undo = await agent.undo(await agent.run(TOOL, arguments("DELETE FROM note")))
+        undo = await agent.undo(await agent.run(TOOL, arguments("INSERT INTO vote VALUES (4, 1)")))
         assert "1 row of author with other values (score)" in undo["say_to_user"]
         assert undo["verified"] is False
 
-        delete = call(TOOL, **arguments("DELETE FROM note WHERE id = 1"))
-        waiting = await agent.plan(delete, call(TOOL, **arguments("INSERT INTO author VALUES (2, 0)")))
+        vote = call(TOOL, **arguments("INSERT INTO vote VALUES (5, 1)"))
+        waiting = await agent.plan(vote, call(TOOL, **arguments("INSERT INTO author VALUES (2, 0)")))
         undo = await agent.undo(await agent.approve(waiting))
         assert "1 row of author with other values (score)" in undo["say_to_user"]
 
-        delete = call(TOOL, **arguments("DELETE FROM note WHERE id < 2"))
-        failed = await agent.approve(await agent.plan(delete, call(TOOL, **arguments("INSERT INTO locked VALUES (1)"))))
+        vote = call(TOOL, **arguments("INSERT INTO vote VALUES (6, 1)"))
+        failed = await agent.approve(await agent.plan(vote, call(TOOL, **arguments("INSERT INTO locked VALUES (1)"))))
         assert "Undo of call 1: Compared with before the command" in failed["say_to_user"]
 
 
