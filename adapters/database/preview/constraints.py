@@ -163,6 +163,8 @@ async def invalid_old_rows(source: RowSource, changes: Sequence[RowChange]) -> d
 async def _violation_on_return(source: RowSource, table: Table, restored: Sequence[RowChange]) -> str:
     tests = [failed_check(source, table, restored, table.visible)]
     for key in table.references:
+        if key.is_deferred and any(map(source.overlay.covers, (table, await source.table(key.parent)))):
+            continue  # an earlier statement may have broken the reference, and its undo then repairs it
         if set(key.columns) <= set(table.visible) and (values := _new_values(restored, key.columns)):
             tests.append(_missing_parent(source, table, key, values))
     found = next(filter(None, await together(source.session, tests)), "")

@@ -50,7 +50,7 @@ MYSQL = [
 ]
 SQLITE = [
     "made < datetime('now', '-30 days')",
-    "made < datetime() OR made < date('NOW', 'localtime') OR made < date(\"now\")",
+    "made < datetime() OR made < date('NOW', 'localtime')",
     "unixepoch(made) < unixepoch() - 86400",
     "strftime('%s', made) < strftime('%s') OR strftime('%s', made) < strftime('%s', 'now')",
     "julianday(coalesce(updated_at, 'now')) - julianday(made) > 30",

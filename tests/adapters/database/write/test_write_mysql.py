@@ -378,7 +378,7 @@ async def test_the_page_warns_of_values_that_change_their_type_inside_json(my):
         """,
         **hiding(my, "t.private"),
     )
-    for value in ("JSON_OBJECT('a', JSON_ARRAY(1.5))", "CAST(CURDATE() AS JSON)", "JSON_OBJECT('a', X'00')"):
+    for value in ("JSON_OBJECT('a', JSON_ARRAY(NOW()))", "CAST(CURDATE() AS JSON)", "JSON_OBJECT('a', X'00')"):
         my.sql(f"UPDATE t SET doc = {value} WHERE id = 1")
         for sql in ("DELETE FROM account WHERE id = 1", "UPDATE t SET doc = JSON_SET(doc, '$.b', 1) WHERE id = 1"):
             assert "t.doc" in (await writer.propose(sql)).preview.warning, (value, sql)
