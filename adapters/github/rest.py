@@ -309,11 +309,6 @@ class GitHubReader:
             return CannotTell(code=ErrorCode.BASE_BRANCH_MISSING)
         return base if isinstance(base, CannotTell) else None
 
-    async def diagnose_repository(self) -> str | None:
-        """Return a diagnostic code if archiving to this repository cannot work."""
-        obstacle = await self.find_obstacle()
-        return None if obstacle is None else obstacle.code
-
     async def find_obstacle(self) -> CannotTell | None:
         """Return why archiving cannot work, as far as reads show it."""
         found = await self._read_pushable_repository()

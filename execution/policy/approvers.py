@@ -39,7 +39,7 @@ from execution.policy.people import (
     is_in_chain,
     names_and_aliases,
 )
-from execution.policy.permissions import OUTSIDE_LIMITS, approver_refusal, ownership_refusal
+from execution.policy.permissions import OUTSIDE_LIMITS, approver_refusal
 from execution.policy.risk import RiskMinimum
 from execution.store.commands.journal import chain_queries, events_of_types, verify_chain
 from execution.store.connection import Connection, Statement
@@ -185,11 +185,6 @@ def _approver_problem(
     if not approvers[name].has_signed(APPROVAL_DOMAIN + statement, signature):
         return ErrorCode.BAD_SIGNATURE
     return refusal
-
-
-def is_forbidden_self_approval(root: Command, name: str, approvers: Approvers) -> bool:
-    """Whether the command is this approver's own, and one of its systems does not allow self-approval."""
-    return ownership_refusal(approvers, name, root) is not None
 
 
 def check_approval(

@@ -25,7 +25,8 @@ from execution.core.plans.step_runs import kind_label
 from execution.intents.previews.compare import is_unpredicted
 from execution.policy.permissions import Action
 from execution.text.invisible_chars import escape_invisible
-from execution.text.phrases import Remark, added_step_label
+from execution.text.phrases import Remark, added_step_label, step_label
+from execution.text.timestamps import format_duration
 from execution.views.causes import explain_transport_error
 from execution.views.stops.change_requests import NO_REASON
 from server.configuration.roles import OperatorVerb, verbs_of
@@ -137,10 +138,10 @@ _TEMPLATES.filters |= {
     "call_summary": summarize_call,
     "check_heading": check_heading,
     "moment": times.render_moment,
-    "age": wording.format_duration,
+    "age": format_duration,
     "said": wording.state_label,
     "tone": wording.state_css_class,
-    "step": wording.step_label,
+    "step": step_label,
     "added_step": added_step_label,
     "told": times.render_message,
     "notice": times.render_notice,

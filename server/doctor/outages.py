@@ -13,11 +13,6 @@ from server.runtime.conditions.current import current_conditions
 from server.runtime.installation import Installation
 
 
-async def check_outages(at: Installation) -> list[Symptom]:
-    """Report what the journal has recorded, without contacting any system."""
-    return condition_symptoms(await recorded_conditions(at))
-
-
 async def recorded_conditions(at: Installation) -> list[Condition]:
     """Return the conditions according to the journal."""
     return await at.store.read(partial(current_conditions, at.catalog, at.clock.now_ms()))

@@ -21,7 +21,7 @@ from _remit.error_codes import ErrorCode
 from capabilities.details import GrantAction
 from capabilities.errors import CredentialError, KeyFileError
 from capabilities.token import Capability
-from execution.bus.signals import PAUSES_S, Signals
+from execution.bus.signals import Signals
 from execution.core.calls.refusals import BASED_ON
 from execution.core.calls.requests import NamedRequest
 from execution.core.principals import BOT_INFIX
@@ -112,8 +112,6 @@ _QUOTED_REASON_CHARS_MAX: Final = 200
 """A longer reason for a final rejection would bury the outcome, and appears only in `approval.rejection`."""
 _QUICK_WAIT_S: Final = 0.5
 """A shorter wait relies on the token check at the start of its call, which saves a read of the journal."""
-POLL_FIRST_S: Final = PAUSES_S[0]
-POLL_MAX_S: Final = PAUSES_S[1]
 IDS: Final = ("command_id", "idempotency_key", "article_id", "object_id", REQUEST_ID)
 """The arguments of the status tool that identify one command."""
 PEOPLE_END: Final = frozenset({"tell_user", "stop", "fix_input"})

@@ -18,6 +18,7 @@ from server.cli.main import app
 from server.configuration.loader import parse_settings
 from server.simulation.engine.monitors.witness import Invariant
 from tests.repo.tree import ROOT, anchors, documents, parsed, text
+from tests.support.breaks import announced_breaks
 
 BASE_CONFIGURATION = """
 installation.id = "inst_01kb9zq3m4n5p6q7r8s9t0v1w2"
@@ -51,9 +52,9 @@ def unknown_words(command, line):
 @every_document
 def test_documented_commands_and_flags_exist(document, cli):
     found = re.findall(r"`remit ([^`]+)`|^(?:\$ )?remit ([^#\n]+)", text(document), re.MULTILINE)
-    assert {
-        line: unknown for line in map("".join, found) if (unknown := unknown_words(cli, line.partition(" -- ")[0]))
-    } == {}
+    removed = announced_breaks(text(document))
+    lines = [line for line in map("".join, found) if f"remit {line}" not in removed]
+    assert {line: unknown for line in lines if (unknown := unknown_words(cli, line.partition(" -- ")[0]))} == {}
 
 
 def test_the_manual_teaches_only_the_current_name_of_each_command(cli):

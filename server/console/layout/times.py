@@ -19,6 +19,7 @@ from execution.text.phrases import (
     for_people,
     join_phrases,
     parts_of,
+    step_label,
 )
 from server.console.layout import wording
 from server.operations.approvals.stored_wording import reworded_for_people
@@ -72,7 +73,7 @@ def _render_part(part: str) -> Markup:
         case AddedStepName():
             return wording.render_untrusted(added_step_label(part))
         case StepName():
-            return wording.render_untrusted(f"“{wording.step_label(part)}”")
+            return wording.render_untrusted(f"“{step_label(part)}”")
         case Timestamp():
             return render_timestamp(part)
         case _:

@@ -20,11 +20,9 @@ from jmespath.parser import ParsedResult
 
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
+from server.intents.declared.exact_json import encode_exactly
 from server.intents.declared.functions.state import StateFunctions
 from server.intents.declared.functions.undo import UndoFunctions
-from server.intents.declared.long_numbers import (
-    encode_exactly,
-)
 
 Scope = Mapping[str, Any]
 Reference = tuple[str, ...]

@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from execution.core.calls.refusals import NUMBER_ROUNDED, REFUSALS
 from execution.core.outcomes import FailureClass, Unprepared
+from server.intents.declared.exact_json import LongNumber, has_long_number
 from server.intents.declared.fields.references import plain_name
 
 DIGITS_FIELD: Final = "remit_digits"
@@ -28,18 +29,6 @@ _NAME_OR_NUMBER: Final = re.compile(
     r'"([^"\\]{1,200})\\?"\s*:|(?<![\w."-])(-?(?:0|[1-9]\d{0,299})(?:\.\d{1,300})?(?:[eE][-+]?\d{1,3})?)(?![\w.])'
 )
 _Spelling = tuple[str, str]
-
-
-class LongNumber(float):
-    """A float that prints as its `digits`."""
-
-    digits = ""
-
-    def __repr__(self) -> str:
-        return self.digits
-
-
-LongNumber.__name__ = "float"  # JMESPath's functions recognize a number by the name of its class
 
 
 def digits_of(value: Any, text: str) -> str:
@@ -74,23 +63,8 @@ def with_digits(value: Any, notes: Iterable[str]) -> Any:
 
 def refuse_long_numbers(value: Any) -> None:
     """Raise Unprepared if a value that will be sent as floats has a `LongNumber`."""
-    if _has_long_number(value):
+    if has_long_number(value):
         raise _refusal()
-
-
-def encode_exactly(value: Any, *, ensure_ascii: bool = False) -> str:
-    """Return compact JSON with all digits."""
-    if isinstance(value, LongNumber):
-        return value.digits
-    if not _has_long_number(value):
-        return json.dumps(value, separators=(",", ":"), allow_nan=False, ensure_ascii=ensure_ascii)
-    if isinstance(value, list):
-        return "[" + ",".join(encode_exactly(each, ensure_ascii=ensure_ascii) for each in value) + "]"
-    members = []
-    for name, member in value.items():
-        key = json.dumps(name, ensure_ascii=ensure_ascii)
-        members.append(f"{key}:{encode_exactly(member, ensure_ascii=ensure_ascii)}")
-    return "{" + ",".join(members) + "}"
 
 
 def _spellings_in(text: str) -> Iterator[_Spelling]:
@@ -148,14 +122,6 @@ def _numbers(value: Any, name: str = "") -> Iterator[tuple[str, float]]:
             yield from _numbers(member, name)
     elif isinstance(value, int | float) and not isinstance(value, bool):
         yield name, value
-
-
-def _has_long_number(value: Any) -> bool:
-    if isinstance(value, dict):
-        return any(map(_has_long_number, value.values()))
-    if isinstance(value, list):
-        return any(map(_has_long_number, value))
-    return isinstance(value, LongNumber)
 
 
 def _restored(value: Any, name: str, spellings: Mapping[float, Sequence[_Spelling]]) -> Any:

@@ -131,7 +131,7 @@ class Listings:
             return listed is not None and not _is_beginning(listed.stored, present.stored)
         listed_now = self._listed_field(again, value)
         if listed is not None or listed_now is not None:
-            return _contents(listed) != _contents(listed_now)
+            return bool(_contents(listed) != _contents(listed_now))
         renamed = [name for name in self._changed_members(entry, again) if name not in self._state.item]
         return any(_stands_for(name, again.get(name), present) for name in renamed)
 

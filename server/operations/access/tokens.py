@@ -63,7 +63,6 @@ from server.permissions.operators import known_operators
 from server.permissions.person_limits import PersonLimits
 from server.runtime.installation import Installation
 
-DECISION_S_DEFAULT: Final = 7 * 86_400
 TOKENS_DEFAULT: Final = 1_000
 USES_DEFAULT: Final = 1_000
 EXECUTION_MARGIN_S: Final = 86_400

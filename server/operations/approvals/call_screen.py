@@ -153,10 +153,6 @@ class CustomApprovalScreen(RequestScreen):
             return True
         return sum(map(len, self.signed_diffs())) > _LISTED_DIFF_CHARS_MAX
 
-    def removes_much_text(self) -> bool:
-        """Whether a check has found that much of a text is removed."""
-        return any(each.lost_text_json is not None for each in self._previews())
-
     def blocks(self) -> list[ArgumentBlock]:
         """Return `sections` laid out for a screen that shows only this request."""
         others = (ArgumentBlock(heading, rows) for heading, rows in self.sections().items() if heading != "Arguments")

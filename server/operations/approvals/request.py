@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
-from execution.core.calls.risk_kinds import Lists, Risk, RiskKind, withheld_from
+from execution.core.calls.risk_kinds import Lists, Risk, RiskKind
 from execution.core.command import Approval, SagaState
 from execution.core.draft_state import DraftState
 from execution.core.follow_up import ADDED_STEPS, is_step_run
@@ -211,14 +211,6 @@ class RequestScreen:
         """Whether it has content, such as a picture, that this list cannot show."""
         return True
 
-    def needs_individual_approval(self) -> bool:
-        """Whether a terminal's list would hide something."""
-        return bool(withheld_from(Lists.TERMINAL, self.risks())) or self.hides_content(Lists.TERMINAL)
-
-    def needs_own_page(self) -> bool:
-        """Whether the console's inbox would hide something. Unlike a terminal's list, it shows pictures."""
-        return bool(withheld_from(Lists.INBOX, self.risks())) or self.hides_content(Lists.INBOX)
-
     def search(self) -> SearchView | None:
         """Return what a search engine gets, if the request writes a post."""
         return None
@@ -245,10 +237,6 @@ class RequestScreen:
         """Whether an article is followed by a step or a notification that its undo does not recall."""
         added = self.added_steps()
         return bool(self.subject.get("recipients") or self.subject.get("webhooks") or (added and added.has_final_step))
-
-    def step_risks(self) -> dict[str, list[str]]:
-        """Return the steps that are left out, lose something or may fail, by heading."""
-        return by_heading(self._risks_of_steps())
 
     def _risks_of_steps(self) -> list[Risk]:
         added = self.added_steps()

@@ -8,10 +8,8 @@ import mimetypes
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from server.intents.declared.exact_json import encode_exactly
 from server.intents.declared.expressions import BadValue, Scope, as_text, render_templates, root_names
-from server.intents.declared.long_numbers import (
-    encode_exactly,
-)
 from server.intents.declared.schema import FILE_KEYS, CallTable
 
 OPTIONAL_JSON: Final = "${not_null(args.body, `{}`)}"

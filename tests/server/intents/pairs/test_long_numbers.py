@@ -5,7 +5,8 @@ import json
 import pytest
 
 from execution.core.outcomes import Unprepared
-from server.intents.declared.long_numbers import digits_of, encode_exactly, with_digits
+from server.intents.declared.exact_json import encode_exactly
+from server.intents.declared.long_numbers import digits_of, with_digits
 from tests.server.intents.declared.conftest import api as api
 from tests.server.setup.wrapping.conftest import desk as desk
 from tests.server.setup.wrapping.profiled import serving, undo
