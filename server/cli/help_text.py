@@ -23,8 +23,8 @@ demo --keep demo-home
 demo order
 demo provisioning
 init --wordpress https://blog.example.org
-init --wordpress blog.example.org --user anna --password-file password.txt
-init --home remit-home --operator anna
+init --wordpress blog.example.org --user anna --password-file ~/password.txt
+init --home ~/sandbox --operator anna
 init --intent branch.toml --set repository=/srv/app
 wrap files -- npx -y @modelcontextprotocol/server-filesystem /srv/notes
 wrap tracker --url https://mcp.example.org/mcp --bearer-env TRACKER_TOKEN
@@ -47,7 +47,7 @@ up --url https://remit.example.org --slack -
 call
 call query_shop_sql '{"arguments": {"sql": "SELECT count(*) FROM customer"}}'
 call propose_files_create_directory '{"arguments": {"path": "/srv/notes/2030"}}'
-call query_command_status --token-file anna.token
+call query_command_status --token-file ~/anna.token
 service install
 service install --isolated
 service restart
@@ -56,10 +56,10 @@ service status
 service uninstall
 serve --http
 token issue --agent writer --site blog --uses 5 --open 5 --for claude-code
-token issue --agent analyst --system shop --read-only --out analyst.token
-token issue --agent anna --query-only --any --out anna.token
-token header remit-home/tokens/writer
-token inspect remit-home/tokens/writer
+token issue --agent analyst --system shop --read-only --out ~/analyst.token
+token issue --agent anna --query-only --any --out ~/anna.token
+token header ~/.local/share/remit/home/tokens/writer
+token inspect ~/.local/share/remit/home/tokens/writer
 token ls
 revoke token TOKEN --reason "it was pasted into a chat"
 console
@@ -174,7 +174,7 @@ sso unlink ann
 sso off
 worker
 workers --json
-connect https://remit.example.org/mcp --token-file writer.token
+connect https://remit.example.org/mcp --token-file ~/writer.token
 issuer
 router
 sandbox

@@ -318,7 +318,10 @@ def find_home(option: Path | None) -> Path:
 
 
 def existing_home(option: Path | None) -> Path:
-    """Like `find_home`, but without a ./remit-home, use the user's only home. Raises ConfigError if there are more."""
+    """Like `find_home`, but without a ./remit-home, use the user's only home, or else `personal_home`.
+
+    Raises ConfigError if the user has several.
+    """
     home = find_home(option)
     if option or environment_variable(HOME_VARIABLE) or os.path.lexists(home):
         return home
@@ -326,7 +329,15 @@ def existing_home(option: Path | None) -> Path:
     if len(known) > 1:
         fix = f"Choose one with --home DIR or {HOME_VARIABLE}: {', '.join(map(str, known))}."
         raise ConfigError(str(home.parent), "this folder has no home, and you have several elsewhere", fix)
-    return next(iter(known or known_homes.hidden_homes(state_folder(), CONFIG_NAME)), home)
+    return next(iter(known or known_homes.hidden_homes(state_folder(), CONFIG_NAME)), personal_home() or home)
+
+
+def personal_home() -> Path | None:
+    """Return where a new home with a real system goes, which is outside every project."""
+    if data := folder_from_environment("XDG_DATA_HOME"):
+        return data / "remit/home"
+    user = folder_from_environment("HOME" if os.name == "posix" else "USERPROFILE")
+    return user / ".local/share/remit/home" if user else None
 
 
 def _refuse_if_joined() -> None:
@@ -558,9 +569,10 @@ def _read_config_file(file: Path) -> str:
     except FileNotFoundError:
         if file.parent.resolve() in known_homes.hidden_homes(state_folder(), CONFIG_NAME):
             raise ConfigError(str(file), "the home is hidden from this process", _CLOSED_HOME_FIX) from None
+        option = "" if file.parent == personal_home() else f" --home {shlex.quote(str(file.parent))}"
         fix = (
             f"If you already have a home, pass --home DIR or set {HOME_VARIABLE}. To create one, run "
-            f"`remit init --home {shlex.quote(str(file.parent))}`, adding --wordpress URL for your own site."
+            f"`remit init{option}`, adding --wordpress URL for your own site."
         )
         raise ConfigError(str(file), "the file does not exist", fix) from None
     except files.FileError as error:

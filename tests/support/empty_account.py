@@ -1,4 +1,4 @@
-"""Gives the tests a HOME of their own, because installing Remit in a client edits settings there."""
+"""Gives the tests a HOME of their own, because Remit creates homes and edits the settings of clients there."""
 
 import os
 import shutil
@@ -8,6 +8,8 @@ from pathlib import Path
 from typing import Final
 
 CLIENT_VARIABLES: Final = ("CLAUDE_CONFIG_DIR", "CODEX_HOME", "GEMINI_CLI_HOME", "XDG_CONFIG_HOME")
+PERSONAL_HOME: Final = ".local/share/remit/home"
+"""Where a new home with a real system is, below HOME."""
 _SHARED: Final = (".cache", ".config/git", ".config/pip", ".config/uv", ".gitconfig", ".npm", ".npmrc", ".pyenv")
 """The caches and settings of the tools that tests run."""
 
@@ -20,7 +22,7 @@ def enter() -> Callable[[], None]:
         if (real / name).exists():
             (folder / name).parent.mkdir(exist_ok=True)
             (folder / name).symlink_to((real / name).resolve())
-    for variable in CLIENT_VARIABLES:
+    for variable in (*CLIENT_VARIABLES, "XDG_DATA_HOME"):
         os.environ.pop(variable, None)
     os.environ.setdefault("XDG_CACHE_HOME", str(real / ".cache"))
     os.environ["HOME"] = str(folder)

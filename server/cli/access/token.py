@@ -338,7 +338,7 @@ class TokenOutput:
         # A printed entry may be started by a program, which needs the complete results.
         brief = self.target is not None if self.brief is None else self.brief
         entry = client_configuration(host, self.way, reach, brief=brief)
-        done = None if self.target is None else install(host, entry, self.target)
+        done = None if self.target is None else install(host, entry, self.target, at.config.home)
         data = data | ({"installed": done.file, "backup": done.backup} if done else {})
         fields, lines = update_confinement(at.config, host, self.confine, is_installed=done is not None)
         output = Output(self.as_json)

@@ -587,7 +587,7 @@ class UpSession:
         reach = GatewayConnection(remit=own_command(), url=self.url, home=self.at.config.home, token_file=token_file)
         entry = client_configuration(self.host, ConnectionMode.CONNECT, reach)
         data: dict[str, Any] = {"host": self.host.value, "configuration": entry}
-        done = install(self.host, entry, self.target) if self.target else None
+        done = install(self.host, entry, self.target, self.at.config.home) if self.target else None
         fields, lines = update_confinement(self.at.config, self.host, self.confine, is_installed=done is not None)
         data |= fields
         if done is None:

@@ -49,7 +49,7 @@ def join(
 
     You sign in through the browser. The client then renews its own tokens for 90 days.
     """
-    from server.configuration.loader import own_command
+    from server.configuration.loader import own_command, state_folder
     from server.endpoints.connect.joined import JoinedSignIn, origin_of
     from server.setup.clients import files as client_files
     from server.setup.wrapping.join import is_invitation_refused, sign_in_to_remit
@@ -84,7 +84,7 @@ def join(
     entry = stdio_configuration(host, connect)
     by_hand = f"Add this to the client's configuration, unless it is there:\n{format_configuration(host, entry)}"
     try:
-        installed = client_files.install(host, entry, target) if target else None
+        installed = client_files.install(host, entry, target, state_folder() / "remit") if target else None
     except CommandFailed as error:
         error.fix = f"You are signed in, but the file was not changed. {by_hand}"
         raise

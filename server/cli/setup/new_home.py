@@ -1,48 +1,47 @@
-"""Keeps a new home out of Git checkouts, where `git clean` or deleting the clone would destroy it."""
+"""Keeps the keys of a real system out of sandboxes and projects, which people delete, archive and give to agents."""
 
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from server.cli.output import Output, on_terminal
+from _remit.error_codes import ErrorCode
+from server.cli.output import Output
+from server.exits import CommandFailed, ExitCode
+
+if TYPE_CHECKING:
+    from server.configuration.loader import Config
 
 
-def home_for_wrap(option: Path | None, output: Output) -> Path | None:
-    """Return the user's data folder if a person's first home would be in a checkout, and otherwise `option`.
+def home_for_real_system(option: Path | None, is_set_up: Callable[[Config], bool] = lambda _: False) -> Path:
+    """Return the home that gets a real system, which may not exist yet. Raises CommandFailed, ConfigError.
 
-    Scripts rely on ./remit-home, so they keep it and get a warning.
+    `is_set_up` says whether a home has that system already. It can then be set up again, even in a sandbox.
     """
-    from server.configuration.loader import HOME_VARIABLE, environment_variable, existing_home, folder_from_environment
+    from server.configuration import loader
 
-    if option or environment_variable(HOME_VARIABLE) or output.as_json or not on_terminal():
-        return option
-    default = existing_home(None)
-    _warn_if_sandbox_elsewhere(default, output)
-    if os.path.lexists(default) or _checkout_around(default) is None:
-        return None
-    try:
-        data = folder_from_environment("XDG_DATA_HOME") or Path.home() / ".local/share"
-    except RuntimeError:  # the account has no home directory
-        return None
-    home = data / "remit/home"
-    output.note(f"This folder is in a Git checkout, so Remit keeps its keys and history in {home}.")
+    home = loader.existing_home(option)
+    if option or loader.environment_variable(loader.HOME_VARIABLE):
+        return home
+    if not os.path.lexists(home) and loader.personal_home() is None:
+        problem = "HOME is not set, so there is no default folder for a new home."
+        raise CommandFailed(ErrorCode.USAGE, problem, "Name one with --home DIR.", ExitCode.USAGE)
+    if os.path.exists(home / loader.CONFIG_NAME):
+        config = loader.load_config(home)
+        if config.settings.sandbox.start and not is_set_up(config):
+            problem = f"The home {home} is a sandbox, so a real system is not added to it."
+            fix = (
+                "If you have only tried Remit with it, stop it, delete that folder, and run this again. "
+                "Otherwise name a home with --home DIR: a new folder outside your projects, or this one."
+            )
+            raise CommandFailed("home_is_sandbox", problem, fix, ExitCode.USAGE)
     return home
 
 
-def _warn_if_sandbox_elsewhere(home: Path, output: Output) -> None:
-    """People delete a sandbox when they have tried it, and would lose a real system's keys and history with it."""
-    from server.configuration.loader import CONFIG_NAME, HOME_DEFAULT, find_home, load_config
-
-    if home != find_home(None) and (home / CONFIG_NAME).exists() and load_config(home).settings.sandbox.start:
-        output.note(
-            f"Warning: this adds to the sandbox in {home}, your only home. "
-            f"To keep a real system apart from it, stop and run this with `--home {HOME_DEFAULT}`."
-        )
-
-
 def warn_if_in_checkout(home: Path) -> None:
-    """Say on stderr what would destroy a home that was just created."""
+    """Say on stderr what would destroy a home that was just created for a real system."""
     if checkout := _checkout_around(home):
         Output(as_json=False).note(
             f"Warning: the new home {home} is inside the Git checkout {checkout}. Git ignores it, so `git clean -dx` "

@@ -6,6 +6,7 @@ import asyncio
 import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
@@ -16,7 +17,7 @@ from server.cli import next_steps
 from server.cli.help_text import with_sections
 from server.cli.options import HomeOption, JsonOption
 from server.cli.output import Output, render_fields, render_table, text_line
-from server.cli.setup.new_home import warn_if_in_checkout
+from server.cli.setup.new_home import home_for_real_system, warn_if_in_checkout
 from server.cli.version import installed_version
 from server.exits import CommandFailed, ExitCode
 
@@ -120,7 +121,8 @@ def init(
     """Create a Remit home for your WordPress site or the sandbox.
 
     The home is the folder with Remit's settings, keys and journal. Without --wordpress or --intent, it uses the
-    sandbox: fake services on this machine. In an existing home, --wordpress adds the site or updates its settings.
+    sandbox: fake services on this machine, with ./remit-home as its home. A new home with a real system is
+    ~/.local/share/remit/home. In an existing home, --wordpress adds the site or updates its settings.
 
     For a database, a cluster, an API or an MCP server, run `remit wrap` instead, which also creates a home.
 
@@ -165,18 +167,25 @@ def init(
         raise CommandFailed(
             ErrorCode.USAGE, "These options need a WordPress site.", "Add --wordpress URL.", ExitCode.USAGE
         )
-    if request and not (intent or settings) and (find_home(home) / CONFIG_NAME).exists():
+    folder = home_for_real_system(home, partial(_has_site, wordpress)) if request or intent else find_home(home)
+    if request and not (intent or settings) and (folder / CONFIG_NAME).exists():
         _update_home(home, tenant, operator, request, Output(as_json))
     else:
-        _create_home(home, tenant, operator, request, Output(as_json), intent, settings or [])
+        _create_home(home, folder, tenant, operator, request, Output(as_json), intent, settings or [])
+
+
+def _has_site(url: str | None, config: Config) -> bool:
+    """The URL may have been typed without its scheme."""
+    addresses = {site.url.partition("://")[2].rstrip("/") for site in config.settings.site.values()}
+    return url is not None and url.rpartition("://")[2].rstrip("/") in addresses
 
 
 def _update_home(home: Path | None, tenant: str, operator: str | None, request: SiteRequest, output: Output) -> None:
     from server.cli.setup.site_connection import connect_to_home
-    from server.configuration.loader import find_home, load_config
+    from server.configuration.loader import load_config
     from server.setup.installing.init_home import TENANT_DEFAULT
 
-    config = load_config(find_home(home))
+    config = load_config(home)
     before = config.settings
     if tenant not in (TENANT_DEFAULT, before.gateway.tenant) or operator not in (None, *before.operator):
         fix = "Nothing was changed. Leave out --tenant and --operator, or create another home with --home DIR."
@@ -235,6 +244,7 @@ def _home_option(home: Path | None) -> str:
 
 def _create_home(
     home: Path | None,
+    folder: Path,
     tenant: str,
     operator: str | None,
     request: SiteRequest | None,
@@ -243,12 +253,12 @@ def _create_home(
     settings: list[str],
 ) -> None:
     from server.cli.setup.site_connection import chosen_changes, new_account, save_site
-    from server.configuration.loader import _remember_home, database_from_environment, find_home
+    from server.configuration.loader import _remember_home, database_from_environment
     from server.machine import SystemClock, UlidGenerator
     from server.setup.installing.init_home import check_unused, create_home
 
     section = _intent_section(intent, settings)
-    folder, database = find_home(home), database_from_environment()
+    database = database_from_environment()
     account = None
     changes = []
     with _explain_creation_errors(folder):
@@ -267,7 +277,8 @@ def _create_home(
             sandbox=intent is None,
         )
     _remember_home(folder)
-    warn_if_in_checkout(folder)
+    if request or intent:
+        warn_if_in_checkout(folder)
     report = save_site(folder, account, changes) if account else None
     if section:
         with (folder / "remit.toml").open("a", encoding="utf-8") as config:

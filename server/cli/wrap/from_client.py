@@ -30,7 +30,7 @@ from server.exits import CommandFailed, ExitCode
 from server.setup.authoring.workspace import usage_error
 from server.setup.clients.config import ConnectionMode, client_configuration
 from server.setup.clients.edits import AddedSetting
-from server.setup.clients.files import config_file_of
+from server.setup.clients.files import collect_own_backups, config_file_of
 from server.setup.clients.moved_entries import Connection, wrapped_connections, wrapped_systems
 from server.setup.clients.profiles import CLIENTS, SERVER, GatewayConnection, McpHost
 from server.setup.clients.servers import ClientEntry, ClientFile, files_with_secrets, project_files
@@ -200,7 +200,7 @@ def _replace_entries(file: ClientFile, home: Path, moved: Sequence[_Result]) -> 
         )
     for path in dict.fromkeys(each.file for each in settings if each.purpose == "connect"):
         yield f'Added "{SERVER}" to the allowed servers in {path}.'
-    for each in move_in.collect_own_backups(home, file.path):
+    for each in collect_own_backups(home, file.path):
         yield f"An earlier copy of the client's file is now {each}."
     for path in files_with_secrets(file.path, {secret for each in moved for secret in each.secrets}):
         yield f"{path} still contains a secret of these servers. Remove it there."

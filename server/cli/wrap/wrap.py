@@ -6,6 +6,7 @@ import logging
 import tomllib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Annotated, Any
@@ -18,7 +19,7 @@ from server.cli.help_text import with_sections
 from server.cli.options import HomeOption, JsonOption
 from server.cli.output import Output, render_table, text_line
 from server.cli.setup.first_operator import FirstOperatorOption, choose_first_operator
-from server.cli.setup.new_home import home_for_wrap
+from server.cli.setup.new_home import home_for_real_system
 from server.cli.wrap.help import CONNECTOR_OPTIONS, SECTIONS
 from server.cli.wrap.sign_in import (
     ClientIdOption,
@@ -308,10 +309,19 @@ def wrap(
     The names cloudflare, github, google, indexnow, mail, webhook and wechat, without a command or URL, enable a system
     that Remit ships. Remit asks for its credentials, and tests them without writing.
     """
-    home = home_for_wrap(home, Output(as_json))
     given = SimpleNamespace(**locals())
+    home_for_real_system(home, partial(_is_set_up, given))
     choose_first_operator(operator, home, Output(as_json), may_ask=bool(name or origin) and not yes)
     _wrap_system(given)
+
+
+def _is_set_up(given: SimpleNamespace, config: Config) -> bool:
+    """Whether the home already has the system, or servers from a client."""
+    from server.setup.clients.moved_entries import MovedEntries
+
+    if given.origin is not None:
+        return bool(MovedEntries.of(config.home).entries)
+    return not given.name or given.name.replace("-", "_") in config.settings.intent
 
 
 def _wrap_system(given: SimpleNamespace) -> None:

@@ -1,4 +1,4 @@
-"""Adds Remit's entry to an MCP client's configuration file, after saving a backup.
+"""Adds Remit's entry to an MCP client's configuration file, after saving a backup outside the project.
 
 People edit these files by hand, so the rest of the text stays as it is, including comments, trailing commas, line
 endings and the encoding. A file that cannot be parsed is not changed.
@@ -6,8 +6,10 @@ endings and the encoding. A file that cannot be parsed is not changed.
 
 from __future__ import annotations
 
+import glob
 import json
 import re
+import shutil
 import stat
 import sys
 import tomllib
@@ -50,7 +52,7 @@ class InstalledConfig:
 
     def summary(self) -> str:
         """Tell the user what happened and what to do next."""
-        saved = f" (backup: {self.backup.name})" if self.backup else ""
+        saved = f" (backup: {self.backup})" if self.backup else ""
         warning = (
             f" Warning: {self.file.parent} did not exist, so the client may not be installed or may read another "
             "file. Name that file with --install-in."
@@ -93,8 +95,11 @@ def _user_folders(host: McpHost) -> UserFolders:
     )
 
 
-def install(host: McpHost, configuration: Mapping[str, Any], file: Path) -> InstalledConfig:
-    """Merge the result of `config.client_configuration` into the file. Raises CommandFailed, OSError."""
+def install(host: McpHost, configuration: Mapping[str, Any], file: Path, home: Path) -> InstalledConfig:
+    """Merge the result of `config.client_configuration` into the file. Raises CommandFailed, OSError.
+
+    The backup goes into `home`, because it holds the secrets of the client's other servers.
+    """
     file = file.expanduser().resolve()  # keeps a link into a dotfiles repository intact
     before = _files.read_bytes(file, bytes_max=BYTES_MAX) if file.exists() else b""
     encoding = _files.encoding_of(before)
@@ -105,18 +110,37 @@ def install(host: McpHost, configuration: Mapping[str, Any], file: Path) -> Inst
     except (ValueError, RecursionError) as error:
         fix = "The file was not changed. Correct it, or run the command without --install to print the entry."
         raise CommandFailed("client_config_invalid", f"Cannot add Remit to {file}: {error}.", fix) from None
+    collect_own_backups(home, file)
     if merged == text:
         return InstalledConfig(file, None)
     if 0 < text.count("\r\n") == text.count("\n"):
         merged = re.sub(r"\r?\n", "\r\n", merged)
     created_folder = not file.parent.exists()
     file.parent.mkdir(parents=True, exist_ok=True)
-    names = (Path(f"{file}.before-remit{f'-{number}' * (number > 1)}") for number in count(1))
-    backup = next(name for name in names if not name.exists()) if before else None
+    backup = _new_backup_path(home, file) if before else None
     if backup is not None:
         create_private_file(backup, before)
     replace_file(file, merged.encode(encoding), mode=stat.S_IMODE(file.stat().st_mode) if before else PRIVATE_MODE)
     return InstalledConfig(file, backup, created_folder)
+
+
+def collect_own_backups(home: Path, file: Path) -> list[Path]:
+    """Move the copies that releases up to 0.13.0 left beside the client's file into the home."""
+    moved = []
+    file = file.resolve()
+    for backup in sorted(file.parent.glob(f"{glob.escape(file.name)}.before-remit*")):
+        if backup.is_file() and not backup.is_symlink():
+            moved.append(target := _new_backup_path(home, file))
+            shutil.move(backup, target)
+            target.chmod(PRIVATE_MODE)
+    return moved
+
+
+def _new_backup_path(home: Path, file: Path) -> Path:
+    folder = home / "backups"
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    paths = (folder / f"{file.name}.before-remit{f'-{number}' * (number > 1)}" for number in count(1))
+    return next(path for path in paths if not path.exists())
 
 
 def _entry_to_write(document: object, section: str, new: Mapping[str, Any]) -> dict[str, Any] | None:

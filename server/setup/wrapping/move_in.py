@@ -6,8 +6,6 @@ that is interrupted can therefore be run again.
 
 from __future__ import annotations
 
-import glob
-import shutil
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -15,9 +13,7 @@ from typing import Any
 
 from _remit.error_codes import ErrorCode
 from _remit.files import FileError
-from capabilities.keyfile import PRIVATE_MODE
 from server.exits import CommandFailed
-from server.setup.backup.backup import _unused_path
 from server.setup.clients.edits import AddedSetting, is_present, remove_setting
 from server.setup.clients.files import config_file_of
 from server.setup.clients.moved_entries import ClientTable, MovedEntries, MovedEntry, wrap_lock
@@ -152,14 +148,3 @@ def entries_leading_to(home: Path, url: str | None) -> list[ClientTable]:
                 if uses_home or (url and not entry.command and repr(url) in str(entry.values)):
                     found.append(ClientTable(client=client, file=file.path, table=entry.table))
     return found
-
-
-def collect_own_backups(home: Path, file: Path) -> list[Path]:
-    """Move the copies that `--install` left beside the client's file into the home, because they hold its secrets."""
-    moved = []
-    for backup in sorted(file.resolve().parent.glob(f"{glob.escape(file.resolve().name)}.before-remit*")):
-        (home / "backups").mkdir(mode=0o700, exist_ok=True)
-        moved.append(target := _unused_path(home / "backups" / backup.name))
-        shutil.move(backup, target)
-        target.chmod(PRIVATE_MODE)
-    return moved

@@ -10,6 +10,7 @@ from mcp import Client, StdioServerParameters
 from tests.adapters.kubernetes.kubeconfigs import Plugin, save_kubeconfig, switch_context
 from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.connectors import ConnectorAgent
+from tests.support.empty_account import PERSONAL_HOME
 from tests.support.services import wait_until
 from tests.system.e2e.world import REMIT, environment
 from tests.testbeds.third_party.servers import running
@@ -30,7 +31,7 @@ async def test_an_approved_deletion_hits_the_pinned_namespace_and_can_be_undone(
     plugin = Plugin(tmp_path)
     plugin.issues(token=limited_token)
     save_kubeconfig(cluster, plugin.user(), namespace)
-    desk = WrapDesk(tmp_path / "remit-home")
+    desk = WrapDesk(Path.home() / PERSONAL_HOME)
     shell = {"cwd": tmp_path, "env": environment()}
     wrap = [*REMIT, "wrap", "prod", "--kubernetes", "--namespace", namespace]
     await asyncio.to_thread(subprocess.run, wrap, input=b"\n", check=True, **shell)

@@ -7,6 +7,7 @@ import shutil
 import pytest
 
 from tests.repo.tree import ROOT, text
+from tests.support.empty_account import PERSONAL_HOME
 from tests.support.manual import LOGIN_LINK, printed
 from tests.support.ports import free_port
 from tests.support.sampling import sampled
@@ -57,7 +58,7 @@ def test_a_bot_publishes_its_articles_and_refreshes_one(terminal, wordpress):
     (init,), (add_bot, up), (_install, load, receive), (publish,), (refresh,) = blocks
     articles = copy_examples(terminal.folder)
     editor = wordpress.users["editor"]
-    home = Home(terminal.folder / "remit-home")
+    home = Home(terminal.folder / PERSONAL_HOME)
     port = free_port()
     with with_plugins(wordpress, seo="yoast", remit=False):
         terminal.run(init, [editor.login, editor.application_password])

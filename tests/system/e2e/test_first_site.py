@@ -18,6 +18,7 @@ from mcp.client.client import Client
 from capabilities.token import SKEW_S
 from server.cli.setup import wordpress_setup
 from tests.support.desk import Desk
+from tests.support.empty_account import PERSONAL_HOME
 from tests.support.installing import WAIT_S, init, installed_wheel, is_listening
 from tests.support.ports import free_port
 from tests.support.services import wait_until
@@ -121,7 +122,7 @@ async def conversation(entry, request, **given):
 
 
 def test_quick_start_commands_give_an_agent_lasting_access_to_publish(tmp_path, wordpress):
-    editor, title, home = wordpress.users["editor"], fresh_name(), Home(tmp_path / "remit-home")
+    editor, title, home = wordpress.users["editor"], fresh_name(), Home(tmp_path / PERSONAL_HOME)
     remit, out, log = installed_wheel(tmp_path / "venv"), tmp_path / "out", tmp_path / "log"
     shell = {"cwd": tmp_path, "env": {"HOME": str(tmp_path), "PATH": os.defpath}, "text": True}
     words = ["--wordpress", wordpress.url, "--user", editor.login, "--password-file", "-", "--operator", "olivia"]

@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.repo.tree import ROOT, text
+from tests.support.empty_account import PERSONAL_HOME
 from tests.support.manual import LOGIN_LINK, printed
 from tests.support.services import wait_until
 from tests.system.e2e.real import fresh_name
@@ -37,7 +38,7 @@ def test_a_page_whose_clicks_have_fallen_is_refreshed_and_announced(terminal, wo
     blocks = printed("refresh-articles.md", "https://blog.example.org", wordpress.url)
     (init, wrap_google), (make_key,), (wrap_indexnow,), (check, add_bot, up), (_install, load, recover) = blocks
     (step,) = re.findall(r"(?ms)^```toml[^\n]*\n(.*?)^```", text("docs/tutorials/refresh-articles.md"))
-    editor, home = wordpress.users["editor"], Home(terminal.folder / "remit-home")
+    editor, home = wordpress.users["editor"], Home(terminal.folder / PERSONAL_HOME)
     fallen, steady = (
         wordpress.rest("POST", "/wp/v2/posts", {"title": fresh_name(), "content": "Jam", "status": "publish"}).body
         for _ in range(2)

@@ -5,17 +5,18 @@ import shlex
 import subprocess
 
 from tests.repo.tree import text
+from tests.support.empty_account import PERSONAL_HOME
 from tests.system.e2e.world import COMMAND_MAX_S, REMIT, Home, agent, environment
 
 
 def run(line, folder, **values):
     for placeholder, value in values.items():
         line = re.sub(rf"\b{placeholder}\b", value, line)
-    _, *arguments = shlex.split(line, comments=True)
+    _, *arguments = shlex.split(line.replace(" ~/", f" {folder}/"), comments=True)
     done = subprocess.run(
         [*REMIT, *arguments],
         cwd=folder,
-        env=environment(),
+        env=environment(HOME=str(folder)),
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
@@ -28,7 +29,7 @@ def run(line, folder, **values):
 async def test_the_documented_approval_for_scripts_publishes_the_article(tmp_path):
     guide = text("docs/guides/approving.md")
     show, approve = re.search(r"## Approving in a script\n.*?```sh\n(.*?)```", guide, re.DOTALL)[1].splitlines()
-    home = Home.made(tmp_path / "remit-home")
+    home = Home.made(tmp_path / PERSONAL_HOME)
     home.issue()
     async with agent(home) as writer:
         command_id = (await writer.propose())["command_id"]

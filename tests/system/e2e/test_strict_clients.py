@@ -11,6 +11,7 @@ from pathlib import Path
 import jsonschema
 import pytest
 
+from tests.support.empty_account import PERSONAL_HOME
 from tests.support.installing import WAIT_S
 from tests.support.services import wait_until
 from tests.support.transport.older_clients import OlderAgent
@@ -31,7 +32,7 @@ def typescript_agent(entry):
 
 
 def test_a_typescript_client_is_refused_follows_the_fix_and_publishes(tmp_path, wordpress):
-    editor, title, home = wordpress.users["editor"], fresh_name(), Home(tmp_path / "remit-home")
+    editor, title, home = wordpress.users["editor"], fresh_name(), Home(tmp_path / PERSONAL_HOME)
     remit, out = Path(sys.executable).with_name("remit"), tmp_path / "out"
     shell = {"cwd": tmp_path, "env": {"HOME": str(tmp_path), "PATH": os.defpath}, "text": True}
     account = ["--wordpress", wordpress.url, "--user", editor.login, "--password-file", "-", "--operator", "olivia"]

@@ -10,6 +10,7 @@ import tomllib
 import pytest
 
 from tests.repo.tree import ROOT, text
+from tests.support.empty_account import PERSONAL_HOME
 from tests.support.manual import LOGIN_LINK, claude_code, connector_block, percents, printed
 from tests.support.services import wait_until
 from tests.system.e2e.http_world import http_agent
@@ -31,7 +32,7 @@ WAIT_S = 120
 
 
 def approve(terminal, command_id, content_hash):
-    (key,) = terminal.folder.glob("remit-home/operators/*.pem")
+    (key,) = (key for home in ("remit-home", PERSONAL_HOME) for key in terminal.folder.glob(f"{home}/operators/*.pem"))
     terminal.run(f"remit approve {command_id} --hash {content_hash} --operator-key {key}")
 
 
@@ -41,7 +42,7 @@ def test_every_tutorial_is_followed_here():
 
 async def test_getting_started_publishes_on_a_real_site_and_installs_a_service(terminal, wordpress):
     (init,), (up,), service = printed("getting-started.md", "https://blog.example.org", wordpress.url)
-    editor, name, home = wordpress.users["editor"], fresh_name(), Home(terminal.folder / "remit-home")
+    editor, name, home = wordpress.users["editor"], fresh_name(), Home(terminal.folder / PERSONAL_HOME)
     terminal.run(init, [editor.login, editor.application_password])
     running = terminal.start(up, LOGIN_LINK)
     async with claude_code(terminal) as client:
@@ -68,7 +69,7 @@ async def test_wrapping_puts_a_server_behind_approvals_and_then_a_rule(terminal)
     server = installed("mcp-servers", "mcp-server-filesystem")
     package = "-y @modelcontextprotocol/server-filesystem"
     terminal.provide("npx", f'[ "$1 $2" = "{package}" ] && shift 2 && exec {server} "$@"')
-    home = Home(terminal.folder / "remit-home")
+    home = Home(terminal.folder / PERSONAL_HOME)
 
     async def write(file):
         async with claude_code(terminal) as client:

@@ -24,7 +24,7 @@ CODEX_ENTRY = ENTRY | {
 
 
 def add(host, file):
-    return install(host, client_configuration(host, ConnectionMode.CONNECT, REACH), file)
+    return install(host, client_configuration(host, ConnectionMode.CONNECT, REACH), file, Path.home() / "remit")
 
 
 def only_adds(before, after):

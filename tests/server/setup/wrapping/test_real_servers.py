@@ -12,6 +12,7 @@ from mcp import Client, StdioServerParameters
 
 from tests.repo.tree import ROOT
 from tests.server.setup.wrapping.conftest import Agent, WrapDesk, output
+from tests.support.empty_account import PERSONAL_HOME
 from tests.support.installing import installed_wheel, is_listening
 from tests.support.services import free_port, wait_until
 from tests.system.e2e.terminal import REMIT
@@ -68,7 +69,7 @@ async def connected(desk, client):
 
 async def test_remit_wrap_and_remit_up_serve_one_and_then_two_wrapped_servers(tmp_path, repository):
     """The first wrap comes from the wheel, which must ship the profiles. `test_first_site.py` runs `up` from it."""
-    remit, desk, file = REMIT, WrapDesk(tmp_path / "remit-home"), repository / "app.ini"
+    remit, desk, file = REMIT, WrapDesk(tmp_path / PERSONAL_HOME), repository / "app.ini"
     shell = {"cwd": tmp_path, "env": {"HOME": str(tmp_path), "PATH": os.environ["PATH"]}}
     up, out, at = ["up", "--for", "cursor", "--install", "--json"], tmp_path / "out", {"repo_path": str(repository)}
 
