@@ -108,6 +108,8 @@ ACCEPTING_MAX: Final = 64
 _SEVERAL_COMMANDS: Final = (
     "This is the status of the newest command with this `request_id`. `commands` has the others too."
 )
+_URL_NEEDS_APPROVAL: Final = "This read needs approval, because an argument is a URL."
+_WITHOUT_URL: Final = "Use an ID or a name instead, or tell the user to ask Remit's operator."
 _QUOTED_REASON_CHARS_MAX: Final = 200
 """A longer reason for a final rejection would bury the outcome, and appears only in `approval.rejection`."""
 _QUICK_WAIT_S: Final = 0.5
@@ -507,8 +509,24 @@ class GatewayTools:
         normalized = normalize_read(query, call.arguments)
         await self._refuse_decoded_tokens(normalized, call)
         place, arguments = query.request(normalized)
+        is_granted = place in self.reads.allowed_places(capability, query.grant, query.operation)
+        if is_granted and query.as_proposal and query.tool.needs_approval(arguments):
+            return await self._propose_read(query.as_proposal, replace(call, arguments=normalized))
         result = await self.reads.answer(capability, query.grant, place, query.operation, arguments, call.session)
         return await self._access_notes.add_to(result, capability.claims)
+
+    async def _propose_read(self, offer: ProposeTool, call: IncomingToolCall) -> ResultModel:
+        """Propose a read that was given a URL, and say why it did not just run."""
+        try:
+            status = await self._handle_proposal_call(offer, call)
+        except GatewayRefused as error:
+            fix = f"{_URL_NEEDS_APPROVAL} {error.refusal.fix}"
+            if error.refusal.code in ("intent_not_granted", "resource_not_granted"):
+                fix = f"{_URL_NEEDS_APPROVAL} This token cannot ask for that. {_WITHOUT_URL}"
+            raise GatewayRefused(replace(error.refusal, fix=fix)) from None
+        if not isinstance(status, CommandStatus) or status.done:
+            return status
+        return status.model_copy(update={"note": f"{_URL_NEEDS_APPROVAL} {status.note or ''}".strip()})
 
     async def _handle_status_query(self, call: IncomingToolCall) -> ResultModel:
         """Answer `query_command_status` with a further page of a result, a read, a list or one command's status."""

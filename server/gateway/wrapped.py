@@ -58,12 +58,16 @@ class WrappedProposeTool(ProposeTool):
 
 @dataclass(frozen=True, slots=True)
 class WrappedQueryTool:
-    """A `query_*` tool, which runs the read `operation` of the server `grant`."""
+    """A `query_*` tool, which runs the read `operation` of the server `grant`.
+
+    as_proposal: takes the calls for which the tool needs approval.
+    """
 
     text: ToolText
     grant: str
     operation: str
     tool: ServerTool
+    as_proposal: ProposeTool | None = None
 
     def request(self, given: Mapping[str, Any]) -> tuple[str, dict[str, Any]]:
         """Return the place and the arguments of a normalized call. Raises GatewayRefused."""
@@ -96,7 +100,11 @@ def wrapped_queries(known: catalog.Catalog) -> Iterator[WrappedQueryTool]:
     for grant, server in known.servers.items():
         for name, tool in server.tools.items():
             if tool.read_only:
-                yield WrappedQueryTool(_tool_text(grant, name, tool, ()), grant, name, tool)
+                text = _tool_text(grant, name, tool, ())
+                as_proposal = None
+                if intent := known.intents.get(f"propose_{grant}.{name}"):
+                    as_proposal = ProposeTool(text, normalize_options, partial(_proposal_request, intent, tool, text))
+                yield WrappedQueryTool(text, grant, name, tool, as_proposal)
 
 
 def server_instructions(known: catalog.Catalog, tool_names: Collection[str]) -> dict[str, str]:

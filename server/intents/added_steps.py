@@ -44,7 +44,7 @@ def _find_intent(catalog: Catalog, where: str, name: str) -> CatalogEntry:
     usable = {
         intent.name.removeprefix("propose_"): intent
         for intent in catalog.intents.values()
-        if intent.tool is not None and (intent.grant not in catalog.servers or catalog.server_tool(intent))
+        if intent.tool is not None and (intent.grant not in catalog.servers or _is_write_tool(catalog, intent))
     }
     if name in usable:
         return usable[name]
@@ -55,6 +55,11 @@ def _find_intent(catalog: Catalog, where: str, name: str) -> CatalogEntry:
         raise ConfigError(where, f'"{name}" is not a write of the server {server}', fix)
     fix = f"Enable it with [intent.{server}], or set `intent` to an enabled one. {_suggest(name, usable)}"
     raise ConfigError(where, f'no intent "{name}" is enabled', fix.strip())
+
+
+def _is_write_tool(catalog: Catalog, intent: CatalogEntry) -> bool:
+    tool = catalog.server_tool(intent)
+    return tool is not None and not tool.read_only
 
 
 def _choose_place(catalog: Catalog, where: str, intent: CatalogEntry, given: str | None) -> str:

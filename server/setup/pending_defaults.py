@@ -7,8 +7,11 @@ from typing import Final
 
 from server.configuration.loader import Config
 from server.runtime.conditions.pending_default import PendingDefault
+from server.setup.wrapping.url_reads import find_unguarded_reads
 
-FINDERS: Final[list[Callable[[Config], Iterable[PendingDefault]]]] = []
+FINDERS: Final[list[Callable[[Config], Iterable[PendingDefault]]]] = [
+    find_unguarded_reads,
+]
 """They run whenever the inbox is refreshed, so they read only local files. Each finds nothing after its step."""
 
 

@@ -132,6 +132,7 @@ def _set_mode(drafts: Sequence[ServerDraft], mode: str, patterns: Sequence[str])
             reply = "Still off, unless you give the exact name"
         else:
             draft.set_mode(choice, mode)
+            choice.is_chosen = choice.name in patterns
             reply = f"Now {mode}"
         replies[f"{draft.name}.{choice.name}"] = reply
     for reply in dict.fromkeys(replies.values()):

@@ -44,6 +44,7 @@ from server.intents.wrapped.health import SECRET_UNREADABLE, ServerFinding, exam
 from server.intents.wrapped.repeats import with_repeats
 from server.intents.wrapped.session_guard import has_left_context, prepare_on_same_session, session_state
 from server.intents.wrapped.undeclared import split_undeclared
+from server.intents.wrapped.url_calls import has_url
 
 if TYPE_CHECKING:
     from server.intents.pairs.table import PairTable
@@ -98,6 +99,7 @@ class WrappedServer:
         offered_reads = {tool.name: tool.declaration for tool in file.tools if tool.is_read}
         self._runtime = replace(runtime, reviewed=reviewed, reads=offered_reads)
         self._writes = {tool.name for tool in file.tools if not tool.is_read}
+        self._url_writes = {tool.name for tool in file.url_writes}
         self._reads = {tool.name: tool for tool in (*file.pair_reads, *file.tools) if tool.is_read}
         self._profiled = {tool.name for tool in file.tools if tool.has_profile}
 
@@ -112,9 +114,9 @@ class WrappedServer:
             return settings_model(file.base, used, [*sorted(optional), ("settings", "tools")], tools)
 
     def intents(self, *, retired: bool = False) -> dict[str, Intent]:
-        """Return the intent of each write tool. `retired` includes those that only earlier commands still need."""
+        """Return the intent of each write tool. `retired` includes those of earlier commands and of reads with URLs."""
         versions = defaultdict[str, list[WrappedTool]](list)
-        for tool in (*self.file.older, *(tool for tool in self.file.tools if not tool.is_read)):
+        for tool in (*self.file.older, *self.file.url_writes, *(tool for tool in self.file.tools if not tool.is_read)):
             if retired or tool.name in self._writes:
                 versions[tool.name].append(tool)
         return {
@@ -127,14 +129,14 @@ class WrappedServer:
         file = self.file
         for name, place in places.items():
             self._check_place(name, place.settings.tools)
-        current = {tool.name: tool for tool in file.tools if not tool.is_read}
+        current = {tool.name: tool for tool in (*file.tools, *file.url_writes) if not tool.is_read}
         connectors: dict[int | str, _Connector] = {
             tool.version: _Connector(
                 self.name,
                 tool.connection,
                 partial(SystemConnections, tool.declaration, self._runtime_in_directory(tool.directory)),
             )
-            for tool in (*file.older, *file.tools)
+            for tool in (*file.older, *file.tools, *file.url_writes)
         }
         masking = {
             name: replace(place, settings=with_credential_masking(place.settings)) for name, place in places.items()
@@ -170,16 +172,20 @@ class WrappedServer:
             if tool.is_read:
                 from server.intents.wrapped.reads import read_operation  # a server without reads does not need it
 
-                reads.append(read_operation(tool, allowed[tool.name]))
+                reads.append(read_operation(tool, allowed[tool.name], refuses_urls=tool.name in self._url_writes))
         return ToolServer(
             grant=self.name,
             systems=tuple(file.base.systems),
             intents=tuple(tool_entry(name, intent) for name, intent in self.intents(retired=True).items()),
             reads=tuple(reads),
-            tools={tool.name: _server_tool(tool, allowed[tool.name]) for tool in file.tools if allowed[tool.name]},
+            tools={
+                tool.name: _server_tool(tool, allowed[tool.name], asks_for_urls=tool.name in self._url_writes)
+                for tool in file.tools
+                if allowed[tool.name]
+            },
             ports=partial(_SharedClients, connectors, file.tools, places),
             write_order=_write_order(file),
-            has_session=any(tool.declaration.steps[0].tool for tool in current.values()),
+            has_session=any(tool.declaration.steps[0].tool for tool in file.tools if not tool.is_read),
             is_local=_is_local(file),
             hides_home=all(system.hide_home for system in file.base.systems.values()),
             instructions=file.instructions,
@@ -196,7 +202,8 @@ class WrappedServer:
     def _tool_intent(self, tool: WrappedTool, older: Sequence[Intent] = ()) -> Intent:
         async def is_tool_enabled(ctx: Context[Any, Any]) -> Result | bool:
             """check that the tool is still turned on"""
-            is_enabled = tool.name in self._writes and _place_allows_tool(ctx.settings, tool.name)
+            is_on = tool.name in self._writes or any(each.version == tool.version for each in self.file.url_writes)
+            is_enabled = is_on and _place_allows_tool(ctx.settings, tool.name)
             # A separate check would change the version of every tool, and so strand its waiting commands.
             return is_enabled and await session_state(self.file, tool, ctx)
 
@@ -311,7 +318,7 @@ def _member_value(value: Any, name: str) -> Any:
     return value.get(name) if isinstance(value, dict) else None
 
 
-def _server_tool(tool: WrappedTool, places: Collection[str]) -> ServerTool:
+def _server_tool(tool: WrappedTool, places: Collection[str], *, asks_for_urls: bool) -> ServerTool:
     def check_arguments(arguments: Mapping[str, Any]) -> None:
         try:
             try_requests(tool.declaration, {"args": tool.input_schema.validated(arguments)})
@@ -328,7 +335,8 @@ def _server_tool(tool: WrappedTool, places: Collection[str]) -> ServerTool:
         read_only=tool.is_read,
         places=tuple(places),
         undeclared=lambda arguments: split_undeclared(tool.input_schema.document, arguments)[1],
-        runs_each_time=tool.runs_each_time,
+        needs_approval=lambda arguments: asks_for_urls and has_url(arguments),
+        runs_each_time=tool.runs_each_time or asks_for_urls,
         paths=tool.paths,
         free=tool.free,
         switches_context=tool.switches_context,

@@ -25,6 +25,7 @@ from server.intents.declared.loader import _parse_declaration, syntax_fix
 from server.intents.declared.schema import Declaration, InvalidDeclaration, require, suggest_spelling
 from server.intents.declared.schemas.json_schema import JsonSchema
 from server.intents.declared.validation import validate_declaration
+from server.intents.wrapped import url_calls
 from server.intents.wrapped.switches import switches_context
 from server.intents.wrapped.toml_text import toml_lines
 from server.intents.wrapped.undeclared import split_undeclared
@@ -48,6 +49,7 @@ _FILE_KEYS: Final = (
     "parallel_writes",
     "mask_credentials",
     "repeat_when_changed",
+    url_calls.KEY,
     "upstream",
     "settings",
     "systems",
@@ -63,6 +65,7 @@ UNVERSIONED_KEYS: Final = (
     "upstream",
     "mask_credentials",
     "allow_masks",
+    url_calls.KEY,
     "switches_context",
     "refuse",
     "pair_hash",  # of the pair that setup guessed
@@ -170,6 +173,8 @@ class WrappedFile:
     older: tuple[WrappedTool, ...] = ()
     pair_reads: tuple[WrappedTool, ...] = ()
     """The reads that only pairs use."""
+    url_writes: tuple[WrappedTool, ...] = ()
+    """For each read that needs approval if it is given a URL, the same tool as one that asks. They are not listed."""
     calls_off: frozenset[str] = frozenset()
     """The server's own names for the MCP tools that are off."""
     switch_calls: frozenset[str] = frozenset()
@@ -209,6 +214,8 @@ def parse_wrapped_file(text: str, source: str) -> WrappedFile:
         data.pop("mask_credentials", None)
         repeats = _switch(data, "repeat_when_changed")
         data.pop("repeat_when_changed", None)
+        asks_for_urls = _switch(data, url_calls.KEY)
+        data.pop(url_calls.KEY, None)
         directory = data.get("directory", "")
         require(isinstance(directory, str), "directory", "must be a path", "Put it in quotes.")
         validate_declaration(base := _without_steps(_without_directory(data)))
@@ -218,9 +225,14 @@ def parse_wrapped_file(text: str, source: str) -> WrappedFile:
         on = {name: table for name, table in tables.items() if table["mode"] != "off"}
         require(len(on) <= TOOLS_MAX, "tools", f"more than {TOOLS_MAX} tools are on", "Turn some off.")
     tools = []
-    for name, table in on.items():
+    url_writes = []
+    for name, own in on.items():
+        table = {"mask_credentials": masks_credentials, url_calls.KEY: asks_for_urls, **own}
         with locate_errors(source, name):
-            tools.append(_parse_tool(data, name, {"mask_credentials": masks_credentials, **table}))
+            tool = _parse_tool(data, name, table)
+            tools.append(tool)
+            if _switch(table, url_calls.KEY) and url_calls.is_read_by_mark(table, tool.input_schema.document):
+                url_writes.append(_parse_url_write(data, name, table))
     off = tuple(name for name in tables if name not in on)
     unoffered = [_parse_pair_read(data, name, table, source) for name, table in pair_reads.items()]
     for_previews = [_parse_off_read(data, name, tables[name], source) for name in off if serves_previews(tables[name])]
@@ -231,6 +243,7 @@ def parse_wrapped_file(text: str, source: str) -> WrappedFile:
         directory=directory,
         tools=tuple(tools),
         pair_reads=(*unoffered, *for_previews),
+        url_writes=tuple(url_writes),
         off=off,
         calls_off=frozenset(str(tables[name].get("tool", "")) for name in off)
         - {each.get("tool", "") for each in on.values()},
@@ -241,6 +254,12 @@ def parse_wrapped_file(text: str, source: str) -> WrappedFile:
         repeat_when_changed=repeats,
         input_schemas=_input_schemas(tables),
     )
+
+
+def _parse_url_write(head: Mapping[str, Any], name: str, table: Mapping[str, Any]) -> WrappedTool:
+    """A read ignores the keys that only writes have, so they may not be valid."""
+    kept = table.keys() & {*CALL_KEYS, "description", "input_schema", "read_only_hint", "mask_credentials"}
+    return _parse_tool(head, name, {key: table[key] for key in kept} | {"mode": "ask", "run_each_time": True})
 
 
 def _parse_pair_read(head: Mapping[str, Any], name: str, table: Mapping[str, Any], source: str) -> WrappedTool:
@@ -280,7 +299,7 @@ def read_toml(text: str, source: str) -> dict[str, Any]:
 def with_history(file: WrappedFile, folder: Path | None) -> WrappedFile:
     """Check the schemas of new tool versions, keep those versions, and add the earlier ones. Raises ConfigError."""
     kept = {copy.stem: copy for copy in sorted(folder.glob("*.toml"))} if folder else {}
-    for tool in (tool for tool in file.tools if kept.pop(tool.version, None) is None):
+    for tool in (tool for tool in (*file.tools, *file.url_writes) if kept.pop(tool.version, None) is None):
         with locate_errors(file.source, tool.name):
             tool.input_schema.check()
         try:

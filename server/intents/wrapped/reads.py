@@ -18,6 +18,7 @@ from execution.ports.reads import ReadFailed, ReadOperation, ReadRequest
 from server.intents.declared.models import settings_scope
 from server.intents.declared.systems import SystemConnections, query_timeout_s
 from server.intents.wrapped.file import WrappedTool
+from server.intents.wrapped.url_calls import has_url
 
 _NOT_STARTING: Final = (
     ErrorCode.CONNECT_SERVER_EXITED,
@@ -26,19 +27,19 @@ _NOT_STARTING: Final = (
 )
 
 
-def read_operation(tool: WrappedTool, places: Mapping[str, Place]) -> ReadOperation:
+def read_operation(tool: WrappedTool, places: Mapping[str, Place], *, refuses_urls: bool = False) -> ReadOperation:
     """Return the operation for a read tool, which is allowed in those places."""
     return ReadOperation(
         name=tool.name,
         system=tool.declaration.system_of(tool.declaration.checks[0]),
-        run=partial(_run_read, tool, places),
+        run=partial(_run_read, tool, places, refuses_urls=refuses_urls),
         secrets=lambda place: secrets_of(places[place].settings) if place in places else (),
         timeout_s=2 * _timeout_s(tool),  # leaves time to start the server, and for progress
     )
 
 
 async def _run_read(
-    tool: WrappedTool, places: Mapping[str, Place], ports: Ports, request: ReadRequest
+    tool: WrappedTool, places: Mapping[str, Place], ports: Ports, request: ReadRequest, *, refuses_urls: bool
 ) -> dict[str, Any]:
     """The place and the arguments are checked again, because anyone who can write to the journal can request a read."""
     declaration, call = tool.declaration, tool.declaration.checks[0]
@@ -48,6 +49,8 @@ async def _run_read(
         arguments = tool.input_schema.validated(dict(request.arguments))
     except ValueError:
         raise ReadFailed("invalid_argument", "The arguments do not fit the worker's version of this tool.") from None
+    if refuses_urls and has_url(request.arguments):
+        raise ReadFailed("invalid_argument", "A call with a URL needs approval. An operator must restart the gateway.")
     settings = places[request.place].settings
     scope = {"args": arguments, "place": request.place, **settings_scope(declaration, settings)}
     try:

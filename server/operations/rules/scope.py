@@ -38,7 +38,8 @@ def intents_by_name(at: Installation) -> dict[str, CatalogEntry]:
 def _is_offered(at: Installation, intent: CatalogEntry) -> bool:
     """An undo's definition is named after its intent, and no rule approves it."""
     own = intent.name.removeprefix("propose_")
-    return own == intent.grant or server_tool(at, own) is not None
+    tool = server_tool(at, own)
+    return own == intent.grant or (tool is not None and not tool.read_only)
 
 
 def server_tool(at: Installation, name: str) -> ServerTool | None:

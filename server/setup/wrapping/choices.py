@@ -34,6 +34,7 @@ class ToolChoice:
     suggested: the mode to offer then. `mode` applies if nobody is asked.
     each_time: whether a new table gets `run_each_time`.
     unchecked_body: whether to leave the validation of the request body to the API.
+    is_chosen: whether the operator has named this tool and its mode.
     """
 
     name: str
@@ -45,6 +46,7 @@ class ToolChoice:
     each_time: bool = False
     unchecked_body: bool = False
     has_usual_note: bool = False
+    is_chosen: bool = False
 
     def input_schema(self, mode: str) -> Mapping[str, Any]:
         """Return the schema to write. An MCP tool that may run without approval cannot be told to write a file."""
@@ -123,7 +125,8 @@ def apply_patterns(found: Sequence[ToolChoice], patterns: Mapping[str, Sequence[
         for pattern, choice in matching_choices(found, mode, patterns[mode]):
             matched[choice.name].append((not re.search(r"[*?[]", pattern), strictness, mode))
     for choice in (choice for choice in found if choice.name in matched):
-        choice.mode, choice.suggested = max(matched[choice.name])[2], ""
+        choice.is_chosen, _, choice.mode = max(matched[choice.name])
+        choice.suggested = ""
 
 
 def matching_choices(found: Sequence[ToolChoice], option: str, given: Sequence[str]) -> list[tuple[str, ToolChoice]]:

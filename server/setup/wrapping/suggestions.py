@@ -17,6 +17,7 @@ from server.intents.tool_words import (
     ADDRESS_WORDS,
     CODE_WORDS,
     are_browser_tools,
+    holds_no_text,
     input_words,
     named_inputs,
     split_words,
@@ -41,6 +42,18 @@ _DESCRIBES_SENSITIVE: Final = re.compile(
     r"((?!(using|with|without|for|from|of|in|by|to|that|and|about) )\w+ ){0,4}?"
     r"(kubeconfig|secrets?|credentials?|passwords?|webhooks?|(api|private) keys?|environment variables|configuration)\b"
 )
+_DESCRIBES_URL: Final = re.compile(
+    r"\W*((?!(or|id|by|of|to|from|with|in|for|include|return)\b)[\w()/-]+ ){0,4}?"
+    r"(URLs?|URIs?|web ?(page |site )?address(es)?)\b(?!-| or\b| encoded| slug| path)",
+    re.IGNORECASE,
+)
+_DESCRIBES_CODE: Final = re.compile(
+    r"\W*((?!(or|id|name|by|of|to|from|with|in|for|not)\b)[\w()/-]+ ){0,3}?"
+    r"((sql|cypher|graphql|javascript|python|shell|bash) (code|command|expression|query|script|snippet|statement)s?\b"
+    r"|(code|command|script|sql|javascript) to (be )?(run|execute|evaluate))",
+    re.IGNORECASE,
+)
+"""Both match only the subject of an argument's description, so that an example or an alternative does not count."""
 _KIND: Final = word_set("kind resource resources resource_type resourcetype")
 _KUBERNETES: Final = re.compile(r"kubernetes|kubectl|k8s|openshift|api_?version|\bsecrets?\b", re.IGNORECASE)
 _READING: Final = word_set("get list read search find fetch retrieve return show view describe lookup query")
@@ -99,11 +112,17 @@ def suggest(tool: SourceTool, *, in_browser: bool = False) -> Suggestion:
         return Suggestion("ask", "marked as read-only, but named like a change")
     if "tool" in tool.call and output_arguments(tool.name, without_output_files(tool.name, tool.input_schema)):
         return Suggestion("ask", "writes a file", each_time=True)
-    if inputs & ADDRESS_WORDS:
+    if inputs & ADDRESS_WORDS or _describes_input(_DESCRIBES_URL, tool):
         return Suggestion("ask", "takes a URL, so it could send data out", each_time=True)
-    if inputs & CODE_WORDS or takes_query:
+    if inputs & CODE_WORDS or takes_query or _describes_input(_DESCRIBES_CODE, tool):
         return Suggestion("ask", "takes SQL or code, so it could write", each_time=True)
     return Suggestion("read")
+
+
+def _describes_input(pattern: re.Pattern[str], tool: SourceTool) -> bool:
+    members = (member for _, member in named_inputs(tool.input_schema) if isinstance(member, dict))
+    texts = (member for member in members if not holds_no_text(member) and "enum" not in member)
+    return any(pattern.match(str(member.get("description", ""))[:200]) for member in texts)
 
 
 def input_risk(name: str, description: str, schema: Mapping[str, Any]) -> str:

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import tomlkit
 
+from server.intents.wrapped import url_calls
 from server.intents.wrapped.file import CALL_KEYS, PAIR_READS
 from server.intents.wrapped.toml_text import toml_lines
 from server.setup.authoring.workspace import usage_error
@@ -28,6 +29,8 @@ _HEADER: Final = """\
 #
 # With repeat_when_changed, the same call is a new proposal once its object no longer shows the earlier one.
 #
+# With ask_for_urls, a read needs approval if it is given a URL, unless its table has ask_for_urls = false.
+#
 # `pair` names the read that shows a write's object. Remit keeps a pair that you edit, and does not restore one that
 # you delete. To try one, run `remit intent check {name}.TOOL --arguments JSON`.
 #
@@ -37,7 +40,7 @@ _HEADER: Final = """\
 #   lookup = {{ tool = "get_item", arguments = {{ name = "${{args.name}}" }}, match = "item.name == args.name" }}
 #   rejected = "contains(text, 'not found')"       # errors that prove that nothing changed
 """
-_DEFAULTS: Final = {"repeat_when_changed": True}
+_DEFAULTS: Final = {"repeat_when_changed": True, url_calls.KEY: True}
 """Every file that `remit wrap` writes gets these keys, unless the operator has set them."""
 _CONNECTION_KEYS: Final = (
     "command",
@@ -89,6 +92,7 @@ def updated_text(text: str, name: str, source: ToolSource, found: Sequence[ToolC
             if "pair" in table:  # a generated read would take precedence over it
                 definition.pop("current", None)
             _replace_keys(table, definition, (*changed, "upstream"))
+        _replace_keys(table, _url_exemption(choice, table), ())
         if choice.unchecked_body:
             schema = _unchecked_schema(choice.name, table, json.loads(table["input_schema"]))
             _replace_keys(table, {"input_schema": schema}, ("input_schema",))
@@ -119,8 +123,16 @@ def _unchecked_schema(name: str, table: Mapping[str, Any], schema: Mapping[str, 
     return json.dumps(with_unchecked_body(schema, is_json="json" in table), ensure_ascii=False)
 
 
+def _url_exemption(choice: ToolChoice, table: Mapping[str, Any]) -> dict[str, Any]:
+    """A read that a person has chosen does not rest on the server's mark."""
+    is_exempt = choice.is_chosen and choice.mode == "read" and table.get("read_only_hint")
+    return {url_calls.KEY: False} if is_exempt else {}
+
+
 def _tool_table(choice: ToolChoice) -> str:
-    keys = {"mode": choice.mode, **({"run_each_time": True} if choice.each_time else {}), **_tool_definition(choice)}
+    definition = _tool_definition(choice)
+    keys: dict[str, Any] = {"mode": choice.mode, **({"run_each_time": True} if choice.each_time else {})}
+    keys |= _url_exemption(choice, definition) | definition
     if choice.unchecked_body:
         keys["input_schema"] = _unchecked_schema(choice.name, keys, json.loads(keys["input_schema"]))
     return "\n".join(["", f"[tools.{choice.name}]", *(_toml_line(*each) for each in keys.items()), ""])
