@@ -206,11 +206,11 @@ async def test_a_write_that_asks_for_roots_is_continued_only_before_its_deadline
 
 
 HOLDER = """import asyncio, sys
-from adapters.upstream import _mcp_stdio
+from adapters.upstream import mcp_stdio
 from adapters.http.network import DIRECT
-_mcp_stdio.EXIT_S = 0
+mcp_stdio.EXIT_S = 0
 async def main():
-    async with _mcp_stdio.stdio_transport(sys.argv[1:], {}, None, DIRECT):
+    async with mcp_stdio.stdio_transport(sys.argv[1:], {}, None, DIRECT):
         print(flush=True)
         await asyncio.Event().wait()
 asyncio.run(main())"""
