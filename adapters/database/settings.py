@@ -7,10 +7,12 @@ import shlex
 from abc import abstractmethod
 from functools import cache, lru_cache
 from importlib import import_module
-from typing import ClassVar, Final, Literal, Self, cast
+from pathlib import Path
+from typing import Any, ClassVar, Final, Literal, Self, cast
 
-from pydantic import BaseModel, ConfigDict, Field, model_validator
+from pydantic import BaseModel, ConfigDict, Field, PrivateAttr, model_validator
 
+from adapters.database import remembered_tls
 from adapters.database.parts import Part
 from remit import Secret
 
@@ -96,6 +98,12 @@ class Settings(BaseModel):
         default=3.0, gt=0, le=120, description="The wait for a lock, after which Remit tries again later."
     )
 
+    _home: Path | None = PrivateAttr(default=None)
+
+    def model_post_init(self, context: Any, /) -> None:
+        """Settings from remit.toml know their home, which no policy hash covers."""
+        self._home = context.get("home") if context else None
+
     @model_validator(mode="after")
     def _validate_target(self) -> Self:
         if bool(self.url) == bool(self.path):
@@ -129,7 +137,24 @@ class Settings(BaseModel):
 
     def for_replica(self) -> Settings:
         """Return the settings with which the same logins connect to `read_url`."""
-        return self.model_copy(update={"url": self.location.replica_url(), "read_url": ""})
+        replica = self.model_copy(update={"url": self.location.replica_url(), "read_url": ""})
+        replica._home = None  # its address may lead to several servers, so one connection says too little
+        return replica
+
+    @property
+    def connection_url(self) -> str:
+        """`url`, with the strongest protection that has worked if it names none."""
+        return remembered_tls.recall(self._home, self.url) if self._home and self.url else self.url
+
+    @property
+    def can_learn_protection(self) -> bool:
+        """Whether a client should look for a stronger protection, and pass it to `remember_protection`."""
+        return self._home is not None and self.location.is_unprotected() and self.location.is_one_server()
+
+    def remember_protection(self, url: str) -> None:
+        """Make this the `connection_url` of every process in the home."""
+        assert self._home is not None
+        remembered_tls.remember(self._home, self.url, url)
 
     def for_granter(self) -> Settings:
         """Return the settings in which the login that follows migrations takes the writer's place."""
@@ -252,6 +277,14 @@ class Location(Part):
     def certificate_advice(self) -> str:
         """Say how to check the server's certificate, if the server is remote and the URL does not do that."""
         return ""
+
+    def is_unprotected(self) -> bool:
+        """Return whether the server is remote, and no TLS mode is chosen or remembered for it."""
+        return False
+
+    def is_one_server(self) -> bool:
+        """Return whether the URL names only one server."""
+        return True
 
     def replica_url(self) -> str:
         """Return `read_url`, with whatever a replica shares with the primary's URL."""

@@ -147,7 +147,7 @@ def _validate_settings(
     try:
         with catch_user_errors(f"validating [{section}]"):
             try:
-                return model.model_validate(plain | secrets, by_name=True)
+                return model.model_validate(plain | secrets, by_name=True, context={"home": config.home})
             except ValidationError as error:
                 first = error.errors(include_input=False)[0]
     except UserCodeError:

@@ -117,10 +117,10 @@ class PrivateServer(Server):
         self.folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="remit-my-", dir=scratch_parent())))
         shutil.copytree(_template(product), self.folder / "data")
 
-    def start(self):
+    def start(self, *options):
         places = [f"--datadir={self.folder}/data", f"--socket={self.folder}/socket", f"--tmpdir={self.folder}"]
         address = [f"--bind-address={HOST}", f"--port={self.port}"]
-        command = [program(self.product), "--no-defaults", *places, *address, *self._options]
+        command = [program(self.product), "--no-defaults", *places, *address, *self._options, *options]
         self.process = Child(command, self.folder / f"{self.product}.log")
         self._cleanup.callback(self.process.stop)
         self.process.wait_for(self._is_up)

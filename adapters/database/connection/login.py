@@ -14,12 +14,34 @@ _Connection = TypeVar("_Connection")
 
 
 def guarded_login(
-    connect: Callable[[], Awaitable[_Connection]], settings: Settings, *, is_writer: bool
+    connect: Callable[[], Awaitable[_Connection]],
+    settings: Settings,
+    *,
+    is_writer: bool,
+    strongest_url: Callable[[Settings], Awaitable[str | None]] | None = None,
 ) -> Callable[[], Awaitable[_Connection]]:
-    """Return a `connect` that raises Unavailable. Open connections stay usable while it backs off."""
+    """Return a `connect` that raises Unavailable. Open connections stay usable while it backs off.
+
+    If the URL names no TLS mode, the first login has the result of `strongest_url` remembered.
+    """
     errors = Errors.of(settings.kind)(settings)
     backoff = LoginBackoff()
     password = settings.writer_password if is_writer else settings.reader_password
+    has_probed = False
+
+    async def learn_protection() -> None:
+        nonlocal has_probed
+        if strongest_url is None or has_probed or not settings.can_learn_protection:
+            return
+        try:
+            url = await strongest_url(settings)
+        except errors.driver_error as error:
+            if errors.obstacle(error) is Obstacle.NO_CONNECTION:
+                raise
+            return  # the other login may be the one that is refused
+        has_probed = True
+        if url is not None and settings.can_learn_protection:  # another login may have been faster
+            settings.remember_protection(url)
 
     async def connect_across_rotation() -> _Connection:
         tried = password.get() if password else ""
@@ -34,6 +56,7 @@ def guarded_login(
     async def log_in() -> _Connection:
         backoff.raise_if_waiting()
         try:
+            await learn_protection()
             connection = await connect_across_rotation()
         except errors.driver_error as error:
             message = translate(error, settings).message
@@ -64,8 +87,8 @@ def _explain(obstacle: Obstacle, message: str, settings: Settings, *, is_writer:
             fix = f"Restore it, or run {_SETUP} with its new name."
             return Unavailable(condition="changed", cause=cause, fix=fix, message=message)
         case Obstacle.TLS:
-            cause = "The server's certificate or TLS settings do not fit the URL."
-            fix = f"Renew the certificate, or run {_SETUP} with the right TLS options."
+            cause = "The server's certificate, TLS or kind of authentication does not pass Remit's check."
+            fix = f"If you know why it has changed, repair the server, or run {_SETUP} with the right TLS options."
             return Unavailable(condition="changed", cause=cause, fix=fix, message=message)
         case Obstacle.FULL:
             return Unavailable(cause="The server allows no more connections.", message=message)

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
 from urllib.parse import parse_qsl, quote, unquote, urlencode, urlsplit
 
+from adapters.database.connection.hosts import is_local_host
+
 DEFAULT_PORT: Final = 3306
 SSL_MODES: Final = ("DISABLED", "PREFERRED", "REQUIRED", "VERIFY_CA", "VERIFY_IDENTITY")
-_OPTIONS: Final = ("socket", "ssl-mode", "ssl-ca", "ssl-cert", "ssl-key", "login-host", "remit-database")
+_OPTIONS: Final = ("socket", "ssl-mode", "ssl-ca", "ssl-pin", "ssl-cert", "ssl-key", "login-host", "remit-database")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -17,6 +20,7 @@ class Address:
     """A server and one of its databases. The TLS options mean what they mean to the `mysql` client.
 
     Attributes:
+        ssl_pin: In place of `ssl_ca`, the SHA-256 of the authority among the certificates that the server presents.
         login_host: The host part of the reader's and the writer's accounts, if it is not `%`.
         remit_database: The database with the catalog procedure and the masking views. If empty, it is `database`.
     """
@@ -28,6 +32,7 @@ class Address:
     socket: str = ""
     ssl_mode: str = ""
     ssl_ca: str = ""
+    ssl_pin: str = ""
     ssl_cert: str = ""
     ssl_key: str = ""
     login_host: str = ""
@@ -47,9 +52,14 @@ class Address:
         """The one of `SSL_MODES` that applies."""
         if self.ssl_mode:
             return self.ssl_mode
-        if self.ssl_ca:
+        if self.ssl_ca or self.ssl_pin:
             return "VERIFY_CA"
         return "DISABLED" if self.socket else "PREFERRED"
+
+    @property
+    def is_remote_without_mode(self) -> bool:
+        """Whether the connection leaves this machine, and the URL does not say how to protect it."""
+        return not (self.ssl_mode or self.ssl_ca or self.ssl_pin or self.socket or is_local_host(self.host))
 
 
 @lru_cache
@@ -68,5 +78,10 @@ def parse_address(url: str) -> Address:
         raise ValueError(f"url may only have the parameters {', '.join(_OPTIONS)}")
     if options.get("ssl-mode", "PREFERRED") not in SSL_MODES:
         raise ValueError(f"ssl-mode must be one of {', '.join(SSL_MODES)}")
+    if pin := options.get("ssl-pin"):
+        if not re.fullmatch(r"[0-9a-f]{64}", pin):
+            raise ValueError("ssl-pin must be a SHA-256 fingerprint of 64 hexadecimal digits")
+        if "ssl-ca" in options or not options.get("ssl-mode", "VERIFY_CA").startswith("VERIFY"):
+            raise ValueError("ssl-pin replaces ssl-ca, and needs the ssl-mode VERIFY_CA or VERIFY_IDENTITY")
     fields = {name.replace("-", "_"): value for name, value in options.items()}
     return Address(scheme=parts.scheme, host=parts.hostname or "localhost", port=port, database=database, **fields)

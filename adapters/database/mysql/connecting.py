@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import ssl
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from functools import cached_property
 from typing import Any, Final, cast
 
@@ -14,6 +15,7 @@ from asyncmy.constants import CLIENT, CR
 from asyncmy.errors import MySQLError, OperationalError
 
 from adapters.database.mysql.address import Address, parse_address
+from adapters.database.mysql.certificates import ProbeFinished, fingerprint, probing, trusting
 from adapters.database.settings import Settings
 from remit import client_tls_context
 
@@ -38,15 +40,28 @@ class Server:
     def __init__(self, address: Address) -> None:
         self._address = address
         self._uses_tls = address.tls != "DISABLED"
+        self._pinned = b""
 
     async def connect(self, user: str, password: str) -> Connection:
         """Log in. Raises the driver's errors."""
-        try:
-            async with asyncio.timeout(_CONNECT_TIMEOUT_S):
-                return await self._negotiate(user, password)
-        except TimeoutError:
-            problem = f"The server did not respond within {_CONNECT_TIMEOUT_S} s"
-            raise OperationalError(CR.CR_CONN_HOST_ERROR, problem) from None
+        if self._address.ssl_pin and not self._pinned:
+            self._pinned = await self._fetch_pinned_certificate()
+        async with _connect_timeout():
+            return await self._negotiate(user, password)
+
+    async def _fetch_pinned_certificate(self) -> bytes:
+        """It is public, so this proves nothing. The handshake of the login is then checked against it."""
+        pin = self._address.ssl_pin
+        chain = await presented_chain(self._address, client_tls_context(verify=False))
+        if not chain:
+            raise _no_tls()
+        pinned = next((each for each in chain if fingerprint(each) == pin), None)
+        if pinned is None:
+            problem = (
+                f"The server's certificate is not from the pinned authority, but from ssl-pin={fingerprint(chain[-1])}"
+            )
+            raise OperationalError(CR.CR_SSL_CONNECTION_ERROR, problem)
+        return pinned
 
     async def _negotiate(self, user: str, password: str) -> Connection:
         """The driver must be told about TLS before the server says whether it has any, so a wrong guess is repeated."""
@@ -70,7 +85,7 @@ class Server:
         if self._address.tls == "PREFERRED":
             self._uses_tls = is_offered
         elif self._uses_tls and not is_offered:
-            raise OperationalError(CR.CR_SSL_CONNECTION_ERROR, "The URL requires TLS, but the server does not offer it")
+            raise _no_tls()
         return self._uses_tls
 
     def _unopened(self, user: str, password: str) -> Connection:
@@ -94,12 +109,13 @@ class Server:
     @cached_property
     def _tls_context(self) -> ssl.SSLContext:
         address = self._address
+        check_hostname = address.tls == "VERIFY_IDENTITY"
         try:
-            context = client_tls_context(
-                ca_file=address.ssl_ca,
-                verify=bool(address.ssl_ca) or address.tls.startswith("VERIFY"),
-                check_hostname=address.tls == "VERIFY_IDENTITY",
-            )
+            if address.ssl_pin:
+                context = trusting(self._pinned, check_hostname=check_hostname)
+            else:
+                verify = bool(address.ssl_ca) or address.tls.startswith("VERIFY")
+                context = client_tls_context(ca_file=address.ssl_ca, verify=verify, check_hostname=check_hostname)
             if address.ssl_cert:
                 context.load_cert_chain(address.ssl_cert, address.ssl_key or None, password="")
         except OSError as error:
@@ -109,9 +125,43 @@ class Server:
         return context
 
 
+async def presented_chain(address: Address, context: ssl.SSLContext) -> list[bytes]:
+    """Return the server's certificates, its own first, or none if it has no TLS. Raises the driver's errors."""
+    chain: list[bytes] = []
+    connection = Connection(  # type: ignore[no-untyped-call]  # untyped stub
+        host=address.host,
+        port=address.port,
+        unix_socket=address.socket or None,
+        user="remit",
+        ssl=probing(context, chain),
+    )
+    try:
+        async with _connect_timeout():
+            await connection.connect()
+    except MySQLError as error:
+        has_no_tls = not getattr(connection, "server_capabilities", CLIENT.SSL) & CLIENT.SSL
+        if not (has_no_tls or isinstance(error.__cause__, ProbeFinished)):
+            raise
+    return chain
+
+
+@asynccontextmanager
+async def _connect_timeout() -> AsyncIterator[None]:
+    try:
+        async with asyncio.timeout(_CONNECT_TIMEOUT_S):
+            yield
+    except TimeoutError:
+        problem = f"The server did not respond within {_CONNECT_TIMEOUT_S} s"
+        raise OperationalError(CR.CR_CONN_HOST_ERROR, problem) from None
+
+
+def _no_tls() -> OperationalError:
+    return OperationalError(CR.CR_SSL_CONNECTION_ERROR, "The URL requires TLS, but the server does not offer it")
+
+
 def server_of(settings: Settings) -> Server:
     """Return the server that the settings name."""
-    return Server(parse_address(settings.url))
+    return Server(parse_address(settings.connection_url))
 
 
 def login_of(settings: Settings, *, is_writer: bool) -> tuple[str, str]:

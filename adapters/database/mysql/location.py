@@ -47,11 +47,15 @@ class MysqlLocation(Location):
 
     def certificate_advice(self) -> str:
         """Say how to check the server's certificate, if the server is remote and the URL does not do that."""
-        address = parse_address(self.settings.url)
+        address = parse_address(self.settings.connection_url)
         is_checked = address.tls.startswith("VERIFY") or (address.tls == "REQUIRED" and address.ssl_ca)
         if is_checked or address.socket or is_local_host(address.host):
             return ""
         return "Use ssl-mode=VERIFY_IDENTITY, with ssl-ca=FILE if the provider has its own authority."
+
+    def is_unprotected(self) -> bool:
+        """Return whether the server is remote, and no TLS mode is chosen or remembered for it."""
+        return parse_address(self.settings.connection_url).is_remote_without_mode
 
     def replica_url(self) -> str:
         """Return `read_url`, with the primary's account host and its place for the procedure and the views."""

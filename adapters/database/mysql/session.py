@@ -10,7 +10,7 @@ from asyncio import get_running_loop
 from collections import deque
 from collections.abc import AsyncGenerator, Iterator, Sequence
 from contextlib import aclosing, contextmanager
-from functools import partial
+from functools import cache, partial
 from typing import Any, Final, cast
 
 from asyncmy.connection import Connection
@@ -23,10 +23,12 @@ from adapters.database.connection.login import guarded_login
 from adapters.database.connection.pool import POOL_OPTIONS
 from adapters.database.connection.server_session import ServerSession
 from adapters.database.connection.session import Request, Row, Rows, Statement, with_parameters
-from adapters.database.mysql.connecting import is_mariadb, login_of, send_reset, server_of
+from adapters.database.mysql.address import parse_address
+from adapters.database.mysql.connecting import Server, is_mariadb, login_of, send_reset
 from adapters.database.mysql.control import SERVER_AND_TIME, Thread
 from adapters.database.mysql.errors import error_number, is_from_server
 from adapters.database.mysql.names import database_name, literal
+from adapters.database.mysql.protection import strongest_url
 from adapters.database.mysql.scripts import OwnSql, Script, scripts_for
 from adapters.database.settings import Settings, quoted
 from remit import ErrorCode, Rejected, Unavailable
@@ -83,14 +85,15 @@ class MysqlSession(ServerSession):
     @staticmethod
     def engine(settings: Settings, *, is_writer: bool) -> AsyncEngine:
         """Return a pool that limits the connections of one login."""
-        server = server_of(settings)
+        server_at = cache(Server)
 
         async def connect() -> Connection:
+            server = server_at(parse_address(settings.connection_url))
             return await server.connect(*login_of(settings, is_writer=is_writer))
 
         return create_async_engine(
             "mysql+asyncmy://",
-            async_creator=guarded_login(connect, settings, is_writer=is_writer),
+            async_creator=guarded_login(connect, settings, is_writer=is_writer, strongest_url=strongest_url),
             hide_parameters=True,
             pool_recycle=_CONNECTION_AGE_S_MAX,
             **POOL_OPTIONS,

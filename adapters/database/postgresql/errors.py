@@ -22,16 +22,19 @@ _CODES: Final = {
     "22": ErrorCode.INVALID_VALUE,
     "P0": ErrorCode.REFUSED_BY_TRIGGER,
 }
+LOGIN_FAILURE: Final = re.compile(
+    r'authentication failed|no password supplied|role ".*" does not exist|no such user|user not found|wrong password',
+    re.IGNORECASE,
+)
+TLS_FAILURE: Final = re.compile(
+    r"certificate|does not support SSL|SSL error|verified SSL|channel binding|authentication method requirement"
+)
 _OBSTACLES: Final = {
-    Obstacle.PASSWORD: re.compile(
-        r'authentication failed|no password supplied|role ".*" does not exist|no such user|user not found'
-        r"|wrong password",
-        re.IGNORECASE,
-    ),
+    Obstacle.PASSWORD: LOGIN_FAILURE,
     Obstacle.NO_DATABASE: re.compile(r'database ".*" does not exist|no such database'),
     Obstacle.FULL: re.compile(r"too many (clients|connections)|connection slots|no more connections|[Mm]ax client"),
     Obstacle.NOT_ALLOWED: re.compile(r"pg_hba\.conf|not permitted to log in|permission denied for database"),
-    Obstacle.TLS: re.compile(r"certificate|does not support SSL"),
+    Obstacle.TLS: TLS_FAILURE,
 }
 """In order of precedence, because a message has a line for each attempt, such as with and without TLS."""
 _KEY_DETAIL: Final = re.compile(r"Key \((.*?)\)=")

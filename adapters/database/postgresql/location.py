@@ -5,7 +5,12 @@ from __future__ import annotations
 import psycopg
 from psycopg.conninfo import conninfo_to_dict
 
-from adapters.database.postgresql.tls import CHECK_ADVICE, is_remote_and_unchecked, url_parameters
+from adapters.database.postgresql.tls import (
+    CHECK_ADVICE,
+    is_remote_and_unchecked,
+    is_remote_without_mode,
+    url_parameters,
+)
 from adapters.database.settings import MARKER_TABLE, PASSWORD_IN_URL, Location
 
 
@@ -43,7 +48,16 @@ class PostgresqlLocation(Location):
 
     def certificate_advice(self) -> str:
         """Say how to check the server's certificate, if the server is remote and the URL does not do that."""
-        return CHECK_ADVICE if is_remote_and_unchecked(url_parameters(self.settings.url)) else ""
+        return CHECK_ADVICE if is_remote_and_unchecked(url_parameters(self.settings.connection_url)) else ""
+
+    def is_unprotected(self) -> bool:
+        """Return whether the server is remote, and no TLS mode is chosen or remembered for it."""
+        return is_remote_without_mode(url_parameters(self.settings.connection_url))
+
+    def is_one_server(self) -> bool:
+        """Return whether the URL names only one server."""
+        parameters = url_parameters(self.settings.url)
+        return "," not in parameters.get("host", "") + parameters.get("hostaddr", "")
 
     def is_remits(self, name: tuple[str, ...]) -> bool:
         """Return whether this is in the marker table's schema."""

@@ -21,7 +21,7 @@ def login_parameters(settings: Settings, *, is_writer: bool) -> dict[str, Any]:
     password = settings.writer_password if is_writer else settings.reader_password
     return {
         **CONNECTION_DEFAULTS,
-        **url_parameters(settings.url),
+        **url_parameters(settings.connection_url),
         "user": (settings.writer if is_writer else settings.reader) + settings.login_suffix,
         "password": password.get() if password else None,
         "client_encoding": "UTF8",

@@ -22,6 +22,7 @@ from adapters.database.postgresql.control import labels, new_identity
 from adapters.database.postgresql.login import login_parameters
 from adapters.database.postgresql.lost_clients import lost_client_settings
 from adapters.database.postgresql.pipeline import Pipeline
+from adapters.database.postgresql.protection import strongest_url
 from adapters.database.settings import Settings, literal, quoted
 from remit import ErrorCode, Rejected, Unavailable
 
@@ -105,7 +106,7 @@ class PostgresqlSession(ServerSession):
 
         return create_async_engine(
             "postgresql+psycopg://",
-            async_creator=guarded_login(connect, settings, is_writer=is_writer),
+            async_creator=guarded_login(connect, settings, is_writer=is_writer, strongest_url=strongest_url),
             isolation_level="AUTOCOMMIT",
             use_native_hstore=False,
             hide_parameters=True,

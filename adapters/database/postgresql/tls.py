@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from typing import Final
 from urllib.parse import parse_qsl
 
+import psycopg
 from psycopg.conninfo import conninfo_to_dict
 
 import remit
@@ -23,9 +25,24 @@ def url_parameters(url: str) -> dict[str, str]:
 
 
 def is_remote_and_unchecked(parameters: Mapping[str, str]) -> bool:
-    """Whether the connection leaves this machine without checking the server's certificate."""
+    """Whether the connection leaves this machine without a check of the certificate, by an authority or by SCRAM."""
     mode = parameters.get("sslmode", "")
     if mode.startswith("verify") or (mode == "require" and parameters.get("sslrootcert")):
         return False
+    return parameters.get("channel_binding") != "require" and _is_remote(parameters)
+
+
+def is_remote_without_mode(parameters: Mapping[str, str]) -> bool:
+    """Whether the connection leaves this machine, and neither the URL nor libpq's variables say how to protect it."""
+    defaults = psycopg.pq.Conninfo.get_defaults()
+    variables = {
+        each.keyword.decode(): os.fsdecode(each.val) for each in defaults if each.val and each.val != each.compiled
+    }
+    given = variables | dict(parameters)
+    is_required = "require" in (given.get("channel_binding"), given.get("gssencmode"))
+    return _is_remote(given) and not (is_required or given.keys() & {"sslmode", "sslrootcert", "service"})
+
+
+def _is_remote(parameters: Mapping[str, str]) -> bool:
     hosts = parameters.get("hostaddr") or parameters.get("host", "")
     return not all(map(is_local_host, hosts.split(",")))

@@ -35,6 +35,7 @@ class Request:
         saved: The settings of an earlier run.
         marker_schema: The schema for a first run. Logins belong to the whole server, so it must be unique there.
         variable: Returns the value of an environment variable, or an empty string.
+        trusts: Asks the operator whether to pin a certificate that no known authority has issued.
         only: The names to add to the allow list.
         logins: The reader and the writer with their passwords, if they exist already.
         is_for_administrator: Someone with more rights will run the SQL.
@@ -50,6 +51,7 @@ class Request:
     new_password: Callable[[], str]
     ask_password: Callable[[str], str | None]
     variable: Callable[[str], str] = lambda name: ""
+    trusts: Callable[[str], bool] = lambda question: True
     leave_out: Sequence[str] = ()
     include: Sequence[str] = ()
     mask: Sequence[str] = ()

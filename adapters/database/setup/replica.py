@@ -34,6 +34,10 @@ class ReplicaSetup(Part):
         """Return a pasted URL without its login. Without TLS options it gets the primary's. Raises SetupError."""
 
     @abstractmethod
+    def protected_url(self, settings: Settings) -> str:
+        """Return `read_url` with the strongest protection that works, unless it names one. Raises SetupError."""
+
+    @abstractmethod
     async def examine(self, primary: Database, replica: Database) -> list[Rejected]:
         """Return warnings. Raise Rejected or Unavailable unless it is a replica of the primary's database."""
 
@@ -58,6 +62,16 @@ def with_replica(settings: Settings, pasted: str) -> Settings:
         fix = "Write it like the URL of --database. It needs no login or password."
         raise SetupError(error.code, f"--read-url: {error.message}", fix) from None
     return settings.model_copy(update={"read_url": url})
+
+
+def with_protected_replica(settings: Settings) -> Settings:
+    """Give a remote replica without a TLS mode the strongest that works. Raises SetupError."""
+    if not settings.for_replica().location.is_unprotected():
+        return settings
+    try:
+        return settings.model_copy(update={"read_url": ReplicaSetup.of(settings.kind)().protected_url(settings)})
+    except SetupError as error:
+        raise SetupError(error.code, f"--read-url: {error.message}", error.fix) from None
 
 
 async def verify_replica(settings: Settings, *, has_new_logins: bool) -> list[str]:

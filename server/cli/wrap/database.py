@@ -17,7 +17,7 @@ from _remit.error_codes import ErrorCode
 from adapters.database.settings import Settings
 from adapters.database.setup import preparation
 from adapters.database.setup.plan import Plan, Request, Setup, SetupError
-from adapters.database.setup.replica import verify_replica, with_replica
+from adapters.database.setup.replica import verify_replica, with_protected_replica, with_replica
 from adapters.database.setup.url import parse_target
 from execution.intents.model import Secret, Unavailable
 from server.cli.options import with_home
@@ -98,6 +98,7 @@ def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, out
             new_password=new_secret,
             ask_password=_ask_password,
             variable=environment_variable,
+            trusts=lambda question: yes or not _is_terminal() or confirm(question, default=True),
             leave_out=options.leave_out,
             include=options.include,
             mask=options.mask,
@@ -164,7 +165,7 @@ def _choose_replica(settings: Settings, saved: Settings | None, options: Databas
         return settings.model_copy(update={"read_url": ""}), ["Agents' queries go to the primary."]
     warnings = []
     if options.read_url is not None:
-        settings = with_replica(settings, options.read_url)
+        settings = with_protected_replica(with_replica(settings, options.read_url))
         if saved:
             warnings = asyncio.run(verify_replica(_before_setup(settings, saved), has_new_logins=False))
     if not settings.read_url:
@@ -304,8 +305,12 @@ def _existing_logins(options: DatabaseOptions, *, is_read_only: bool) -> list[tu
     return [(login, required_variable(variable) if variable else _ask_password(login)) for login, _, variable in given]
 
 
+def _is_terminal() -> bool:
+    return bool(sys.stdin and sys.stdin.isatty())
+
+
 def _ask_password(login: str) -> str | None:
-    if not (sys.stdin and sys.stdin.isatty()):
+    if not _is_terminal():
         return None
     with suppress(EOFError):
         return getpass.getpass(f"Password of {login}: ") or None

@@ -94,7 +94,9 @@ class MysqlGranter(Granter):
 
     def sample(self, settings: Settings) -> Sampling:
         """Sample as the writer."""
-        return asyncio.run(sample_as(parse_address(settings.url), *login_of(settings, is_writer=True), settings))
+        return asyncio.run(
+            sample_as(parse_address(settings.connection_url), *login_of(settings, is_writer=True), settings)
+        )
 
     def grant_writer(self, settings: Settings, tables: Sequence[Relation]) -> None:
         """Grant the tables on which the writer has no right yet. Someone may have limited it on the others."""
@@ -151,6 +153,6 @@ class MysqlGranter(Granter):
 
 @asynccontextmanager
 async def _logged_in(settings: Settings, database: str, *, is_writer: bool) -> AsyncIterator[Query]:
-    address = replace(parse_address(settings.url), database=database)
+    address = replace(parse_address(settings.connection_url), database=database)
     async with connected(address, *login_of(settings, is_writer=is_writer)) as query:
         yield lambda sql: asyncio.wait_for(query(sql), _QUERY_TIMEOUT_S)

@@ -58,7 +58,7 @@ class Login:
 async def tried_login(settings: Settings, *, is_writer: bool) -> Login:
     """Log in. Raises SetupError, with the driver's error as its cause."""
     name, password = login_of(settings, is_writer=is_writer)
-    address = parse_address(settings.url)
+    address = parse_address(settings.connection_url)
     try:
         async with connected(replace(address, database=""), name, password) as query:
             user, _, host = (await query("SELECT CURRENT_USER()"))[0][0].rpartition("@")
@@ -107,7 +107,8 @@ async def planned_granter(settings: Settings, found: Survey, saved: Settings | N
     has_grant = False
     if had_granter:
         with suppress(MySQLError):
-            async with connected(replace(parse_address(settings.url), database=""), user, password) as query:
+            address = replace(parse_address(settings.connection_url), database="")
+            async with connected(address, user, password) as query:
                 has_grant = any(line.startswith("GRANT EXECUTE") for (line,) in await query("SHOW GRANTS"))
                 creation = []
     if has_grant and not grant_procedure.procedure_statements(settings, found):

@@ -36,6 +36,7 @@ from adapters.database.mysql.setup.logins import (
     tried_login,
 )
 from adapters.database.mysql.setup.placement import backup_notes, with_remit_database
+from adapters.database.mysql.setup.protection import with_protection
 from adapters.database.mysql.setup.replication import NO_DATABASE, in_databases
 from adapters.database.mysql.setup.requirements import require_owner_rights, require_version, require_writable
 from adapters.database.mysql.setup.sampling import sample_mysql
@@ -77,7 +78,8 @@ class MysqlSetup(Setup):
             raise SetupError(ErrorCode.USAGE, problem, "Remove them.")
         owner = parse_owner_url(target)
         if request.saved:
-            owner = replace(owner, address=with_inherited_tls(owner.address, request.saved.url))
+            owner = replace(owner, address=with_inherited_tls(owner.address, request.saved.connection_url))
+        owner = replace(owner, address=with_protection(owner.address, request.trusts))
         owner = replace(owner, password=owner.password or request.variable("MYSQL_PWD"))
         yield (_read_only_plan if request.is_read_only else _plan)(*_surveyed(owner, request), request)
 
@@ -104,6 +106,8 @@ def _surveyed(owner: OwnerLogin, request: Request) -> tuple[OwnerLogin, Survey]:
         fix = "Set MYSQL_PWD." if needs_password else "Check the URL and the password."
         if "CERTIFICATE_VERIFY_FAILED" in reason(error):
             fix = "Use the host name in the server's certificate, and add ssl-ca=FILE with your provider's authority."
+        if "ssl-pin=" in reason(error):
+            fix = "If you know that its certificate was replaced, put that ssl-pin into the URL."
         raise SetupError("cannot_connect", f"Cannot connect to the database: {reason(error)}.", fix) from None
 
 

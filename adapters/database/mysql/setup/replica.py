@@ -11,6 +11,7 @@ from adapters.database.mysql.address import parse_address
 from adapters.database.mysql.inspection.inventory import describe
 from adapters.database.mysql.names import database_name
 from adapters.database.mysql.replica_lag import replication_channels, seconds_behind
+from adapters.database.mysql.setup.protection import with_protection
 from adapters.database.mysql.setup.scripts import quoted_account
 from adapters.database.mysql.setup.url import parse_owner_url, with_inherited_tls
 from adapters.database.settings import Settings
@@ -34,7 +35,13 @@ class MysqlReplicaSetup(ReplicaSetup):
         given = replace(parse_owner_url(text, default_user=primary.reader).address, scheme=own.scheme)
         if primary.read_url and parse_address(primary.read_url).host == given.host:
             given = with_inherited_tls(given, primary.read_url)
+        if own.ssl_pin:  # a server that generates its own authority shares it with no other
+            return given.url
         return with_inherited_tls(given, primary.url).url
+
+    def protected_url(self, settings: Settings) -> str:
+        """Return `read_url` with the strongest protection that works, unless it names one. Raises SetupError."""
+        return with_protection(parse_address(settings.read_url), trusts=lambda question: True).url
 
     async def examine(self, primary: Database, replica: Database) -> list[Rejected]:
         """Return warnings. Raise Rejected or Unavailable unless it is a replica of the primary's database."""

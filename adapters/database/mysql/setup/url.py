@@ -18,6 +18,7 @@ _NAMES: Final = {
     **dict.fromkeys(("password", "passwd"), "password"),
     **dict.fromkeys(("socket", "unixsocket", "socketpath", "localsocket"), "socket"),
     **dict.fromkeys(("sslca", "sslrootcert", "serversslcert"), "ssl_ca"),
+    "sslpin": "ssl_pin",
     "sslcert": "ssl_cert",
     "sslkey": "ssl_key",
     "loginhost": "login_host",
@@ -88,19 +89,28 @@ def parse_owner_url(text: str, *, default_user: str = "") -> OwnerLogin:
         )
     if PASSWORD_PLACEHOLDER.fullmatch(password):
         password = ""
-    return OwnerLogin(replace(address, **options), user, password)
+    if "ssl_pin" in options:
+        options["ssl_pin"] = _plain(options["ssl_pin"])  # OpenSSL prints capitals and colons
+    address = replace(address, **options)
+    try:
+        parse_address(address.url)
+    except ValueError as error:
+        raise SetupError(ErrorCode.INVALID_URL, f"The URL is not valid: {error}.", _FIX) from None
+    return OwnerLogin(address, user, password)
 
 
 def with_inherited_tls(given: Address, url: str) -> Address:
     """Add the TLS options of a stored URL, unless the new address names its own mode or a socket."""
     earlier = parse_address(url)
-    if given.ssl_mode or given.socket:
+    if given.ssl_mode or given.ssl_pin or given.socket:
         return given
     if not given.ssl_cert:
         given = replace(given, ssl_cert=earlier.ssl_cert, ssl_key=earlier.ssl_key)
     if SSL_MODES.index(earlier.tls) <= SSL_MODES.index(given.tls):
         return given
-    return replace(given, ssl_mode=earlier.ssl_mode, ssl_ca=given.ssl_ca or earlier.ssl_ca)
+    if given.ssl_ca:
+        return replace(given, ssl_mode=earlier.ssl_mode)
+    return replace(given, ssl_mode=earlier.ssl_mode, ssl_ca=earlier.ssl_ca, ssl_pin=earlier.ssl_pin)
 
 
 def _options(query: str, scheme: str) -> dict[str, str]:

@@ -50,12 +50,22 @@ def _connect(target: Mapping[str, str], request: Request) -> psycopg.Connection[
         needs_password = "no password supplied" in str(error)
         if needs_password and (password := request.ask_password(target.get("user", "the owner"))):
             return _connect({**target, "password": password}, request)
-        fix = "Set PGPASSWORD." if needs_password else "Check the URL and the password."
-        if "certificate verify failed" in str(error) or "does not match host name" in str(error):
-            fix = (
-                "Use the host name in the server's certificate, and add sslrootcert=FILE with your provider's "
-                "authority. To encrypt without a check, give sslmode=require as the only TLS parameter."
-            )
-        if "FATAL" not in str(error) and not needs_password and "certificate" not in str(error):  # no server responded
-            fix = pooler_advice(target.get("host", "")) or fix
-        raise SetupError("cannot_connect", f"Cannot connect to PostgreSQL: {logins.reason(error)}.", fix) from None
+        raise connection_failure(error, target) from None
+
+
+def connection_failure(error: psycopg.Error, target: Mapping[str, str]) -> SetupError:
+    """Return the error for a connection that setup could not open."""
+    text = str(error)
+    fix = "Check the URL and the password."
+    if "no password supplied" in text:
+        fix = "Set PGPASSWORD."
+    elif "certificate verify failed" in text or "does not match host name" in text:
+        fix = (
+            "Use the host name in the server's certificate, and add sslrootcert=FILE with your provider's "
+            "authority. Without one, give sslmode=require&channel_binding=require as the only TLS parameters."
+        )
+    elif "channel binding" in text:
+        fix = "If a pooler is now in front of the server, give sslmode=require&require_auth=scram-sha-256."
+    elif "FATAL" not in text and "certificate" not in text:  # no server responded
+        fix = pooler_advice(target.get("host", "")) or fix
+    return SetupError("cannot_connect", f"Cannot connect to PostgreSQL: {logins.reason(error)}.", fix)

@@ -21,12 +21,13 @@ from adapters.database.postgresql.setup.local_time import role_time_settings
 from adapters.database.postgresql.setup.masks import mask_statements
 from adapters.database.postgresql.setup.needs import Needs
 from adapters.database.postgresql.setup.owner import OwnerLogin
+from adapters.database.postgresql.setup.protection import with_protection
 from adapters.database.postgresql.setup.reader_rights import READER_RIGHTS
 from adapters.database.postgresql.setup.replication import PUBLICATIONS, how_to_confirm, replication_warning
 from adapters.database.postgresql.setup.row_security import SECURED_TABLES, RowSecurity, with_row_choices
 from adapters.database.postgresql.setup.sampling import sample_postgresql
 from adapters.database.postgresql.setup.survey import postgresql_data_flow, postgresql_relations
-from adapters.database.postgresql.setup.url import connection_parameters, stored_url, with_inherited_tls
+from adapters.database.postgresql.setup.url import connection_parameters, stored_url, with_inherited_tls, without_tls
 from adapters.database.settings import MARKER_TABLE, Settings
 from adapters.database.setup.decisions import decide_privacy
 from adapters.database.setup.followed_state import generation
@@ -70,7 +71,8 @@ class PostgresqlSetup(Setup):
         """Connect as the owner and yield the plan. Raises SetupError."""
         parameters = connection_parameters(target)
         if request.saved:
-            parameters = with_inherited_tls(parameters, request.saved.url)
+            parameters = with_inherited_tls(parameters, request.saved.connection_url)
+        parameters = with_protection(parameters)
         try:
             with closing(OwnerLogin(parameters, request)) as owner_login:
                 yield (_read_only_plan if request.is_read_only else _plan)(owner_login, parameters, request)
@@ -90,7 +92,7 @@ def _plan(owner_login: OwnerLogin, target: Mapping[str, str], request: Request) 
     relations = postgresql_relations(owner, is_administrator=_has_administrator(owner, request) or bool(request.logins))
     settings = _settings(owner, target, request)
     has_marker = any((each.schema, each.name) == (settings.marker_schema, MARKER_TABLE) for each in relations)
-    if request.saved and request.saved.url != settings.url and not has_marker:
+    if request.saved and without_tls(request.saved.url) != without_tls(settings.url) and not has_marker:
         raise other_database(request.saved)
     flow = postgresql_data_flow(owner)
     obstacle = "" if request.is_for_administrator else grant_function.installation_obstacle(owner, settings)

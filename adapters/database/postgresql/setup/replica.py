@@ -7,6 +7,7 @@ from typing import Final
 
 from adapters.database.connection.client import Database
 from adapters.database.connection.session import Row
+from adapters.database.postgresql.setup.protection import with_protection
 from adapters.database.postgresql.setup.url import connection_parameters, stored_url, with_inherited_tls
 from adapters.database.settings import Settings
 from adapters.database.setup.replica import NOT_A_REPLICA, ReplicaSetup, stopped_replication
@@ -28,6 +29,11 @@ class PostgresqlReplicaSetup(ReplicaSetup):
         if primary.read_url and connection_parameters(primary.read_url).get("host") == given.get("host"):
             given = with_inherited_tls(given, primary.read_url)
         return stored_url(with_inherited_tls(given, primary.url))
+
+    def protected_url(self, settings: Settings) -> str:
+        """Return `read_url` with the strongest protection that works, unless it names one. Raises SetupError."""
+        login = {"user": settings.reader + settings.login_suffix}
+        return stored_url(with_protection(connection_parameters(settings.read_url) | login))
 
     async def examine(self, primary: Database, replica: Database) -> list[Rejected]:
         """Return warnings. Raise Rejected or Unavailable unless it is a standby with the primary's database."""

@@ -17,7 +17,7 @@ from adapters.database.setup.url import EXAMPLE, PASSWORD_PLACEHOLDER, SCHEME
 from remit import ErrorCode
 
 _SEARCH_PATH_NAMES: Final = ("schema", "currentSchema", "schema_search_path", "searchpath")
-_TLS_PREFIXES: Final = ("ssl", "channel_binding")
+_TLS_PREFIXES: Final = ("ssl", "channel_binding", "require_auth")
 _FILE_PARAMETERS: Final = ("sslrootcert", "sslcert", "sslkey", "sslcrl", "sslcrldir")
 _OWNER_PARAMETERS: Final = ("user", "password", "passfile", "sslpassword", "service", "search_path")
 
@@ -37,6 +37,11 @@ def stored_url(parameters: Mapping[str, str]) -> str:
         address = kept.pop("host") + (f":{kept.pop('port')}" if kept.get("port", "").isdigit() else "")
     query = urlencode(kept, quote_via=quote, safe="/,")
     return f"postgresql://{address}/{database}" + (f"?{query}" if query else "")
+
+
+def without_tls(url: str) -> dict[str, str]:
+    """Return the parameters of a stored URL that say where the database is."""
+    return {key: value for key, value in connection_parameters(url).items() if not key.startswith(_TLS_PREFIXES)}
 
 
 def with_inherited_tls(given: Mapping[str, str], url: str) -> dict[str, str]:

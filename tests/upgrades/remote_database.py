@@ -1,0 +1,33 @@
+"""A release's home whose remote URL names no mode. `test_released_connections.py` runs this file."""
+
+import tomllib
+
+from tests.adapters.database.beds import PostgresqlBed
+from tests.adapters.database.remote.servers import (
+    NOTES,
+    Authority,
+    inbox_items,
+    read_note,
+    remote_postgres,
+    serve_postgres,
+)
+from tests.adapters.database.wrapping import change, target
+from tests.testbeds.own_network import ADDRESS
+from tests.upgrades.conftest import unpacked
+from tests.upgrades.connector_history import undo_all, upgraded, wrapped_home
+
+
+async def test_its_commands_finish_and_it_then_refuses_an_impostor(tmp_path):
+    with remote_postgres() as server:
+        serve_postgres(server, Authority().issue())
+        shop = PostgresqlBed(server.url())
+        shop.sql(NOTES)
+        url = f"postgresql://{ADDRESS}:{server.port}/{shop.name}"
+        old = wrapped_home(unpacked("d2c62a84"), tmp_path, "shop", "--database", target(shop, url))
+        async with upgraded(old, {"waiting": ("shop_sql", change("UPDATE note SET body = 'new'"))}) as (agent, done):
+            assert shop.sql("SELECT body FROM note") == [("new",)]
+            await undo_all(agent, done)
+        assert tomllib.loads((old.path / "remit.toml").read_text())["intent"]["shop"]["url"] == url
+        assert inbox_items(old.path) == []
+        serve_postgres(server, Authority().issue(), "password")
+        assert await read_note(old.path) == "changed"
