@@ -1,12 +1,11 @@
 """The bounded reader for files that people supply: configuration, secrets, tokens, keys, JSON and content.
 
-Text is UTF-8, or any Unicode encoding with a byte order mark, and may use any line ending. Errors name the file, the
+Text is UTF-8, UTF-16 or UTF-32, and may use any line ending. Errors name the file, the
 position and the cause. They never quote the content, which may be a secret.
 """
 
 from __future__ import annotations
 
-import codecs
 import json
 import os
 import re
@@ -16,12 +15,6 @@ from pathlib import Path
 from typing import Any, BinaryIO, Final
 
 _CHUNK_BYTES: Final = 65_536
-_MARKS: Final = (  # UTF-32 comes first: its little-endian mark starts with that of UTF-16
-    (codecs.BOM_UTF32_LE, "UTF-32-LE"),
-    (codecs.BOM_UTF32_BE, "UTF-32-BE"),
-    (codecs.BOM_UTF16_LE, "UTF-16-LE"),
-    (codecs.BOM_UTF16_BE, "UTF-16-BE"),
-)
 _SYNTAX_FIXES: Final = {
     "```": "Remove the Markdown code fence.",
     r"//|/\*|#": "Remove the comment.",
@@ -80,22 +73,16 @@ def read_text(path: Path, *, bytes_max: int, allow_blank: bool = False) -> str:
     return decode(raw, path)
 
 
-def encoding_of(raw: bytes) -> str:
-    """Return the encoding that the byte order mark declares, or UTF-8."""
-    return next((encoding for mark, encoding in _MARKS if raw.startswith(mark)), "UTF-8")
-
-
 def decode(raw: bytes, name: str | Path) -> str:
     """Return the text with LF line endings and no byte order mark. Raise FileError if it is blank or not text."""
-    encoding = encoding_of(raw)
     try:
-        text = _normalize_newlines(raw.decode(encoding))
+        text = _normalize_newlines(raw.decode(json.detect_encoding(raw)))
     except UnicodeDecodeError as error:
-        where = _position_after(_normalize_newlines(raw[: error.start].decode(encoding)))
-        raise FileError(name, f"is not {encoding} text: invalid byte at {where}", _SAVE_AS_UTF8) from None
+        where = _position_after(_normalize_newlines(error.object[: error.start].decode(error.encoding)))
+        raise FileError(name, f"is not {error.encoding.upper()} text: invalid byte at {where}", _SAVE_AS_UTF8) from None
     if "\0" in text:
         where = _position_after(text.partition("\0")[0])
-        raise FileError(name, f"is not {encoding} text: NUL byte at {where}", _SAVE_AS_UTF8)
+        raise FileError(name, f"is not UTF-8 text: NUL byte at {where}", _SAVE_AS_UTF8)
     if not text.strip():
         raise FileError(name, "is empty", "Check that it is the right file and that it was saved.")
     return text

@@ -13,8 +13,8 @@ from typing import Final
 from urllib.parse import unquote, urlsplit
 
 from _remit.tls import client_tls_context
+from _remit.urls import LOOPBACK
 
-LOOPBACK: Final = ("localhost", "127.0.0.1", "::1")
 _CAUSES_MAX: Final = 10
 
 

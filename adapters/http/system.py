@@ -34,10 +34,11 @@ from _remit.error_codes import ErrorCode
 from _remit.progress import awaiting_response
 from _remit.tls import context_without_trust
 from _remit.trace_context import trace_fields
+from _remit.urls import LOOPBACK
 from adapters.http.addresses import is_public
 from adapters.http.client import BorrowedStream, stream_lines
 from adapters.http.connection import HttpConnection, close_stream
-from adapters.http.network import DIRECT, LOOPBACK, NetworkSettings, Proxy, is_certificate_error, tls_context
+from adapters.http.network import DIRECT, NetworkSettings, Proxy, is_certificate_error, tls_context
 from adapters.http.read_pool import ReadPool
 from adapters.http.responses import BODY_BYTES_MAX, NoReply, Reply
 from adapters.http.writes import (

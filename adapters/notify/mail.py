@@ -40,6 +40,7 @@ from aiosmtplib import (
 from _remit.error_codes import ErrorCode
 from _remit.progress import timed_request
 from _remit.tls import client_tls_context
+from _remit.urls import LOOPBACK
 from adapters.http.network import is_certificate_error
 from adapters.http.oauth import AccessTokens
 from execution.core.outcomes import FailureClass, Landed, Lost, Receipt, Refused, Unprepared, Unsent, WriteOutcome
@@ -123,7 +124,7 @@ class SmtpMail:
         if not sender:
             raise ValueError("sender must be a plain address such as remit@example.org")
         client_name = client_name or sender.rpartition("@")[2]
-        if security is SmtpSecurity.NONE and host not in ("127.0.0.1", "::1", "localhost"):
+        if security is SmtpSecurity.NONE and host not in LOOPBACK:
             raise ValueError("a relay on another machine requires encryption: set tls to starttls or tls")
         self._host, self._port, self._sender = host, port, sender
         self._bounds = bounds or Bounds()

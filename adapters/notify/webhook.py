@@ -35,6 +35,7 @@ from functools import partial
 from typing import Any, Final, Literal
 from urllib.parse import urlsplit
 
+from _remit.urls import LOOPBACK
 from adapters.http.addresses import path_and_query
 from adapters.http.network import DIRECT, NetworkSettings
 from adapters.http.responses import NoReply, Reply, classify_undocumented, http_date, retry_after_s
@@ -54,7 +55,6 @@ _SECRET_FORMAT: Final = (
     f"the signing secret must be {PREFIX} followed by base64 of {SECRET_BYTES[0]} to {SECRET_BYTES[1]} bytes"
 )
 BODY_BYTES_MAX: Final = 64 * 1024
-LOOPBACK: Final = ("127.0.0.1", "::1", "localhost")
 _FIXES: Final = {
     "private_address": "The URL resolves to a private address. Correct it, or set private = true for this list.",
 }

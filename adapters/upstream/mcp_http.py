@@ -10,7 +10,8 @@ from urllib.parse import urlsplit
 
 import httpx2
 
-from adapters.http.network import LOOPBACK, NetworkSettings, is_certificate_error, tls_context
+from _remit.urls import LOOPBACK
+from adapters.http.network import NetworkSettings, is_certificate_error, tls_context
 from adapters.http.responses import BODY_BYTES_MAX, Reply, retry_after_s
 from adapters.upstream.calls import METHOD_KEEPING_REDIRECTS
 from adapters.upstream.mcp_bodies import repaired_events, repaired_json

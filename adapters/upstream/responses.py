@@ -8,6 +8,7 @@ import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from email.message import Message
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
@@ -144,8 +145,9 @@ class CallResponse:
 
 def _decode(body: bytes, content_type: str) -> str:
     """Use the declared charset. Valid UTF-8 is kept, because many servers declare Latin-1 by default."""
-    declared = re.search(r""";\s*charset\s*=\s*["']?([\w.:-]+)""", content_type)
-    charset = declared[1] if declared else "utf-16" if body.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8"
+    header = Message()
+    header["Content-Type"] = content_type
+    charset = header.get_content_charset() or json.detect_encoding(body)
     if charset in ("iso-8859-1", "latin1", "latin-1", "us-ascii", "windows-1252"):
         with suppress(UnicodeDecodeError):
             return body.decode("utf-8-sig")

@@ -11,7 +11,8 @@ from typing import Final
 from urllib.parse import urljoin, urlsplit
 
 from _remit.error_codes import ErrorCode
-from adapters.http.network import LOOPBACK, NetworkSettings
+from _remit.urls import LOOPBACK
+from adapters.http.network import NetworkSettings
 from adapters.http.responses import NoReply, Reply, UnreadableResponse
 from adapters.wordpress.diagnostics import PLUGIN_REVISION
 from adapters.wordpress.host_responses import host_obstacle

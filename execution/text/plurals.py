@@ -13,6 +13,11 @@ def plural(kind: str, count: int) -> str:
     return f"{kind}es" if kind.endswith(("s", "x", "ch", "sh")) else f"{kind}s"
 
 
+def count_of(count: int, noun: str) -> str:
+    """Return `1 row` or `1,200 rows`."""
+    return f"{count:,} {plural(noun, count)}"
+
+
 def and_more(count: int) -> str:
     """Return the end of a shortened list, such as ` and 3 more`. It is empty unless the count is positive."""
     return f" and {count} more" if count > 0 else ""

@@ -7,7 +7,8 @@ from urllib.parse import quote, urlsplit
 
 from pydantic import BaseModel, ConfigDict, Field
 
-LOOPBACK: Final = frozenset({"127.0.0.1", "localhost", "::1"})
+from _remit.urls import LOOPBACK
+
 CONSOLE_NAME: Final = "remit.localhost"
 """A name of this machine that no other program answers to (RFC 6761 §6.3)."""
 _LOOPBACK_NAMES: Final = ("127.0.0.1", "localhost", "[::1]")

@@ -10,7 +10,8 @@ from __future__ import annotations
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from server.configuration.listeners import LOOPBACK, ConfigSection
+from _remit.urls import LOOPBACK
+from server.configuration.listeners import ConfigSection
 from server.configuration.settings import MailSection, SandboxSection, Settings, TimeBoundedSection
 
 SANDBOX_SOURCE: Final = "the sandbox "

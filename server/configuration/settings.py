@@ -13,7 +13,8 @@ from typing import Annotated, Any, Final, Literal
 
 from pydantic import AfterValidator, ConfigDict, Field, field_validator
 
-from adapters.http.network import LOOPBACK, Proxy
+from _remit.urls import LOOPBACK
+from adapters.http.network import Proxy
 from capabilities.access_limits import AccessLimits
 from capabilities.details import APPROVERS_MAX, GrantAction
 from capabilities.issuer import RiskClass

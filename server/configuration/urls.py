@@ -7,7 +7,7 @@ import re
 from typing import Final
 from urllib.parse import unquote, urlsplit
 
-from adapters.http.network import LOOPBACK
+from _remit.urls import LOOPBACK
 
 _USER: Final = r"://[^/@:\s]*:"
 _AFTER_USER: Final = re.compile(rf"{_USER}[^/@\s]+@")

@@ -21,9 +21,10 @@ from starlette.routing import Route, Router
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from _remit.error_codes import ErrorCode
+from _remit.urls import LOOPBACK
 from capabilities.passkeys import BATCH_MAX, PREFIX, SIGNATURE_CHARS_MAX
 from execution.store.errors import StoreError
-from server.configuration.listeners import CONSOLE_NAME, LOOPBACK
+from server.configuration.listeners import CONSOLE_NAME
 from server.configuration.loader import ConfigError, load_config
 from server.configuration.settings import OperatorSection
 from server.console import pages, pictures, rejections, signing

@@ -17,6 +17,7 @@ from pydantic import ValidationError
 from starlette.responses import Response
 
 from _remit.error_codes import ErrorCode
+from _remit.urls import origin_of
 from capabilities import base64url
 from capabilities.details import grant_action_named
 from capabilities.grouped_details import NAMES_CHARS_MAX, grouped_names_length
@@ -225,7 +226,7 @@ def _validated_client(visit: OperatorRequest, request: ConsentRequest) -> dict[s
         check_role(settings, visit.operator, OperatorVerb.DECISION_OPEN)
     return {
         "name": registration.name,
-        "origin": connectors.origin_of(request.redirect_uri),
+        "origin": origin_of(str(request.redirect_uri)),
         "local": connectors.is_loopback(request.redirect_uri),
         "deny": _redirect_uri(visit, request, error="access_denied"),
     }

@@ -6,11 +6,12 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from _remit.error_codes import ErrorCode
+from _remit.urls import origin_of
 from adapters.http.network import DIRECT
 from adapters.upstream.calls import SIGN_IN_NEEDED
 from execution.ports import Severity, Symptom
 from server.doctor.report import CheckResult, DoctorReport
-from server.endpoints.connect.joined import JoinedSignIn, open_sign_in, origin_of
+from server.endpoints.connect.joined import JoinedSignIn, open_sign_in
 
 
 async def check_sign_ins(urls: Mapping[Path, str], *, offline: bool) -> DoctorReport:

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.ports import Severity, Symptom
+from execution.text.plurals import count_of
 from execution.views.waits.conditions import Condition
 
 FROZEN: Final = ErrorCode.FROZEN
@@ -148,7 +149,7 @@ def _count_of(number: int, noun: str) -> str:
     """Return an empty string for none."""
     if not number:
         return ""
-    return f"1 {noun}" if number == 1 else f"{number} {noun}s"
+    return count_of(number, noun)
 
 
 _TITLES: Final = {

@@ -34,6 +34,7 @@ from mcp.shared.auth import InvalidRedirectUriError, OAuthClientInformationFull,
 from pydantic import AnyUrl, ValidationError
 
 from _remit.error_codes import ErrorCode
+from _remit.urls import origin_of
 from capabilities.errors import CredentialError, IssueError
 from capabilities.identifiers import is_id
 from capabilities.issuer import DecisionRecord, TokenRequest
@@ -114,7 +115,7 @@ class ConnectorOAuthProvider(OAuthAuthorizationServerProvider[AuthorizationCode,
             problem = "use a loopback redirect URI, or add its origin to [connectors] redirect_origins in remit.toml"
             log.info("connector registration refused: %s", problem)
             raise RegistrationError("invalid_redirect_uri", problem)
-        if dropped := {connectors.origin_of(uri) for uri in client_info.redirect_uris or () if uri not in uris}:
+        if dropped := {origin_of(str(uri)) for uri in client_info.redirect_uris or () if uri not in uris}:
             log.info("connector registered without %.200r: see [connectors] redirect_origins", sorted(dropped))
         registration = ClientRegistration(
             nonce=new_secret()[:16],

@@ -26,6 +26,7 @@ from execution.ports.monitoring import PageReport, ReceivesReports
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.objects import objects
+from execution.text.plurals import count_of
 from server.intents.ports import build_page_checker
 from server.jobs import schedule
 from server.runtime.installation import Installation
@@ -164,4 +165,4 @@ def _change_alerts(before: _PageCheckState, now: _PageCheckState) -> list[Alert]
 
 
 def _format_page_count(lines: list[str]) -> str:
-    return f"{len(lines)} page{'s' * (len(lines) != 1)}"
+    return count_of(len(lines), "page")

@@ -14,7 +14,7 @@ from execution.core.calls.findings import findings_from_json, warning_without
 from execution.core.calls.refusals import unchecked_placeholder
 from execution.core.calls.risk_kinds import OF_PREVIEW_WARNINGS, Risk, RiskKind, refusal_by_rules, risks_of_kind
 from execution.core.calls.signed_changes import UNKNOWN, is_exception, join_lists, own_lists
-from execution.text.plurals import plural
+from execution.text.plurals import count_of
 from execution.text.titles import undeclared_warning
 
 CHECK_WARNINGS: Final = OF_PREVIEW_WARNINGS | {
@@ -104,7 +104,7 @@ def why_no_rule_approves(command_type: str, subject: Mapping[str, Any], undeclar
 def counted(changes: Sequence[Change]) -> str:
     """Return e.g. `3 rows`."""
     count = sum(change.count for change in changes)
-    return f"{count:,} {plural(unit_of(changes), count)}"
+    return count_of(count, unit_of(changes))
 
 
 def unit_of(changes: Sequence[Change]) -> str:

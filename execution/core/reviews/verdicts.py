@@ -32,6 +32,7 @@ from execution.core.states import (
 )
 from execution.core.stop_here import holds_remaining_steps, is_stopping
 from execution.text.phrases import StepName, join_phrases, phrase, step_names
+from execution.text.plurals import plural
 
 FINDINGS: Final = frozenset(
     {
@@ -253,7 +254,7 @@ def _describe_restored_plan(facts: Mapping[str, Any]) -> str:
 
 
 def _name_calls(positions: Sequence[int]) -> str:
-    return f"{'call' if len(positions) == 1 else 'calls'} {', '.join(map(str, positions))}"
+    return f"{plural('call', len(positions))} {', '.join(map(str, positions))}"
 
 
 def describe_verdict(saga: SagaState, review: Review, verdict: Verdict, *, has_lookup: bool = True) -> str:

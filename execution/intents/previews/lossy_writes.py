@@ -17,6 +17,7 @@ from execution.intents.redaction import contains_secret, mask_secrets, masks_in,
 from execution.text.diffs.cut_text import has_cut_mark, is_cut_copy, unmarked_cut
 from execution.text.diffs.lost_text import describe_large_loss
 from execution.text.diffs.text_pairs import text_pairs
+from execution.text.plurals import plural
 
 _NAMED_MAX: Final = 3
 _NAME_CHARS_MAX: Final = 80
@@ -83,7 +84,7 @@ def _fields(edits: Iterable[tuple[str, Any, Any]], secrets: Collection[str]) -> 
     losses.sort(key=lambda each: not each[2])
     phrases = [[_shown(place, secrets), loss] for place, loss, _ in losses[:_NAMED_MAX]]
     if rest := len(losses) - len(phrases):
-        phrases.append(["", f"also removes much of {rest:,} more {'text' if rest == 1 else 'texts'}"])
+        phrases.append(["", f"also removes much of {rest:,} more {plural('text', rest)}"])
     has_cut_text = any(is_cut_off for _, _, is_cut_off in losses)
     return PreviewData(lost_text_json=canonical(phrases), is_cut_off=has_cut_text or None)
 

@@ -37,6 +37,7 @@ from execution.store.approvals.readiness import load_observation
 from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.store.objects.undone import undone_by
+from execution.text.plurals import plural
 from execution.views.results.tool_calls import is_connector_call
 
 _POLL_S: Final = 5.0
@@ -111,7 +112,7 @@ def wait_notes(
     if not startup.wait_s:
         notes = ["The plan does not wait for this to become ready, and goes on even if it never does."]
     if first := step.get(UNDO_FIRST):
-        calls = f"call{'s' * (len(first) > 1)} {', '.join(map(str, first))}"
+        calls = f"{plural('call', len(first))} {', '.join(map(str, first))}"
         notes.append(f"It is undone after {calls}, so that it starts with the restored values.")
     return notes
 

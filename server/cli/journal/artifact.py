@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import json
 import re
 import sys
 from pathlib import Path
@@ -90,7 +91,7 @@ def _convert_to_utf8(content: bytes, file: Path) -> bytes:
         text = files.decode(content, file)
     except files.FileError as error:
         raise CommandFailed("not_text", str(error), "Use UTF-8 text, or a PNG, JPEG, GIF or WebP image.") from None
-    return content if files.encoding_of(content) == "UTF-8" else text.encode()
+    return content if json.detect_encoding(content).startswith("utf-8") else text.encode()
 
 
 def _validate_media_type(content: bytes, text_type: str) -> tuple[str, int]:

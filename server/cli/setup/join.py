@@ -49,8 +49,9 @@ def join(
 
     You sign in through the browser. The client then renews its own tokens for 90 days.
     """
+    from _remit.urls import origin_of
     from server.configuration.loader import own_command, state_folder
-    from server.endpoints.connect.joined import JoinedSignIn, origin_of
+    from server.endpoints.connect.joined import JoinedSignIn
     from server.setup.clients import files as client_files
     from server.setup.wrapping.join import is_invitation_refused, sign_in_to_remit
 

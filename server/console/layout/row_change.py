@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from execution.core.calls.list_summary import is_irregularity
 from execution.proposal import CallView
+from execution.text.plurals import count_of
 from execution.views.results.change_lists import changes_of
 from server.console.layout.change import SUMMARY_CHARS_MAX, Change, Diff, DiffLine
 from server.console.layout.field_tables import Cell, FieldTable, ObjectDiff
@@ -188,7 +189,7 @@ def _changed_lines(lines: Sequence[DiffLine], count: int) -> list[DiffLine]:
         DiffLine(lines[index].kind, _shortened(lines[index].spans)) for index in (*above[::-1][:room][::-1], *chosen)
     ]
     if left := sum(line.kind in _LINE_MARKS for _, line in filled) - len(chosen):
-        shown.append(DiffLine("gap", [DiffSpan("same", f"{left:,} more changed line{'' if left == 1 else 's'}")]))
+        shown.append(DiffLine("gap", [DiffSpan("same", count_of(left, "more changed line"))]))
     return shown
 
 

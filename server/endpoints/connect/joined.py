@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from contextlib import suppress
 from pathlib import Path
-from urllib.parse import urlencode, urlsplit
+from urllib.parse import urlencode
 
 from _remit.error_codes import ErrorCode
+from _remit.urls import origin_of
 from adapters.http.network import DIRECT, NetworkSettings, Proxy
 from adapters.http.system import HttpSystem
 from adapters.http.unjournaled import send_unjournaled
@@ -93,9 +94,3 @@ def open_sign_in(file: Path, url: str, ca: Path | None, proxy: Proxy | None) -> 
     if proxy is None and stored and stored.options.get("proxy"):
         proxy = Proxy.parse(stored.options["proxy"])
     return JoinedSignIn(file, url, NetworkSettings(proxy=proxy, ca_file=str(ca) if ca else None)), proxy
-
-
-def origin_of(url: str) -> str:
-    """Return the URL's scheme, host and port."""
-    parts = urlsplit(url)
-    return f"{parts.scheme}://{parts.netloc}"

@@ -22,7 +22,7 @@ from pydantic import (
     model_validator,
 )
 
-from adapters.http.network import LOOPBACK
+from _remit.urls import LOOPBACK
 from execution.intents.model import RESERVED_ARGUMENTS, Secret
 from server.intents.declared.encoding import (
     check_nothing_vanishes,

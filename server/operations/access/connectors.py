@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import hashlib
 from typing import Annotated, Final, Literal
-from urllib.parse import urlsplit
 
 from pydantic import AnyUrl, BaseModel, Field, TypeAdapter, ValidationError
 
+from _remit.urls import LOOPBACK, origin_of
 from capabilities import base64url
 from capabilities.issuer import DecisionRecord
 from execution.store.access.refresh_tokens import CLIENT_PREFIX
-from server.configuration.listeners import LOOPBACK, ConnectorsSection
+from server.configuration.listeners import ConnectorsSection
 
 CLIENT_ID_CHARS_MAX: Final = 1_024
 NAME_CHARS_MAX: Final = 60
@@ -93,15 +93,11 @@ def consent_of(decision: DecisionRecord) -> Consent | None:
 def is_allowed_redirect(uri: AnyUrl, section: ConnectorsSection) -> bool:
     if (uri.fragment, uri.username, uri.password) != (None, None, None):
         return False
-    return is_loopback(uri) or origin_of(uri) in section.redirect_origins
+    return is_loopback(uri) or origin_of(str(uri)) in section.redirect_origins
 
 
 def is_loopback(uri: AnyUrl) -> bool:
     return uri.scheme == "http" and (uri.host or "").strip("[]") in LOOPBACK
-
-
-def origin_of(uri: AnyUrl) -> str:
-    return f"{uri.scheme}://{urlsplit(str(uri)).netloc}"
 
 
 def principal_of(client_id: str) -> str:

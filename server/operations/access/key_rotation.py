@@ -16,14 +16,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-import tomlkit
-
-from _remit import files, platform
+from _remit import platform
 from capabilities.jwks import KeySet, load_key_set, write_key_set
 from capabilities.keyfile import PRIVATE_MODE, replace_file, sync_to_disk
 from capabilities.keys import generate_signing_key, load_signing_key, next_kid, save_private_key
 from capabilities.token import LIFETIME_S_MAX, SKEW_S
-from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError, load_config, parse_settings
+from server.configuration.editor import edited_config
+from server.configuration.loader import CONFIG_NAME, Config, ConfigError, load_config
 
 RELOAD_S: Final = 60
 """Time allowed for a new key set to be copied to gateways on other machines."""
@@ -178,16 +177,9 @@ def _log_rotation(folder: Path, row: dict[str, object]) -> None:
 
 
 def _with_key_file(config: Config, file: Path) -> bytes:
-    """Return `remit.toml` with a new `issuer.key_file`, keeping its comments, encoding and line endings."""
-    path = _config_file(config)
-    raw = files.read_bytes(path, bytes_max=CONFIG_BYTES_MAX)
-    document = tomlkit.parse(files.decode(raw, path))
-    document["issuer"]["key_file"] = str(file.relative_to(config.home) if file.is_relative_to(config.home) else file)
-    text, encoding = tomlkit.dumps(document), files.encoding_of(raw)
-    parse_settings(text, path)  # never write a file that cannot be loaded
-    original = raw.decode(encoding)
-    mark = "\ufeff" if original.startswith("\ufeff") else ""
-    return (mark + text.replace("\n", "\r\n" if "\r\n" in original else "\n")).encode(encoding)
+    """Return `remit.toml` with a new `issuer.key_file`."""
+    name = str(file.relative_to(config.home) if file.is_relative_to(config.home) else file)
+    return edited_config(_config_file(config), lambda document: document["issuer"].update(key_file=name))
 
 
 def _delete_private_keys(folder: Path, kids: tuple[str, ...]) -> None:

@@ -9,6 +9,7 @@ from typing import Final
 from execution.core.calls.risk_kinds import Lists, Risk, RiskKind, withheld_from
 from execution.core.states import Blocker
 from execution.policy.approvers import approvers_needed
+from execution.text.plurals import count_of
 from server.operations.approvals.call_screen import CustomApprovalScreen
 from server.operations.approvals.call_summary import CallSummary, summarize_call
 from server.operations.approvals.plan_screen import PlanApprovalScreen
@@ -65,7 +66,7 @@ def _what_list_would_hide(candidate: Candidate, listing: Lists) -> str:
     shown = candidate.shown
     if isinstance(shown, PlanApprovalScreen):
         count = len(shown.group.calls)
-        return f"A plan of {count} call{'s' * (count != 1)}."
+        return f"A plan of {count_of(count, 'call')}."
     if Blocker.HELD in shown.saga.root.blocked_by:
         return "It is on hold."
     if shown.high_risk:

@@ -12,6 +12,7 @@ from execution.store.connection import Connection
 from execution.store.reads import reads as _reads
 from execution.store.reads import records as read_records
 from execution.store.reads.records import ReadFilter
+from execution.text.plurals import count_of
 from execution.text.timestamps import format_timestamp
 from server.permissions.agent_owners import AgentOwners
 from server.permissions.viewer import ADMINISTRATOR, Viewer
@@ -102,7 +103,7 @@ def describe_retention(at: Installation) -> str:
     days = at.config.settings.retention.read_arguments_days
     if not days:
         return "Their arguments are kept for one hour. To keep them longer, set read_arguments_days under [retention]."
-    return f"Their arguments and row counts are kept for {days} {'day' if days == 1 else 'days'}."
+    return f"Their arguments and row counts are kept for {count_of(days, 'day')}."
 
 
 async def _matching(

@@ -23,6 +23,7 @@ from capabilities.keyfile import replace_file
 from capabilities.passkeys import Passkey
 from execution.core.principals import PERSON
 from server.configuration.access_edits import config_lock, configured_access, save_edit
+from server.configuration.editor import edited_config
 from server.configuration.loader import (
     CONFIG_BYTES_MAX,
     CONFIG_NAME,
@@ -202,17 +203,12 @@ def preview_edit(home: Path, change: Callable[[Any, Settings], None]) -> Setting
 
 def _changed_config(home: Path, change: Callable[[Any, Settings], None]) -> bytes:
     path = (home / CONFIG_NAME).resolve()
-    raw = files.read_bytes(path, bytes_max=CONFIG_BYTES_MAX)
-    text, encoding = files.decode(raw, path), files.encoding_of(raw)
+    text = files.read_text(path, bytes_max=CONFIG_BYTES_MAX)
     settings = without_removed(parse_settings(text, path), home)
-    document, expected = tomlkit.parse(text), tomllib.loads(text)
-    change(document, settings)
+    changed = edited_config(path, lambda document: change(document, settings))
+    expected = tomllib.loads(text)
     change(expected, settings)
-    text = tomlkit.dumps(document)
-    parse_settings(text, path)  # never write a file that cannot be loaded
-    if tomllib.loads(text) != expected:
+    if tomllib.loads(changed.decode()) != expected:
         fix = "Write each operator as an [operator.NAME] section and try again."
         raise CommandFailed("config_not_writable", f"Cannot edit the operators in {path} safely.", fix)
-    original = raw.decode(encoding)
-    mark = "\ufeff" if original.startswith("\ufeff") else ""
-    return (mark + text.replace("\n", "\r\n" if "\r\n" in original else "\n")).encode(encoding)
+    return changed

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Sequence
 from contextlib import suppress
@@ -9,7 +10,6 @@ from io import BufferedReader
 from pathlib import Path
 from typing import Any, BinaryIO, Final
 
-from _remit import files
 from _remit.error_codes import ErrorCode
 from server.configuration.recipients import parse_recipient
 from server.exits import CommandFailed, ExitCode
@@ -61,7 +61,7 @@ def _load_identities(file: Path) -> list[Any]:
     pyrage = _pyrage()
     with file.open("rb") as stream:  # it may be a pipe from a password manager
         raw = stream.read(IDENTITY_BYTES_MAX)
-    lines = raw.decode(files.encoding_of(raw), errors="replace").removeprefix("\ufeff").splitlines()
+    lines = raw.decode(json.detect_encoding(raw), errors="replace").splitlines()
     identities = []
     for key in _PRIVATE_KEY.findall("\n".join(filter(None, map(str.strip, lines)))):
         with suppress(pyrage.IdentityError):  # another key in the file may be the right one

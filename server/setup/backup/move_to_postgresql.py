@@ -10,11 +10,11 @@ from typing import Any, Final
 
 import tomlkit
 
-from _remit import files
 from _remit.error_codes import ErrorCode
 from capabilities.keyfile import replace_file
 from execution.store.drivers.engine import database_url, display_name
 from server.app import open_installation
+from server.configuration.editor import edited_config
 from server.configuration.loader import (
     CONFIG_NAME,
     DATABASE_URL_VARIABLE,
@@ -121,27 +121,20 @@ def _is_configured(config: Config, url: str) -> bool:
 
 
 def _replace_database_config(config: Config, url: str) -> None:
-    """Make `[database]` of a restored home name the new database."""
+    """Make `[database]` name the new database."""
     keys = _url_keys(config, url)
+
+    def change(document: Any) -> None:
+        section = document.setdefault("database", tomlkit.table())
+        for key in ("url", "url_file", "url_env"):
+            section.pop(key, None)
+        section.update(keys)
+
     path = (config.home / CONFIG_NAME).resolve()
-    raw = path.read_bytes()
-    encoding = files.encoding_of(raw)
-    document: Any = tomlkit.parse(files.decode(raw, path))
-    for key in ("url", "url_file", "url_env"):
-        document["database"].pop(key, None)
-    document["database"].update(keys)
-    mark = "\ufeff" if raw.decode(encoding).startswith("\ufeff") else ""
-    replace_file(path, (mark + tomlkit.dumps(document)).encode(encoding), mode=path.stat().st_mode & 0o777)
+    replace_file(path, edited_config(path, change), mode=path.stat().st_mode & 0o777)
 
 
 def _append_database_config(config: Config, url: str) -> None:
-    """Append `[database]` to remit.toml, keeping its encoding and line endings."""
-    if config.settings.database is not None:
-        return
-    section = _url_keys(config, url)
-    path = (config.home / CONFIG_NAME).resolve()
-    raw = path.read_bytes()
-    encoding = files.encoding_of(raw)
-    text, table = raw.decode(encoding), "\n" + tomlkit.dumps({"database": section})
-    text += table.replace("\n", "\r\n") if "\r\n" in text else table
-    replace_file(path, text.encode(encoding), mode=path.stat().st_mode & 0o777)
+    """Add `[database]` to remit.toml, unless it is there."""
+    if config.settings.database is None:
+        _replace_database_config(config, url)

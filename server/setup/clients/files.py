@@ -33,7 +33,6 @@ from server.setup.clients.profiles import PROFILES, SERVER, McpHost, UserFolders
 from server.setup.clients.wsl import windows_folder
 
 BYTES_MAX: Final = 256 * 1024 * 1024
-_BOM: Final = "\ufeff"
 _STRING: Final = r'"(?>[^"\\]++|\\.)*+"'
 _CONNECTION_KEYS: Final = frozenset(
     {"type", "command", "args", "url", "httpUrl", "headers", "headersHelper"}
@@ -102,11 +101,11 @@ def install(host: McpHost, configuration: Mapping[str, Any], file: Path, home: P
     """
     file = file.expanduser().resolve()  # keeps a link into a dotfiles repository intact
     before = _files.read_bytes(file, bytes_max=BYTES_MAX) if file.exists() else b""
-    encoding = _files.encoding_of(before)
+    encoding = json.detect_encoding(before)
     try:
         text = before.decode(encoding)
         merge = _merged_toml if PROFILES[host].is_toml else _merged_json
-        merged = _BOM * text.startswith(_BOM) + merge(text.removeprefix(_BOM), configuration)
+        merged = merge(text, configuration)
     except (ValueError, RecursionError) as error:
         fix = "The file was not changed. Correct it, or run the command without --install to print the entry."
         raise CommandFailed("client_config_invalid", f"Cannot add Remit to {file}: {error}.", fix) from None

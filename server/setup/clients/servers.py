@@ -27,7 +27,6 @@ from capabilities.keyfile import PRIVATE_MODE, replace_file
 from server.exits import CommandFailed
 from server.setup.clients.documents import Table, list_at, table_at
 from server.setup.clients.files import (
-    _BOM,
     _STRING,
     BYTES_MAX,
     _member_spans,
@@ -81,11 +80,11 @@ class ClientFile:
         self.is_disposable = False
         """Whether `save` deletes the file if it is empty, because Remit created it."""
         self._saved = files.read_bytes(path, bytes_max=BYTES_MAX) if path.exists() else b""
-        self._encoding = files.encoding_of(self._saved)
+        self._encoding = json.detect_encoding(self._saved)
         try:
             text = self._saved.decode(self._encoding)
-            self._mark, self._has_crlf = _BOM * text.startswith(_BOM), 0 < text.count("\r\n") == text.count("\n")
-            self.text = text.lstrip(_BOM).replace("\r\n", "\n") if self._has_crlf else text.lstrip(_BOM)
+            self._has_crlf = 0 < text.count("\r\n") == text.count("\n")
+            self.text = text.replace("\r\n", "\n") if self._has_crlf else text
             self.document = self._parse(self.text)
         except (ValueError, RecursionError) as error:
             raise self._invalid(f"Cannot read {path}: {error}.") from None
@@ -168,7 +167,7 @@ class ClientFile:
             file.unlink(missing_ok=True)
             return
         file.parent.mkdir(parents=True, exist_ok=True)
-        content = (self._mark + text).encode(self._encoding)
+        content = text.encode(self._encoding)
         replace_file(file, content, mode=stat.S_IMODE(file.stat().st_mode) if file.exists() else PRIVATE_MODE)
         self._saved = content
 

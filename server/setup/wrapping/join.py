@@ -12,6 +12,7 @@ from urllib.parse import quote
 from mcp.client.auth import OAuthFlowError
 
 from _remit.error_codes import ErrorCode
+from _remit.urls import origin_of
 from adapters.http.addresses import path_and_query
 from adapters.http.network import NetworkSettings, is_certificate_error
 from adapters.http.responses import NoReply, UnreadableResponse, parse_object
@@ -19,7 +20,6 @@ from adapters.http.system import HttpSystem
 from adapters.upstream.sign_ins import SignIn
 from capabilities import base64url
 from execution.core.quiescence import Bounds
-from server.endpoints.connect.joined import origin_of
 from server.exits import CommandFailed, ExitCode
 from server.setup.wrapping.browser import BrowserSignIn
 from server.setup.wrapping.sign_in import run_sign_in_flow

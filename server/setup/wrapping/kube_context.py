@@ -12,7 +12,8 @@ from dataclasses import replace
 from typing import Any, Final
 from urllib.parse import quote, urlsplit
 
-from adapters.http.network import LOOPBACK, NetworkSettings, Proxy
+from _remit.urls import LOOPBACK
+from adapters.http.network import NetworkSettings, Proxy
 from adapters.kubernetes.connection.client_credentials import PLUGIN_VERSIONS
 from adapters.kubernetes.connection.kubeconfig import KubeconfigError, KubeContext, server_of
 from server.configuration.loader import SECRET_BYTES_MAX, environment_variable

@@ -49,12 +49,12 @@ def test_input_files_are_read_in_every_encoding_and_line_ending(desk, tmp_path, 
     [
         (b'{\n "site": "blog",\n}', "line 2, column 16"),
         (b'{\n "title": "Caf\xe9"}', "invalid byte at line 2, column 15"),
-        ("{}".encode("utf-16-le"), "NUL byte at line 1, column 2"),
+        (b"PK\x03\x04\x00", "NUL byte at line 1, column 5"),
         (b"[" * 100_000, "nested too deeply"),
         (b"\xef\xbb\xbf\r\n", "plan.json is empty"),
         (json.dumps(ARGUMENTS | {"content": "x", "catgories": []}).encode(), "catgories"),
     ],
-    ids=["trailing comma", "Latin-1", "UTF-16 without BOM", "deep", "empty", "unknown key"],
+    ids=["trailing comma", "Latin-1", "binary", "deep", "empty", "unknown key"],
 )
 def test_an_unusable_plan_file_is_explained(desk, tmp_path, raw, cause):
     (tmp_path / "plan.json").write_bytes(raw)

@@ -7,9 +7,9 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from _remit.error_codes import ErrorCode
+from _remit.urls import LOOPBACK
 from server.cli.run.processes import bind_listener
 from server.cli.run.shared_server.options import parse_listen_address, parse_url, read_webhook_url
-from server.configuration.listeners import LOOPBACK
 from server.configuration.loader import Config
 from server.configuration.secret_files import save_secret
 from server.configuration.settings import Settings

@@ -86,13 +86,13 @@ def test_a_rotation_changes_one_line_of_the_configuration(desk: Desk) -> None:
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_a_rotation_keeps_the_comments_encoding_and_line_endings(desk, encoding):
+def test_a_rotation_keeps_the_comments_however_the_file_was_saved(desk, encoding):
     (key,) = private_keys(desk)
     desk.rewrite("[issuer]\n", '[ issuer ]\n# key_file = "keys/other.pem"\n')
-    text = desk.settings.read_text().replace(f'"keys/{key}.pem"', f"'keys/{key}.pem'  # mine").replace("\n", "\r\n")
-    desk.settings.write_bytes(text.encode(encoding))
+    text = desk.settings.read_text().replace(f'"keys/{key}.pem"', f"'keys/{key}.pem'  # mine")
+    desk.settings.write_text(text, encoding=encoding, newline="\r\n")
     kid = desk.remit("keys", "rotate").document["kid"]
-    assert desk.settings.read_bytes() == text.replace(f"'keys/{key}.pem'", f'"keys/{kid}.pem"').encode(encoding)
+    assert desk.settings.read_bytes() == text.replace(f"'keys/{key}.pem'", f'"keys/{kid}.pem"').encode()
 
 
 @pytest.mark.parametrize("step", ["jwks.json", "rotations.jsonl", "remit.toml"])
