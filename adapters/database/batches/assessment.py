@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
 from adapters.database.batches.choice.explanation import choice_notes, choice_warnings
 from adapters.database.batches.choice.narrowing import Narrowing
+from adapters.database.batches.choice.previewed import previewed_rows
 from adapters.database.batches.choice.retest import Retest, plan_retest
 from adapters.database.batches.choice.trees import referring_rows, tree_keys
 from adapters.database.batches.cyclic_cascades import CyclicCascades, has_cycle
@@ -55,7 +56,10 @@ class Counted:
 
 @dataclass(frozen=True)
 class Assessment:
-    """What was read. A move has two `writes`. `samples` has the ordinary forecast of a few rows of each."""
+    """What was read. A move has two `writes`. `samples` has the ordinary forecast of a few rows of each.
+
+    `previewed` has the memo's entries that tell later which rows have been edited.
+    """
 
     moment: datetime
     writes: Sequence[Counted]
@@ -63,6 +67,7 @@ class Assessment:
     findings: Findings
     notes: Sequence[str]
     scope: TriggerScope
+    previewed: Mapping[str, str]
 
     @property
     def target(self) -> Target:
@@ -118,6 +123,7 @@ async def _assess(database: Database, requested: Requested, ignored: Sequence[st
             target = await Target.parse(source, requested.sql, moment)
             feedback, retest = await plan_batches(target, ignored)
             writes = [await _count(each, requested.rows) for each in target.writes]
+            previewed = await previewed_rows(target, retest, writes[0].survey.rows)
             for write in writes:
                 write.invalid.warnings += await policy_warnings(database, write.target)
             scope = await scope_of(source, [each.effect for each in writes])
@@ -133,7 +139,7 @@ async def _assess(database: Database, requested: Requested, ignored: Sequence[st
         scope = await _writers_scope(database, writes)
     findings = Findings()
     findings.add(RiskKind.UNNOTICED_EDITS, *choice_warnings(feedback, retest))
-    return Assessment(moment, writes, samples, findings, notes, scope)
+    return Assessment(moment, writes, samples, findings, notes, scope, previewed)
 
 
 async def _writers_scope(database: Database, writes: Sequence[Counted]) -> TriggerScope:

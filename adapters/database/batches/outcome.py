@@ -41,7 +41,7 @@ def write_shortfall(tally: Tally, *, has_names: bool = False) -> dict[str, Any] 
 
 def skipped_note(tally: Tally, named: int = 0) -> str:
     """Say why a write has skipped rows, and how many of them its result names."""
-    sentences = [f"It skipped {rows(tally.skipped)} because of changes after the rows were chosen."]
+    sentences = [f"It skipped {rows(tally.skipped)} because of changes after the preview."]
     if tally.edited:
         sentences.append(edited_note(tally.edited))
     if tally.gained:

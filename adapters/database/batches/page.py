@@ -99,7 +99,7 @@ async def _describe(
         findings=tuple(findings),
         in_batches=True,
         undo_limits="" if reason else findings.undo_limits,
-        memo=BATCHES_GUARD.memo(found.scope),
+        memo={**BATCHES_GUARD.memo(found.scope), **found.previewed},
         timeout_s=_attempt_timeout_s(database, effect.rows),
     )
     unrestored = "" if reason else found.scope.unrestored_note(dialect, effect.events)

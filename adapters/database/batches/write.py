@@ -14,6 +14,7 @@ from adapters.database.batches.batcher import Batcher
 from adapters.database.batches.choice.chooser import Chooser
 from adapters.database.batches.choice.inputs import SUM_TIMEOUT_S, sum_of_all_rows
 from adapters.database.batches.choice.narrowing import Narrowing
+from adapters.database.batches.choice.previewed import note_edited_rows
 from adapters.database.batches.choice.retest import Retest, plan_retest
 from adapters.database.batches.choice.step import change_chosen
 from adapters.database.batches.choice.storage import Portion, Spool, clear_portion, read_portion
@@ -102,6 +103,7 @@ class WriteJob(Job):
         self._retest.inputs_sum = await self._sum_inputs() if self._retest.inputs else None
         async with self._reading(screened) as target:
             await Chooser(target, self._retest, spool, with_margin(terms.rows) - self.tally.done).choose()
+            await note_edited_rows(target, self._retest, self.call.memo)
 
     async def _sum_inputs(self) -> int | None:
         try:

@@ -31,12 +31,11 @@ WRITES = ("change", "undo", "change in batches", "undo in batches")
 MOMENTS = ("after the page", "between batches")
 STOPS = "stops, and changes nothing more"
 SKIPS = "leaves only that customer, and counts it"
-AS_PAGE_SAYS = "deletes that customer too, as its page has said"
 GUARDS = {
     ("change", "after the page"): (STOPS, STOPS, STOPS, STOPS, STOPS),
     ("undo", "after the page"): (STOPS, STOPS, STOPS, STOPS, STOPS),
     # A new child exceeds the approved number of cascaded rows.
-    ("change in batches", "after the page"): (AS_PAGE_SAYS, STOPS, STOPS, STOPS, STOPS),
+    ("change in batches", "after the page"): (SKIPS, STOPS, STOPS, STOPS, STOPS),
     ("change in batches", "between batches"): (SKIPS, SKIPS, STOPS, STOPS, STOPS),
     ("undo in batches", "after the page"): (SKIPS, SKIPS, STOPS, STOPS, SKIPS),
     ("undo in batches", "between batches"): (SKIPS, SKIPS, STOPS, STOPS, SKIPS),
@@ -85,8 +84,7 @@ async def outcome_of(db, pending):
     remaining = db.sql("SELECT id FROM customer")
     if remaining == [(TOUCHED,)] and counts.get("skipped", counts.get("left")) == 1:
         return SKIPS
-    is_announced = "edited before then" in " ".join([pending.preview.warning, *pending.preview.changes.notes])
-    return AS_PAGE_SAYS if is_announced and not remaining else f"leaves {remaining}"
+    return f"leaves {remaining}"
 
 
 def cases():

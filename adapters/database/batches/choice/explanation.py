@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from adapters.database.batches.choice.retest import Retest
+from adapters.database.batches.choice.previewed import guarded_columns
+from adapters.database.batches.choice.retest import Retest, replaced_columns
 from adapters.database.batches.choice.syntax import conjuncts
 from adapters.database.batches.feedback import Feedback
 from adapters.database.batches.target import Target
@@ -24,6 +25,9 @@ def choice_notes(target: Target, retest: Retest) -> list[str]:
         sentences.append(f"The new values of {joined(retest.stored)} are computed at the start too.")
     if retest.compared:
         sentences.append(f"A row is skipped if it has since been edited in: {joined(retest.compared)}.")
+    if guarded := guarded_columns(target, retest):
+        where = "" if retest.family else f" in {joined(guarded)}"
+        sentences.append(f"A row that is edited{where} between this preview and the start is skipped.")
     if retest.family:
         exception = f", except in {_ignored(retest)}" if retest.ignored else ""
         sentences.append(f"A row is skipped if it has been edited since it was chosen{exception}.")
@@ -65,9 +69,16 @@ def _unnoticed_edits(feedback: Feedback, retest: Retest) -> list[str]:
     if target.action == "insert":
         return ["The rows are read again after your approval, so their values can differ from this page."]
     start = "The rows are chosen when the change starts, after your approval."
+    guarded = guarded_columns(target, retest)
     if target.action == "update":
-        return [f"{start} A row that matches is updated even if its values differ from this page."]
+        unguarded = sorted(replaced_columns(target).difference(guarded))
+        exception = f", and an edit of {joined(unguarded)} can be overwritten" if unguarded else ""
+        return [f"{start} Their other values can then differ from this page{exception}."]
     warnings = [f"{start} A row that matches is deleted even if it was edited before then."]
+    if guarded:
+        unread = [name for name in retest.family[0]["columns"] if name not in (*guarded, *target.table.key)]
+        unnoticed = joined([*unread, "the rows that refer to them"])
+        warnings = [f"{start} Until then, Remit does not notice changes in {unnoticed}."]
     if retest.ignored:
         warnings.append(
             f"Changes in {_ignored(retest)} do not count, at the agent's request. "

@@ -12,6 +12,7 @@ from adapters.database.batches.batcher import Batcher
 from adapters.database.batches.choice.checksums import FamilyChecksums, foreign_key, has_only_lost_rows
 from adapters.database.batches.choice.chooser import row_digest
 from adapters.database.batches.choice.inputs import sum_of_all_rows
+from adapters.database.batches.choice.previewed import row_checksum
 from adapters.database.batches.choice.retest import Retest
 from adapters.database.batches.choice.skipped import Skipped
 from adapters.database.batches.choice.storage import Portion
@@ -62,6 +63,8 @@ class Narrowing:
         alias = target.derivation.alias
         foreign_keys = [*(foreign_key(table, name) for name in self._retest.counted), *tree_keys(target)]
         has_signs = bool(self._retest.compared or foreign_keys)
+        if rows and self._retest.edited:
+            rows = rows.where([not is_edited for is_edited in await self._were_edited_before(rows)])
         if not rows or not (has_signs or self._retest.reads_other_rows or self._retest.family):
             return rows
         clauses = f"FROM {self._relation} WHERE {self._among(rows)}"
@@ -82,6 +85,18 @@ class Narrowing:
         wanted = [self._is_unchanged(rows, index, current.get(tuple(key))) for index, key in enumerate(rows.keys)]
         return rows.where(wanted)
 
+    async def _were_edited_before(self, rows: Portion) -> list[bool]:
+        """Tell for each row whether it was edited between the preview and the choice."""
+        if not self._retest.edited or self._retest.previewed is None:
+            return [False] * len(rows)
+        target = self._target
+        items = target.source.select_list(target.table, target.table.key, target.derivation.alias)
+        items.append(self._batcher.as_text.format(await row_checksum(target, self._retest.previewed)))
+        query = f"SELECT {', '.join(items)} FROM {self._relation} WHERE {self._among(rows)}"
+        *keys, checksums = await storage_of(target.source).fetch_once(query, len(items))
+        edited = set(map(str, self._retest.edited))
+        return [each in edited for each in self._aligned(rows, keys, map(self._batcher.plain, checksums))]
+
     @property
     def _relation(self) -> str:
         table = self._target.table
@@ -99,12 +114,15 @@ class Narrowing:
         """Examine those of a DELETE's chosen rows that are left after their batch."""
         checksums = await FamilyChecksums.of(self._batcher, self._retest.family)
         sums, columns = await self._read_families(checksums, rows, with_columns=True)
+        were_edited = await self._were_edited_before(rows)
         skipped = Skipped()
         for index, now in enumerate(sums):
             if now is None:
                 continue
             skipped.remaining += 1
             skipped.positions.add(index)
+            if were_edited[index]:
+                continue
             if has_only_lost_rows(rows.checksums[index], now):
                 skipped.unmatched += 1
             else:

@@ -2,7 +2,7 @@
 
 Plain SQL reads everything before it changes anything. So a batch may evaluate only those parts of the statement that
 earlier batches cannot have affected. For the others, it checks that the row is still as it was when it was chosen.
-A DELETE always checks that, for the whole row and for those around it.
+A DELETE always checks that, for the whole row and for those around it, and an UPDATE for the values that it replaces.
 """
 
 from __future__ import annotations
@@ -16,8 +16,11 @@ from adapters.database.batches.choice.ignored import ignored_columns
 from adapters.database.batches.choice.syntax import conjuncts, tests_absence
 from adapters.database.batches.choice.watching import Watched, Watching
 from adapters.database.batches.feedback import Feedback, Reads
-from adapters.database.batches.target import not_in_batches
+from adapters.database.batches.target import Target, not_in_batches
+from adapters.database.preview.bookkeeping import bookkeeping_columns
 from adapters.database.rows.dialect import SEQUENCE_FUNCTIONS
+from adapters.database.stale_reads.assignments import checked_columns, checked_members
+from adapters.database.stale_reads.conditions import equalities
 from adapters.database.statement.clauses import Assignment
 from adapters.database.statement.text import Fragment
 
@@ -48,6 +51,8 @@ class Retest:
             skipped unless it matches the whole statement.
         has_all_inputs: Those parts read nothing else.
         inputs_sum: The sum of the checksums in `inputs`, or None once someone else may have written there.
+        replaced: The columns to which an UPDATE gives a value that does not build on their own.
+        edited: A row is skipped if it has one of these checksums of `previewed`, which no row had at the preview.
     """
 
     drops_join: bool = False
@@ -63,6 +68,9 @@ class Retest:
     inputs: list[Watched] = field(default_factory=list)
     has_all_inputs: bool = False
     inputs_sum: int | None = None
+    replaced: list[str] = field(default_factory=list)
+    previewed: Watched | None = None
+    edited: list[int] = field(default_factory=list)
 
 
 async def plan_retest(feedback: Feedback, ignore_changes_in: Sequence[str] = ()) -> Retest:
@@ -71,6 +79,24 @@ async def plan_retest(feedback: Feedback, ignore_changes_in: Sequence[str] = ())
     if feedback.target.action == "insert":
         return Retest(stored=list(feedback.target.written))
     return await _Planner(feedback, ignored).plan()
+
+
+def replaced_columns(target: Target) -> set[str]:
+    """Return the columns of an UPDATE in which it would overwrite an edit.
+
+    That leaves out bookkeeping times, and a column that its condition pins to one value, since an edit ends the match.
+    """
+    dialect = target.source.dialect
+    table = target.table
+    statement = target.screened.statement
+    unrelated = (each for each in statement.assignments if not (each.part or each.column in each.value.names))
+    names = {column.name for each in unrelated if (column := dialect.column(table, each.column))}
+    own = ("", statement.alias, statement.table)
+    pinned = (each for each in equalities(statement.where) if each.qualifier in own)
+    names -= {column.name for each in pinned if (column := dialect.column(table, each.column))}
+    names -= set(bookkeeping_columns(dialect, statement, table))
+    with_members = {name for name, edits in checked_members(dialect, statement, table).items() if edits}
+    return names | checked_columns(dialect, statement, table) | with_members
 
 
 class _Planner:
@@ -194,7 +220,9 @@ class _Planner:
         """Choose the signs that a row has changed. None of them may be something that earlier batches change."""
         table = self._target.table
         reads = await self._reads(*self._fixed_parts)
-        relevant = {*reads.columns, *self._retest.stored}
+        replaced = replaced_columns(self._target) - set(self._feedback.disturbed_columns(table))
+        self._retest.replaced = [name for name in table.visible if name in replaced]
+        relevant = {*reads.columns, *self._retest.stored, *replaced}
         if reads.unreadable or (reads.definitions and table in reads.tables):
             relevant = set(table.columns)
         relevant -= {*table.key, *self._feedback.disturbed_columns(table)}

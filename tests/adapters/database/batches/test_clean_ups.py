@@ -91,14 +91,15 @@ async def test_the_archive_gets_each_row_as_it_was_deleted(db):
     writer = Writer(db, CONTACTS + "CREATE TABLE archive (id integer, place varchar(20), moved_at timestamp NULL)")
     sql = """WITH gone AS (DELETE FROM contact WHERE notes = 0 RETURNING contact.id, upper(city) AS place)
     INSERT INTO archive SELECT g.*, CURRENT_TIMESTAMP FROM gone g;"""
-    change = await propose(writer, sql, 60)
     db.sql("UPDATE contact SET city = 'new' WHERE id = 50")
+    change = await propose(writer, sql, 60)
+    db.sql("UPDATE contact SET city = 'newer' WHERE id = 49")
     await change.choose()
     db.sql("UPDATE contact SET city = 'newer' WHERE id = 51")
     before = dump(db)
     await change.apply()
-    assert db.sql("SELECT id, place FROM archive WHERE id IN (50, 51)") == [(50, "NEW")]
-    assert db.sql("SELECT count(moved_at), (SELECT count(*) FROM contact) FROM archive") == [(59, 1)]
+    assert db.sql("SELECT id, place FROM archive WHERE id IN (49, 50, 51)") == [(50, "NEW")]
+    assert db.sql("SELECT count(moved_at), (SELECT count(*) FROM contact) FROM archive") == [(58, 2)]
     await change.undo()
     assert dump(db) == before
 
