@@ -2,10 +2,15 @@
 
 import asyncio
 import contextlib
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 
+from server.app import open_installation
+from server.configuration.loader import load_config
+from server.gateway.tools import IncomingToolCall
 from tests.adapters.database.wrapping import wrapped
 from tests.adapters.database.writing import arguments
+from tests.support.administration import issue
 from tests.support.connectors import ConnectorAgent, connected
 from tests.support.wrapping.tracker import ISSUE, PAIR
 from tests.testbeds.third_party.servers import installed
@@ -128,6 +133,26 @@ async def under_rule(desk, system):
     assert added.code == 0, added.stdout
     async with connected(desk, "--allow-rules", "--uses", "1000") as agent:
         yield agent
+
+
+@contextlib.asynccontextmanager
+async def sessions_of(system, sessions, agent="writer"):
+    """Yield the system as each of some sessions uses it. `sessions` is their number, or a list of their IDs."""
+    desk = system.agent.desk
+    token = desk.home / "tokens" / agent
+    if not token.exists():
+        (intent,) = load_config(desk.home).settings.intent
+        await issue(desk, "--agent", agent, "--intent", intent, "--allow-rules", "--uses", "1000", "--out", str(token))
+    async with open_installation(load_config(desk.home, token_file=token)) as at:
+        tools = at.tools()
+
+        async def send(session, tool, given):
+            envelope = {"arguments": given, "_meta": {"remit/session": session}}
+            call = IncomingToolCall(name=tool, arguments=given, caller=at.token_file(), envelope=envelope)
+            return (await tools.call(call)).result.model_dump(mode="json", exclude_none=True)
+
+        ids = [f"chat-{number}" for number in range(sessions)] if isinstance(sessions, int) else sessions
+        yield [replace(system, agent=ConnectorAgent(desk, partial(send, each), {})) for each in ids]
 
 
 @contextlib.asynccontextmanager
