@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import sqlite3
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -71,6 +72,12 @@ class Rows(System):
 
     def value(self, number, column):
         return self.store.sql(f"SELECT {column} FROM product WHERE id = {number}")[0][0]
+
+
+def forget_reads(desk):
+    """Keep the reads of one sequence from counting in the next."""
+    with contextlib.closing(sqlite3.connect(desk.home / "remit.db", timeout=30)) as journal, journal:
+        journal.execute("DELETE FROM reads")
 
 
 def sql_call(number, *statements):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from typing import Any, Final
 
 from adapters.database.connection.client import Database
@@ -35,8 +35,12 @@ _MASKED: Final = (
 async def run_query(call: Call[Query, Database]) -> dict[str, Any]:
     """Return the statement's first rows. Say if there are more, or if masks or row security affect them."""
     database = call.client
+    return await result_of(database, Reader.of(database.settings.kind)(database).normalized(call.args.sql))
+
+
+async def result_of(database: Database, sql: str, *, on_primary: bool = False) -> Result:
+    """Return what an agent gets for a normalized statement. Only Remit's own queries may avoid the replica."""
     reader = Reader.of(database.settings.kind)(database)
-    sql = reader.normalized(call.args.sql)
     explain = reader.parse_explain(sql)
     try:
         if shown_name(sql) is not None:
@@ -47,7 +51,7 @@ async def run_query(call: Call[Query, Database]) -> dict[str, Any]:
         known = KnownSecrets(finder_of(database).known)
         masker = finder_of(database).masker(known)
         with without_secret_values(masker), without_setting_values(database.settings, sql):
-            result = await _result(reader, sql, explain, known)
+            result = await _result(reader, sql, explain, known, on_primary)
         if masker:
             return await without_credentials(result, sql, database.settings, masker, is_plan=explain is not None)
         return result
@@ -57,9 +61,10 @@ async def run_query(call: Call[Query, Database]) -> dict[str, Any]:
         raise Rejected(error.code, f"{error.message.rstrip('.')}. {advice}" if advice else error.message) from None
 
 
-async def _result(reader: Reader, sql: str, explain: Explain | None, known: KnownSecrets) -> Result:
+async def _result(reader: Reader, sql: str, explain: Explain | None, known: KnownSecrets, on_primary: bool) -> Result:
     """Run a query as the reader. If it is denied, it may only be asking whether a left-out column is NULL."""
-    async with query_reader(reader) as chosen, chosen.database.reading() as session:
+    choice = nullcontext(reader) if on_primary else query_reader(reader)
+    async with choice as chosen, chosen.database.reading() as session:
         await finder_of(reader.database).learn(session, sql, known)
         try:
             return with_lag_note(await _read(chosen, session, explain.statement if explain else sql, explain), reader)

@@ -17,11 +17,13 @@ from adapters.database.stale_reads import spelling
 from adapters.database.stale_reads.conditions import equalities, selecting_columns
 from adapters.database.stale_reads.member_edits import Edits, MemberEdits
 from adapters.database.stale_reads.syntax import Node
+from adapters.database.stale_reads.written import Selection, is_small, words_of
 from adapters.database.statement.clauses import Assignment, OnConflict, Statement
 from adapters.database.statement.text import Fragment, tokenize
 from remit import Rejected
 
 _QUERY_WORDS: Final = frozenset({"select", "table"})
+_BEFORE_VALUE: Final = ("=", "==", "like", "ilike", "(", ",")
 
 
 def checked_columns(dialect: Dialect, statement: Statement, table: Table) -> set[str]:
@@ -31,15 +33,42 @@ def checked_columns(dialect: Dialect, statement: Statement, table: Table) -> set
     """
     conflict = statement.conflict or OnConflict()
     if statement.action == "delete":
-        names = {name for name in table.visible if not table.columns[name].is_generated}
+        names = deleted_columns(table)
     else:
         assignments = (*statement.assignments, *conflict.assignments)
         supplied = (each for each in assignments if _is_supplied(dialect, statement, table, each))
         names = {column.name for each in supplied if (column := dialect.column(table, each.column))}
-    own = ("", statement.alias, statement.table)
-    tested = (each for each in (*equalities(statement.where), *equalities(conflict.where)) if each.qualifier in own)
-    names -= {column.name for each in tested if (column := dialect.column(table, each.column))}
-    return names - set(bookkeeping_columns(dialect, statement, table))
+    return names - _tested_columns(dialect, statement, table) - set(bookkeeping_columns(dialect, statement, table))
+
+
+def deleted_columns(table: Table) -> set[str]:
+    """Return the columns whose values a deletion loses."""
+    return {name for name in table.visible if not table.columns[name].is_generated}
+
+
+def selection_of(dialect: Dialect, statement: Statement, table: Table) -> Selection:
+    """Return how a statement chooses its rows."""
+    tested = _tested_columns(dialect, statement, table)
+    listed = tested | set(selecting_key(dialect, statement, table))
+    clauses = (statement.ctes, statement.tables, statement.joined, statement.where, statement.source)
+    literals = set()
+    compared_texts = set()
+    for clause in clauses:
+        for index, token in enumerate(clause.tokens):
+            if token.kind == "string" or token.text[:1].isdigit():
+                literals.add(words_of(token.text))
+            if token.kind == "string" and clause is not statement.source and clause.at(index - 1) in _BEFORE_VALUE:
+                compared_texts.add(words_of(token.text))
+    names = {name for clause in clauses for name in clause.names}
+    return Selection(
+        columns=frozenset(column.name for name in names if (column := dialect.column(table, name))),
+        tested=frozenset(tested),
+        literals=frozenset(literals),
+        compared_texts=frozenset(each for each in compared_texts if not is_small(each)),
+        has_key=statement.action == "insert"
+        or any(key and set(key) <= listed for key in (table.key, *table.uniques.values())),
+        may_insert=statement.action == "insert",
+    )
 
 
 def checked_members(dialect: Dialect, statement: Statement, table: Table) -> dict[str, Edits]:
@@ -70,6 +99,13 @@ def selecting_key(dialect: Dialect, statement: Statement, table: Table) -> tuple
         return ()
     columns = [dialect.column(table, each.column) for each in selecting_columns(statement.where)]
     return tuple(dict.fromkeys(each.name for each in columns if each)) if all(columns) else ()
+
+
+def _tested_columns(dialect: Dialect, statement: Statement, table: Table) -> set[str]:
+    conflict = statement.conflict or OnConflict()
+    own = ("", statement.alias, statement.table)
+    equated = (each for each in (*equalities(statement.where), *equalities(conflict.where)) if each.qualifier in own)
+    return {column.name for each in equated if (column := dialect.column(table, each.column))}
 
 
 def _is_supplied_member(dialect: Dialect, statement: Statement, table: Table, column: str, node: Node) -> bool:

@@ -20,7 +20,7 @@ from adapters.database.stale_reads.syntax import (
     path_of_steps,
     uncast,
 )
-from adapters.database.stale_reads.views import View, operand_of, view_through
+from adapters.database.stale_reads.views import View, operand_of, view_of, view_through
 from adapters.database.statement.clauses import Assignment
 from adapters.database.statement.text import Fragment
 
@@ -108,15 +108,12 @@ class MemberEdits:
 
     def _path(self, node: Node) -> Path | None:
         """Return the path of the column's member that an expression shows."""
-        view = self._view(node)
+        view = view_of(node, self.kind, self._is_column)
         return None if view is None else view.path or ()
 
-    def _view(self, node: Node) -> View | None:
-        if isinstance(node, exp.Column):
-            is_own = name_of(node.args.get("table"), self.kind) in self.qualifiers
-            return View() if is_own and name_of(node.this, self.kind) == self.column else None
-        view = self._view(operand_of(node)) if isinstance(node, exp.Expr) else None
-        return view_through(node, view, self.kind) if view else None
+    def _is_column(self, node: Node) -> bool:
+        is_own = name_of(node.args.get("table"), self.kind) in self.qualifiers
+        return is_own and name_of(node.this, self.kind) == self.column
 
     def _tested(self, condition: Fragment) -> Iterator[Path]:
         for node in conjuncts(parse(str(condition), self.kind)):

@@ -1,4 +1,4 @@
-"""Brings a stored value and the text of a query's result into one form. `read_again` settles what that misses."""
+"""Brings a stored value and the text of a query's result into one form. A second run settles what that misses."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ _BYTES: Final = re.compile(r"[xX]'([0-9a-fA-F]*)'")
 _INTEGER: Final = re.compile(r"(tiny|small|medium|big)?int(eger)?", re.I)
 _NUMBER: Final = re.compile(rf"{_INTEGER.pattern}|numeric|decimal|real|float|double( precision)?", re.I)
 _PLAIN_TEXT: Final = re.compile(r"(tiny|medium|long)?text|varchar|character varying|uuid", re.I)
+_NUMERAL: Final = re.compile(r"-?[0-9]+(\.[0-9]+)?")
 _BOOLEANS: Final = {"t": "true", "f": "false"}
 _EXPONENT_MAX: Final = 100
 
@@ -32,6 +33,11 @@ def is_integer(column: Column) -> bool:
 def is_number(column: Column) -> bool:
     """Whether the column's values are numbers."""
     return _NUMBER.fullmatch(column.base) is not None
+
+
+def is_numeral(text: str) -> bool:
+    """Whether a text is a number in decimal digits."""
+    return _NUMERAL.fullmatch(text) is not None
 
 
 def of_stored(dialect: Dialect, column: Column, value: Value) -> Any:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -40,6 +41,14 @@ class View:
     is_converted: bool = False
     is_rounded: bool = False
     is_scalar: bool = False
+
+
+def view_of(node: Node, kind: str, is_column: Callable[[Node], bool]) -> View | None:
+    """Return how an expression shows the column that `is_column` accepts, or None if it shows something else."""
+    if isinstance(node, exp.Column):
+        return View() if is_column(node) else None
+    view = view_of(operand_of(node), kind, is_column) if isinstance(node, exp.Expr) else None
+    return view_through(node, view, kind) if view else None
 
 
 def operand_of(node: Node) -> Node:

@@ -4,8 +4,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 from adapters.database.markers import Marker
-from adapters.database.stale_reads import assignments
-from adapters.database.stale_reads.tracing import WrittenTable
+from adapters.database.stale_reads import assignments, comparison
 from adapters.database.undo import reversal
 from execution.admin import operations
 from execution.articles.added_steps import approval as step_approval
@@ -287,7 +286,7 @@ def lets_the_oldest_read_decide(patch):
 
 
 def lets_any_vague_read_clear_a_write(patch):
-    patch.setattr(WrittenTable, "hinted_in", lambda self, select, result, values: list(values))
+    patch.setattr(comparison, "_shows_present", lambda checked, reading: True)
 
 
 def excuses_an_own_write_on_top_of_an_edit(patch):

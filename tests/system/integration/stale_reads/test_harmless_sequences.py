@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.stale_reads import PRODUCTS, TEXT, files, issues, rows
+from tests.support.stale_reads import TEXT, files, issues, rows
 
 pytestmark = pytest.mark.slow
 
@@ -44,8 +44,8 @@ ROWS = {
     "condition with or": [("read", "SELECT stock FROM product WHERE id = {n} AND 1 = 0 OR id = 39"), SOLD, SET],
     "table shadowed": [("read", "WITH product AS (SELECT * FROM shelf) SELECT id, stock FROM product"), SET],
     "read again without a key": [READ, SOLD, ("read", "SELECT stock FROM product WHERE id + 0 = {n}"), SET],
-    "cut read": [("edit", f"note = '{LONG}'"), READ, ("write", "note = 'short'")],
-    "cut when read again": [READ, ("edit", f"note = '{LONG}'"), READ, ("write", "note = 'short'")],
+    "cut read of another column": [("edit", f"note = '{LONG}'"), READ, SET],
+    "deletion after a cut read": [("edit", f"note = '{LONG}'"), READ, ("write", "DELETE FROM product WHERE id = {n}")],
     "masked read": [("edit", "note = 'postgres://app:Zk29xQ7pLm4v@db/x'"), READ, ("write", "note = 'none'")],
     "deletion after an own write": [READ, SET, ("write", "DELETE FROM product WHERE id = {n}")],
 }
@@ -104,12 +104,6 @@ async def stopped(system, sequences):
 async def test_rows(desk, any_db):
     async with rows(desk, any_db) as system:
         assert await stopped(system, ROWS) == {}
-
-
-async def test_a_column_with_pseudonyms(desk, lite):
-    steps = [("read", "SELECT id, note FROM product"), ("edit", "note = 'new'"), ("write", "note = 'mine'")]
-    async with rows(desk, lite, "--mask", "product.note", schema=PRODUCTS) as system:
-        assert "error_code" not in await system.play(1, steps)
 
 
 @pytest.mark.services

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from adapters.database.stale_reads.tracing import WrittenTable
+from adapters.database.stale_reads.readings import Reading
 from execution.engine.stale_reads import history
 from execution.proposal import Proposer
 from server.gateway import gateway
@@ -256,7 +256,7 @@ async def test_a_limit_on_own_writes_leaves_the_decision_to_a_person(desk, lite,
 
 
 async def test_a_read_that_cannot_be_interpreted_leaves_the_decision_to_a_person(desk, lite, monkeypatch):
-    monkeypatch.setattr(WrittenTable, "shown_in", lambda *_: 1 / 0)
+    monkeypatch.setattr(Reading, "match", lambda *_: 1 / 0)
     async with rows(desk, lite) as system:
         assert WARNING in (await system.play(1, [READ, SET]))["approval"]["why_manual"]
 

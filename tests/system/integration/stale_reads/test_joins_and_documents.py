@@ -1,11 +1,11 @@
-"""A value is traced through joins, subqueries, functions and JSON members, and only its change stops a write."""
+"""A value is guarded through joins, subqueries, functions and JSON members, and only its change stops a write."""
 
 import pytest
 
 from execution.core.stale_reads import own_writes
 from execution.engine.stale_reads import check
 from tests.support.connectors import call, message
-from tests.support.stale_reads import rows, sql_call
+from tests.support.stale_reads import forget_reads, rows, sql_call
 
 pytestmark = pytest.mark.slow
 
@@ -212,7 +212,7 @@ def sequences(kind):
         ],
         "functions": [converted, ("write", "stock = 1, note = 'a', spare = 1, sku = 'new-{n}'")],
         "own addition after coalesce": [converted, ("write", "spare = coalesce(spare, 0) + 2"), ("write", "spare = 9")],
-        "a part of a text": [own("substr(note, 1, 3), substr(note, 2, 50), upper(note)"), NOTE],
+        "parts of a text": [own("substr(note, 1, 3), substr(note, 2, 50), upper(note)"), NOTE],
         "printed document": [pretty, REPLACE],
         "own addition after a printed document": [pretty, add, REPLACE],
         "members": [limits, beta, own(number), nested, grant],
@@ -239,7 +239,7 @@ async def test_sequences(desk, any_db):
     wrong = {}
     async with rows(desk, any_db, schema=schema(any_db)) as system:
         for number, (name, steps) in enumerate(zip(expected, [*stale.values(), *harmless.values()], strict=True), 1):
-            # Each sequence gets rows that no earlier read has shown.
+            forget_reads(desk)
             add_rows(any_db, number)
             status = await system.play(number, steps)
             if status.get("error_code", status["state"]) != expected[name]:
@@ -278,7 +278,7 @@ async def test_members_in_a_plan_and_with_based_on(desk, lite):
         without_member = [(await system.read(4, "SELECT id, stock FROM product WHERE id = 4"))["command_id"]]
         assert (await system.write(4, f"stock = 1, {grant}", based_on=without_member))["state"] == "SUCCESS"
         removal = await system.play(5, [READ, SPENT, ("write", "attribs = json_remove(attribs, '$.credits')")])
-        assert "attribs.credits of product 5" in removal["warnings"][0]
+        assert "attribs.credits of product 5" in message(removal)
 
 
 async def test_a_secret_member_gets_no_digest_and_stops_nothing(desk, lite, monkeypatch):
@@ -295,7 +295,7 @@ async def test_a_secret_member_gets_no_digest_and_stops_nothing(desk, lite, monk
 
 
 @pytest.mark.parametrize("declared", ["JSON", "jsonb", "STRING", "NUMERIC", "POINT"])
-async def test_a_document_is_traced_in_a_sqlite_column_of_any_declared_type(desk, lite, declared):
+async def test_a_document_is_guarded_in_a_sqlite_column_of_any_declared_type(desk, lite, declared):
     grant = ("write", "attribs = json_set(attribs, '$.credits', 15)")
     async with rows(desk, lite, schema=schema(lite).replace("attribs text", f"attribs {declared}")) as system:
         add_rows(lite, 1, 2)

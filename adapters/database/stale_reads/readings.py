@@ -1,0 +1,378 @@
+"""Finds a write's rows in an earlier query and in its result."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Final
+
+from sqlglot import exp
+
+from adapters.database.privacy.statement_reach import Reach
+from adapters.database.stale_reads import spelling
+from adapters.database.stale_reads.documents import Path
+from adapters.database.stale_reads.outline import Outline, outline_of
+from adapters.database.stale_reads.syntax import Node, parse
+from adapters.database.stale_reads.written import (
+    CheckedValue,
+    Name,
+    WrittenRow,
+    WrittenTable,
+    is_small,
+    plain_label,
+    words_of,
+)
+from remit import AgentRead
+
+Cells = Sequence[str | None]
+_BARE_KEYS: Final = frozenset({"id", "pk", "key", "code", "no", "number", "name"})
+"""Many tables have a column of such a name."""
+
+
+@dataclass
+class Matches:
+    """The rows of a result that are about each written row.
+
+    Attributes:
+        keyed: Those that have one of its keys.
+        named: Those that have another of its names, and no other row's key.
+        names: The names that were found, with the position of each.
+    """
+
+    rows: Sequence[Cells]
+    keyed: dict[WrittenRow, list[Cells]] = field(default_factory=lambda: defaultdict(list))
+    named: dict[WrittenRow, list[Cells]] = field(default_factory=lambda: defaultdict(list))
+    names: dict[WrittenRow, dict[Name, int]] = field(default_factory=lambda: defaultdict(dict))
+
+    def of(self, written: WrittenRow) -> list[Cells]:
+        """Return both kinds of rows."""
+        return [*self.keyed.get(written, ()), *self.named.get(written, ())]
+
+
+@dataclass(eq=False)
+class Reading:
+    """One read that returned rows, as it concerns one written table. `sql` is normalized.
+
+    `reach` needs the catalog, so it is set only once the read is known to matter.
+    """
+
+    read: AgentRead
+    sql: str
+    table: WrittenTable
+    reach: Reach | None = None
+
+    @cached_property
+    def labels(self) -> list[str]:
+        """The names of the result's columns."""
+        return [str(each) for each in self.read.result["columns"]]
+
+    @cached_property
+    def outline(self) -> Outline | None:
+        """What the query's text says for certain."""
+        return outline_of(self._tree, self.labels, self.table.dialect, self.table.table)
+
+    @cached_property
+    def matches(self) -> Matches:
+        """The written rows in the result that the agent got."""
+        return self.match(self.read.result["rows"])
+
+    @cached_property
+    def named_in_sql(self) -> dict[WrittenRow, set[Name]]:
+        """The names that the query itself has."""
+        found = defaultdict(set)
+        for name in self._names_in_sql():
+            found[name.row].add(name)
+        return dict(found)
+
+    @property
+    def is_direct(self) -> bool:
+        """Whether the query uses no view or function that may read the table."""
+        return self.reach is not None and self.reach.is_direct
+
+    @cached_property
+    def used(self) -> frozenset[str]:
+        """The table's columns that can shape the result."""
+        table = self.table.table
+        reach = self.reach
+        assert reach is not None
+        if self.outline and reach.is_direct:
+            return self.outline.used
+        partitioned = table.root.rpartition('."')[2].strip('"')
+        names = [name for name in dict.fromkeys((table.name, partitioned)) if reach.mentions(name)]
+        if reach.is_unknown or (names and reach.mentions("natural")):
+            return frozenset(table.columns)
+        used = frozenset(column for column in table.columns if any(reach.may_use(name, column) for name in names))
+        return frozenset(table.columns) if any(table.columns[name].is_generated for name in used) else used
+
+    def has_returned(self, written: WrittenRow) -> bool:
+        """Whether the result has the row, and not just a reference to it or a total."""
+        return bool(self.used and self.matches.of(written)) and not (self.outline and self.outline.is_total)
+
+    def teaches(self, written: WrittenRow) -> bool:
+        """Whether the result has a name that the query lacks, and by which the write may have chosen the row."""
+        names = self.table.names_of(written)
+        chosen_by = [each for each in names if each.words in written.selection.literals] or names
+        found = self.matches.names.get(written, {})
+        unasked = [each for each in chosen_by if each in found and each not in self.named_in_sql.get(written, ())]
+        if self.used:
+            return bool(unasked)
+        # Another table's own ID may be the same number.
+        related = self.table.related_labels
+        return any(
+            not spelling.is_numeral(each.words[0])
+            or plain_label(self.labels[found[each]]) in related.get(each.column, ())
+            for each in unasked
+        )
+
+    def selects(self, column: str) -> bool:
+        """Whether a cell is certainly computed from this column of one row."""
+        outputs = self.outline.outputs if self.outline else ()
+        return any(column in each.mentioned and not each.is_summary for each in outputs)
+
+    def cells_of(self, written: WrittenRow, column: str) -> set[str | None]:
+        """Return what the result has for a column, beside the row's key."""
+        rows = self.matches.keyed.get(written, ())
+        return {cells[position] for cells in rows for position in self.positions_of(column)}
+
+    def views_of(self, written: WrittenRow, column: str) -> Iterator[tuple[Path, str | None]]:
+        """Yield the cells that have all of a column or of one of its members, with the member's path.
+
+        Without a key, a result's row counts only if it is the only one that the row's names lead to.
+        """
+        rows = self.matches.keyed.get(written)
+        if not rows:
+            rows = self.matches.of(written) or self.rows_about(self.matches, written, column)
+            rows = rows if len(rows) == 1 else []
+        for position, output in enumerate(self.outline.outputs if self.outline else ()):
+            view = output.view
+            if (
+                view
+                and output.mentioned == {column}
+                and view.length is None
+                and not (view.is_rounded or view.is_scalar)
+            ):
+                yield from ((view.path or (), cells[position]) for cells in rows)
+
+    def states_present(self, written: WrittenRow, column: str) -> bool:
+        """Whether the read has returned the row under the condition that a column has its present value."""
+        texts = self.outline.fixed.get(column, ()) if self.outline else ()
+        is_stated = len(texts) == 1 and self.table.shows_present(written, column, texts[0])
+        return is_stated and written in self.matches.keyed
+
+    def unconfirmed_conditions(self, written: WrittenRow) -> list[str]:
+        """Return the row's columns that the read's condition may use, and that may have changed since."""
+        outline = self.outline if self.is_direct else None
+        columns = {*outline.filters, *outline.fixed} if outline else self.used
+        unconfirmed = []
+        for name in sorted(columns - set(self.table.table.key)):
+            cells = self.cells_of(written, name)
+            is_shown = bool(cells) and all(self.table.shows_present(written, name, each) for each in cells)
+            listed = outline.fixed.get(name, ()) if outline and name not in outline.filters else ()
+            if not (is_shown or any(self.table.shows_present(written, name, each) for each in listed)):
+                unconfirmed.append(name)
+        return unconfirmed
+
+    def may_rest_on(self, checked: CheckedValue) -> bool:
+        """Whether a value can have shaped a result that does not name its row."""
+        if self.used.isdisjoint(checked.columns) or self.excludes(checked.row, checked.column):
+            return False
+        if self.outline and self.is_direct and self.outline.shaping.isdisjoint(checked.columns):
+            return bool(self.rows_about(self.matches, checked.row, checked.column))
+        return True
+
+    def rows_about(self, matches: Matches, written: WrittenRow, checked: str) -> list[Cells]:
+        """Return the rows of a result that the written row can have shaped through this column."""
+        named = matches.of(written)
+        return [cells for cells in matches.rows if cells in named or not self._is_about_others(cells, written, checked)]
+
+    def positions_of(self, column: str) -> list[int]:
+        """Return where the result shows a column as it is stored. Without an outline, only its label says so."""
+        return self._positions.get(column, [])
+
+    def match(self, rows: Sequence[Cells]) -> Matches:
+        """Find the written rows in this or a later result of the query."""
+        found = Matches(rows)
+        for cells in rows:
+            keyed = self._keyed_row(cells)
+            if keyed is not None:
+                found.keyed[keyed].append(cells)
+            named = set()
+            is_about_one_row = bool(self.outline and self.outline.is_only_use and self._has_key(cells))
+            for position, name in self._names_in_row(cells):
+                if name.row is keyed or not is_about_one_row:
+                    found.names[name.row].setdefault(name, position)
+                    named.add(name.row)
+            for written in named - {keyed}:
+                found.named[written].append(cells)
+        return found
+
+    def _is_about_others(self, cells: Cells, written: WrittenRow, checked: str) -> bool:
+        """Whether a result's row has another key than the written row, or belongs to another group."""
+        if self.outline is None or not self.outline.is_only_use:
+            if written in self.named_in_sql:
+                return False
+            columns: Collection[str] = self._telling_key
+        else:
+            columns = self._grouping_columns
+        for column in columns:
+            texts = [cells[position] for position in self.positions_of(column)]
+            if column != checked and texts and self._differs_from_all(written, column, texts):
+                return True
+        return False
+
+    def excludes(self, written: WrittenRow, checked: str) -> bool:
+        """Whether the query's condition on another column keeps the row out."""
+        if self.outline is None or not self.outline.is_only_use:
+            return False
+        fixed = self.outline.fixed.items()
+        return any(column != checked and self._differs_from_all(written, column, texts) for column, texts in fixed)
+
+    def _differs_from_all(self, written: WrittenRow, name: str, texts: Sequence[str | None]) -> bool:
+        """Databases compare by type and collation, so only a difference on which they all agree counts."""
+        column = self.table.table.columns[name]
+        present = self.table.present(written, name)
+        if not (spelling.is_plain(column) and isinstance(present, str)) or None in texts:
+            return False
+        if spelling.is_integer(column):
+            return {present, "true", "false"}.isdisjoint(spelling.of_read(column, text) for text in texts)
+        if not f"{present}{texts}".isascii():
+            return False
+        return plain_label(present) not in {plain_label(spelling.of_read(column, text) or "") for text in texts}
+
+    @cached_property
+    def _tree(self) -> Node | None:
+        return parse(self.sql, self.table.dialect.kind)
+
+    @cached_property
+    def _positions(self) -> dict[str, list[int]]:
+        positions = defaultdict(list)
+        if self.outline:
+            for position, output in enumerate(self.outline.outputs):
+                if output.column:
+                    positions[output.column].append(position)
+            return dict(positions)
+        computed = {each.alias.lower() for each in self._aliases if not isinstance(each.this, exp.Column)}
+        for name in self.table.table.columns:
+            sources = {each.this.name.lower() for each in self._aliases if each.alias.lower() == name.lower()}
+            if name.lower() not in computed and sources <= {name.lower()}:
+                positions[name] = [index for index, label in enumerate(self.labels) if label.lower() == name.lower()]
+        return dict(positions)
+
+    @cached_property
+    def _aliases(self) -> list[Node]:
+        return list(self._tree.find_all(exp.Alias)) if self._tree else []
+
+    @cached_property
+    def _shown_keys(self) -> list[tuple[str, ...]]:
+        fixed = self.outline.fixed if self.outline else {}
+        shown = {name for name, positions in self._positions.items() if len(positions) == 1 or self.outline}
+        if self.outline and not self.outline.is_total:
+            shown |= {name for name, texts in fixed.items() if len(texts) == 1}
+        return [key for key in self.table.keys if set(key) <= shown]
+
+    def _key_texts(self, cells: Cells, key: Sequence[str]) -> list[str | None]:
+        fixed = self.outline.fixed if self.outline else {}
+        return [cells[found[0]] if (found := self.positions_of(name)) else fixed[name][0] for name in key]
+
+    def _keyed_row(self, cells: Cells) -> WrittenRow | None:
+        for key in self._shown_keys:
+            forms = tuple(
+                self.table.key_form(*each) or "" for each in zip(key, self._key_texts(cells, key), strict=True)
+            )
+            if (written := self.table.rows_by_key[key].get(forms)) is not None:
+                return written
+        return None
+
+    def _has_key(self, cells: Cells) -> bool:
+        """A key counts only if reads spell it as it is stored, or the written row's own would seem to be another."""
+        key = self.table.table.key
+        columns = self.table.table.columns
+        is_comparable = key in self._shown_keys and all(spelling.is_plain(columns[name]) for name in key)
+        return is_comparable and None not in self._key_texts(cells, key)
+
+    @cached_property
+    def _telling_key(self) -> tuple[str, ...]:
+        """The key, if its label cannot be that of another table's."""
+        key = self.table.table.key
+        sources = {each.name.lower() for each in self._tree.find_all(exp.Table)} if self._tree else set()
+        sources -= {each.alias.lower() for each in self._tree.find_all(exp.CTE)} if self._tree else set()
+        is_own = sources == {self.table.table.name.lower()}
+        return tuple(name for name in key if is_own or plain_label(name) not in _BARE_KEYS)
+
+    @cached_property
+    def _grouping_columns(self) -> tuple[str, ...]:
+        """A window function lets a row shape those of other groups too."""
+        assert self._tree is not None
+        if self._tree.find(exp.Window):
+            return ()
+        return tuple(self._positions) if self._tree.args.get("group") else self.table.table.key
+
+    def _names_in_row(self, cells: Cells) -> Iterator[tuple[int, Name]]:
+        for position, cell in enumerate(cells):
+            words = words_of(cell) if cell else ()
+            for name in self.table.names_in(words):
+                if self._may_hold(position, name, cell or "", is_whole=len(words) == len(name.words)):
+                    yield position, name
+
+    def _may_hold(self, position: int, name: Name, cell: str, *, is_whole: bool) -> bool:
+        """Whether a value that equals a name can be that name, rather than a count or another table's ID."""
+        output = self.outline.outputs[position] if self.outline else None
+        if output and output.column:
+            return output.column == name.column or not name.column
+        if not is_small(name.words):
+            return True
+        if output and name.column in output.mentioned:
+            return not (is_whole and output.is_summary)
+        if not is_whole:
+            beside_column = rf"{re.escape(name.column)}\W{{1,4}}{re.escape(name.words[0])}\b"
+            is_joined = output is None and self._is_label_of(self.labels[position], name.column)
+            return is_joined or bool(name.column and re.search(beside_column, cell, re.I))
+        label = plain_label(self.labels[position])
+        if label in self.table.related_labels.get(name.column, ()):
+            return True
+        return output is None and self._is_label_of(self.labels[position], name.column)
+
+    def _is_label_of(self, label: str, column: str) -> bool:
+        """A list of column names after a table's alias can give any column any label."""
+        aliased = (each for each in self._aliases if each.alias.lower() == label.lower() and not each.find(exp.Count))
+        sources = {each.name for alias in aliased for each in alias.find_all(exp.Column)}
+        if any(plain_label(each) == plain_label(column) for each in (label, *sources)):
+            return True
+        renamings = self._tree.find_all(exp.TableAlias) if self._tree else ()
+        return any(renaming.columns for renaming in renamings)
+
+    def _names_in_sql(self) -> Iterator[Name]:
+        if not isinstance(self._tree, exp.Query):
+            yield from self.table.names_in(words_of(self.sql))
+            return
+        for literal in self._tree.find_all(exp.Literal):
+            if isinstance(literal.parent, exp.Limit | exp.Offset | exp.Fetch):
+                continue
+            text = literal.name if literal.is_string else spelling.of_number(literal.name)
+            for name in self.table.names_in(words_of(text)):
+                if not is_small(name.words) or self._is_compared_with(literal, name.column):
+                    yield name
+
+    def _is_compared_with(self, literal: Node, column: str) -> bool:
+        """A row of VALUES or the argument of a table's function has no column beside it, and may be any."""
+        place = literal.find_ancestor(exp.Predicate, exp.Values, exp.Anonymous, exp.Select)
+        if isinstance(place, exp.Anonymous):
+            return place.find(exp.Column) is None
+        if not isinstance(place, exp.Predicate):
+            return isinstance(place, exp.Values)
+        if isinstance(place, exp.GT | exp.GTE | exp.LT | exp.LTE | exp.NEQ):
+            return False
+        for each in place.find_all(exp.Column):
+            is_foreign = bool(self.outline and self.outline.is_only_use) and self._is_foreign(each)
+            if not is_foreign and self._is_label_of(each.name, column):
+                return True
+            if plain_label(each.name) in self.table.related_labels.get(column, ()):
+                return True
+        return False
+
+    def _is_foreign(self, column: Node) -> bool:
+        assert self.outline is not None
+        return column.table.lower() not in ("", self.outline.alias.lower())

@@ -1,0 +1,141 @@
+"""Runs an agent's queries again, through the read tool's own path, so that the results have the same masks."""
+
+# ruff: noqa: S608 (names are quoted, values are escaped, and the reader may run any query)
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Sequence
+from datetime import datetime
+from typing import Final
+
+from adapters.database.connection.client import Database
+from adapters.database.preview.clock import Clock, read_moment, reads_clock
+from adapters.database.reads.query import result_of
+from adapters.database.reads.results import Result
+from adapters.database.rows.changes import known, pick
+from adapters.database.rows.dialect import column_list
+from adapters.database.stale_reads.readings import Reading
+from adapters.database.stale_reads.written import WrittenRow, WrittenTable
+from adapters.database.statement.text import Fragment, tokenize
+from remit import Rejected
+
+RUNS_MAX: Final = 12
+REPLICA_WAIT_S: Final = 5.0
+_RUNS_S_MAX: Final = 60.0
+_REPLICA_POLL_S: Final = 0.25
+_FETCHED_ROWS: Final = 100
+_LIMITS: Final = ("limit", "offset", "fetch")
+_Cells = Sequence[str | None]
+
+
+class SecondRuns:
+    """The second runs of one preview. Its methods raise Unavailable."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+        self._results: dict[str, Result | None] = {}
+        self._spent_s = 0.0
+        self._lagging: dict[tuple[WrittenTable, frozenset[str]], set[WrittenRow]] = {}
+        self._wait_until: float | None = None
+
+    async def result(self, sql: str) -> Result | None:
+        """Return what the query gives now, or None if it fails or the preview has run too many."""
+        if sql not in self._results:
+            if len(self._results) >= RUNS_MAX or self._spent_s >= _RUNS_S_MAX:
+                return None
+            clock = asyncio.get_running_loop().time
+            began = clock()
+            try:
+                self._results[sql] = await result_of(self._database, sql)
+            except Rejected:
+                self._results[sql] = None
+            self._spent_s += clock() - began
+        return self._results[sql]
+
+    async def unlimited_result(self, reading: Reading, position: int | None, cells: Collection[str]) -> Result | None:
+        """Return the rows that have one of these cells, without the query's limit, and with the clock at its time."""
+        kind = self._database.settings.kind
+        text = tokenize(reading.sql, kind)
+        text = text[: text.find(";")]
+        body = await self._at_moment(text[: text.find(*_LIMITS)], reading.read.at_ms)
+        if position is None or not cells:
+            return await self.result(body)
+        names = [f"c{index}" for index in range(len(reading.labels))]
+        listed = ", ".join(_literals(kind, cell) for cell in sorted(cells))
+        query = f"WITH remit_read({', '.join(names)}) AS (\n{body}\n) SELECT * FROM remit_read"
+        return await self.result(f"{query} WHERE {names[position]} IN ({listed})")
+
+    async def _at_moment(self, text: Fragment, at_ms: int) -> str:
+        if not reads_clock(text):
+            return str(text)
+        async with self._database.reading() as session:
+            zone = (await read_moment(session)).tzinfo
+        moment = datetime.fromtimestamp(at_ms / 1000, zone)
+        clock = Clock.of(text.kind)()
+        found = filter(None, (clock.read_at(text, index, moment, ()) for index in range(len(text))))
+        reads = sorted((each for each in found if each.fixed), key=lambda each: each.piece.tokens[0].start)
+        return text.substituting((each.piece, f" {each.fixed} ") for each in reads)
+
+    async def lagging(self, table: WrittenTable, columns: Collection[str]) -> set[WrittenRow]:
+        """Wait until the replica has these values as the primary does, and return the rows for which it does not.
+
+        A second run on a replica that lacks an edit would confirm the stale read.
+        """
+        if self._database.replica is None:
+            return set()
+        names = frozenset(filter(table.is_readable, columns))
+        if (table, names) not in self._lagging:
+            chunks = (table.rows[start : start + _FETCHED_ROWS] for start in range(0, len(table.rows), _FETCHED_ROWS))
+            behind = [await self._wait_for_replica(table, chunk, names) for chunk in chunks]
+            self._lagging[table, names] = {each for rows in behind for each in rows}
+        return self._lagging[table, names]
+
+    async def _wait_for_replica(
+        self, table: WrittenTable, rows: Sequence[WrittenRow], columns: frozenset[str]
+    ) -> Collection[WrittenRow]:
+        clock = asyncio.get_running_loop().time
+        stored = await self._cells(table, rows, columns, on_primary=True)
+        while True:
+            copied = await self._cells(table, rows, columns, on_primary=False)
+            rows = [each for each in rows if stored is None or copied is None or stored.get(each) != copied.get(each)]
+            if not rows:
+                return rows
+            self._wait_until = self._wait_until or clock() + REPLICA_WAIT_S
+            if clock() >= self._wait_until:
+                return rows
+            await asyncio.sleep(_REPLICA_POLL_S)
+
+    async def _cells(
+        self, table: WrittenTable, rows: Sequence[WrittenRow], columns: frozenset[str], *, on_primary: bool
+    ) -> dict[WrittenRow, list[_Cells]] | None:
+        """Return what a read shows of each row. Rows whose keys it spells otherwise share all that it returns."""
+        key = table.keys[0]
+        values = [known(pick(each.row, key)) or () for each in rows]
+        condition = table.dialect.among([table.table.columns[name] for name in key], values)
+        names = column_list([*key, *sorted(columns - set(key))])
+        sql = f"SELECT {names} FROM {table.table.sql} WHERE {condition} ORDER BY {column_list(key)}"
+        try:
+            result = await result_of(self._database, sql, on_primary=on_primary)
+        except Rejected:
+            return None
+        if len(result["rows"]) < len(rows) and "truncated" in result:
+            middle = len(rows) // 2
+            first = await self._cells(table, rows[:middle], columns, on_primary=on_primary)
+            second = await self._cells(table, rows[middle:], columns, on_primary=on_primary)
+            return None if first is None or second is None else first | second
+        by_key = {tuple(map(table.key_form, key, cells)): [cells] for cells in result["rows"]}
+        return {each: by_key.get(table.stored_key(each, key) or (), result["rows"]) for each in rows}
+
+
+def may_omit_rows(sql: str, kind: str, result: Result) -> bool:
+    """Whether a row can be missing from a result because of a limit or the time."""
+    text = tokenize(sql, kind)
+    return "truncated" in result or text.find(*_LIMITS) < len(text) or reads_clock(text)
+
+
+def _literals(kind: str, cell: str) -> str:
+    """SQLite does not convert a string to compare it with a computed number."""
+    escaped = cell.replace("\\", "\\\\") if kind == "mysql" else cell
+    literal = "'" + escaped.replace("'", "''") + "'"
+    return f"{literal}, {cell}" if kind == "sqlite" and cell.isascii() and cell.isdigit() else literal

@@ -1,0 +1,111 @@
+"""The queries of one session, as they concern one written table."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Any
+
+from adapters.database.reads.diagnostics import shown_name
+from adapters.database.reads.reader import Reader
+from adapters.database.reads.results import Result
+from adapters.database.stale_reads.reach import Reaches
+from adapters.database.stale_reads.readings import Matches, Reading
+from adapters.database.stale_reads.second_runs import SecondRuns, may_omit_rows
+from adapters.database.stale_reads.written import WrittenRow, WrittenTable
+from remit import AgentRead, ReadHistory, Rejected
+
+
+@dataclass
+class SessionReads:
+    """Its methods raise Unavailable. `rows` are those whose values are checked."""
+
+    history: ReadHistory
+    table: WrittenTable
+    rows: Sequence[WrittenRow]
+    reader: Reader
+    reaches: Reaches
+    runs: SecondRuns
+    _readings: dict[str, Reading | None] = field(default_factory=dict)
+    _second: dict[tuple[Reading, bool], tuple[Reading, Matches] | None] = field(default_factory=dict)
+
+    async def naming(self) -> AsyncIterator[Reading]:
+        """Yield the reads whose query or result has a name of a written row, newest first."""
+        async for kept in self.history.reads():
+            read = kept.restored(self._present) if kept.has_placeholders else kept
+            if not (self.table.may_be_named_in(read.arguments_json) or self.table.may_be_named_in(read.result_json)):
+                continue
+            reading = self._reading(read)
+            if reading and (reading.matches.keyed or reading.matches.named or reading.named_in_sql):
+                reading.reach = await self.reaches.of(reading.sql)
+                yield reading
+
+    async def newest_of_each_query(self) -> list[Reading]:
+        """Return the last read of each query that uses the table, newest first."""
+        newest: dict[str, Reading] = {}
+        async for read in self.history.reads():
+            if read.arguments_json not in newest and (reading := self._reading(read)):
+                newest[read.arguments_json] = reading
+        await self.reaches.load([each.sql for each in newest.values()])
+        for reading in newest.values():
+            reading.reach = await self.reaches.of(reading.sql)
+        return [each for each in newest.values() if each.used]
+
+    async def second_run(self, reading: Reading, *, is_unlimited: bool = False) -> tuple[Reading, Matches] | None:
+        """Return the read, restored as far as its second run allows, and that run. None if that cannot be had.
+
+        is_unlimited: look for the written rows that the read has returned, also beyond its limit.
+        """
+        if (reading, is_unlimited) not in self._second:
+            result = await (self._unlimited(reading) if is_unlimited else self.runs.result(reading.sql))
+            self._second[reading, is_unlimited] = self._paired(reading, result)
+        return self._second[reading, is_unlimited]
+
+    async def may_omit_rows(self, reading: Reading) -> bool:
+        """Whether a row can be missing from the second run although it meets the read's condition."""
+        result = await self.runs.result(reading.sql)
+        return result is not None and may_omit_rows(reading.sql, self.table.dialect.kind, result)
+
+    async def _unlimited(self, reading: Reading) -> Result | None:
+        matches = reading.matches
+        returned = [each for each in self.rows if matches.of(each)]
+        found = [position for each in returned for position in matches.names.get(each, {}).values()]
+        keyed = [position for name in self.table.table.key for position in reading.positions_of(name)]
+        position = next(iter([*keyed, *found]), None)
+        cells = set() if position is None else {row[position] for each in returned for row in matches.of(each)}
+        texts = {each for each in cells if each is not None}
+        return await self.runs.unlimited_result(reading, position, texts)
+
+    def _paired(self, reading: Reading, result: Result | None) -> tuple[Reading, Matches] | None:
+        if result is None or len(result["columns"]) != len(reading.labels):
+            return None
+        if reading.read.has_placeholders:
+            reading = replace(reading, read=reading.read.restored(result))
+        return reading, reading.match(result["rows"])
+
+    def _reading(self, read: AgentRead) -> Reading | None:
+        if read.command_id not in self._readings:
+            restored = read.restored(self._present) if read.has_placeholders else read
+            sql = self._query_of(restored)
+            self._readings[read.command_id] = Reading(restored, sql, self.table) if sql else None
+        return self._readings[read.command_id]
+
+    def _query_of(self, read: AgentRead) -> str:
+        """Return nothing for an error, an EXPLAIN or a SHOW."""
+        if "rows" not in read.result or "columns" not in read.result:
+            return ""
+        try:
+            sql = self.reader.normalized(read.arguments["sql"])
+            is_diagnostic = self.reader.parse_explain(sql) or shown_name(sql) is not None
+        except Rejected:
+            return ""
+        return "" if is_diagnostic else sql
+
+    @cached_property
+    def _present(self) -> list[Any]:
+        """What restores the labels and the written rows in a result of which only digests are left."""
+        table = self.table
+        forms = [table.present(written, name) for written in self.rows for name in table.table.visible]
+        labels = [*table.table.columns, *(name for key in table.table.referenced_by for name in key.columns)]
+        return [*labels, *(each for each in forms if isinstance(each, str))]
