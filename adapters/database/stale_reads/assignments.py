@@ -1,11 +1,11 @@
-"""Finds the columns to which a statement gives a value that its agent has supplied."""
+"""Finds the columns in which a statement would overwrite an edit."""
 
 from __future__ import annotations
 
 from functools import partial
 from typing import Final
 
-from sqlglot import ErrorLevel
+from sqlglot import ErrorLevel, exp
 from sqlglot.errors import SqlglotError
 
 from adapters.database.preview.bookkeeping import bookkeeping_columns
@@ -16,7 +16,7 @@ from adapters.database.rows.dialect import Dialect
 from adapters.database.stale_reads import spelling
 from adapters.database.stale_reads.conditions import equalities, selecting_columns
 from adapters.database.stale_reads.member_edits import Edits, MemberEdits
-from adapters.database.stale_reads.syntax import Node
+from adapters.database.stale_reads.syntax import Node, name_of, parse
 from adapters.database.stale_reads.written import Selection, is_small, words_of
 from adapters.database.statement.clauses import Assignment, OnConflict, Statement
 from adapters.database.statement.text import Fragment, tokenize
@@ -38,7 +38,17 @@ def checked_columns(dialect: Dialect, statement: Statement, table: Table) -> set
         assignments = (*statement.assignments, *conflict.assignments)
         supplied = (each for each in assignments if _is_supplied(dialect, statement, table, each))
         names = {column.name for each in supplied if (column := dialect.column(table, each.column))}
-    return names - _tested_columns(dialect, statement, table) - set(bookkeeping_columns(dialect, statement, table))
+    return names - _exempt_columns(dialect, statement, table)
+
+
+def computed_columns(dialect: Dialect, statement: Statement, table: Table) -> set[str]:
+    """Return those that it computes from other columns or rows, whatever they hold. It leaves out the same ones."""
+    conflict = statement.conflict or OnConflict()
+    assignments = (*statement.assignments, *conflict.assignments)
+    unsupplied = (each for each in assignments if not _is_supplied(dialect, statement, table, each))
+    computed = (each for each in unsupplied if not _builds_on_column(dialect, statement, each))
+    names = {column.name for each in computed if (column := dialect.column(table, each.column))}
+    return names and names - _exempt_columns(dialect, statement, table)
 
 
 def deleted_columns(table: Table) -> set[str]:
@@ -99,6 +109,29 @@ def selecting_key(dialect: Dialect, statement: Statement, table: Table) -> tuple
         return ()
     columns = [dialect.column(table, each.column) for each in selecting_columns(statement.where)]
     return tuple(dict.fromkeys(each.name for each in columns if each)) if all(columns) else ()
+
+
+def _exempt_columns(dialect: Dialect, statement: Statement, table: Table) -> set[str]:
+    return _tested_columns(dialect, statement, table) | set(bookkeeping_columns(dialect, statement, table))
+
+
+def _builds_on_column(dialect: Dialect, statement: Statement, assignment: Assignment) -> bool:
+    """A bare name in a subquery is usually another table's. A joined query can pass the column on under any name."""
+    name = assignment.column
+    queries = (each for each in (statement.ctes, statement.tables, statement.joined, statement.source) if each)
+    if assignment.part or any("from" in each.words and {statement.table, name} <= each.names for each in queries):
+        return True
+    if name not in assignment.value.names:
+        return False
+    tree = parse(f"SELECT {assignment.value}", dialect.kind)
+    if tree is None:
+        return True
+    for column in tree.find_all(exp.Column):
+        qualifier = name_of(column.args.get("table"), dialect.kind)
+        is_own = qualifier == (statement.alias or statement.table) if qualifier else column.parent_select is tree
+        if is_own and name_of(column.this, dialect.kind) == name:
+            return True
+    return False
 
 
 def _tested_columns(dialect: Dialect, statement: Statement, table: Table) -> set[str]:

@@ -4,8 +4,8 @@ Of the reads that use a value's column, newest first:
 
 1. One that shows the present value beside the row's key settles it, and so does the session's own write of that value.
 2. One that names the row is run again, and the rows of the two results that are about that row are compared.
-3. One that does not name the row is compared too, but only if the session has learned of the row from some result.
-   Otherwise its ID came from outside, as from a ticket, and a report that happens to count it must not stop the write.
+3. One that does not name the row is compared too, unless the write chooses the row by an ID that no result had.
+   That ID came from outside, as from a ticket, and a report that happens to count the row must not stop the write.
 
 Besides, the row must still meet the condition of the newest read that returned it. Where a second run cannot be had,
 the value counts as changed, because a new read then settles it by step 1.
@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from adapters.database.reads.results import CUT
@@ -24,7 +24,7 @@ from adapters.database.stale_reads.differences import Difference, is_partly_show
 from adapters.database.stale_reads.documents import is_within
 from adapters.database.stale_reads.readings import Reading
 from adapters.database.stale_reads.session_reads import SessionReads
-from adapters.database.stale_reads.written import CheckedValue, WrittenRow
+from adapters.database.stale_reads.written import NO_ROW, CheckedValue, WrittenRow
 from remit import ReplacedValue
 
 
@@ -136,7 +136,7 @@ class TableComparison:
         texts: set[str] = set()
         is_seen = plain is not None or evidence.is_present
         for reading in evidence.suspects:
-            if await self._history.is_own_change(checked.value, reading.read):
+            if await self._is_own_value(checked, reading):
                 outcome.current.append(checked)
                 return
             difference = await self._difference(checked, reading)
@@ -155,14 +155,15 @@ class TableComparison:
 
     async def _has_changed_unnamed(self, checked: CheckedValue, evidence: _Evidence) -> bool:
         """Step 3. The agent itself says that its write rests on the reads of `based_on`."""
-        if checked.row not in self._learned and not self._history.is_named:
+        is_from_outside = checked.row not in self._learned and self._table.is_chosen_by_id(checked.row)
+        if is_from_outside and not self._history.is_named:
             return False
         if self._other_reads is None:
             self._other_reads = await self._reads.newest_of_each_query()
         for reading in self._other_reads:
             if reading.sql in evidence.queries or not reading.may_rest_on(checked):
                 continue
-            if await self._history.is_own_change(checked.value, reading.read):
+            if await self._is_own_value(checked, reading):
                 return False
             difference = await self._difference(checked, reading)
             if difference is None or difference.is_changed:
@@ -183,18 +184,24 @@ class TableComparison:
     async def _lags(self, written: WrittenRow, reading: Reading) -> bool:
         return written in await self._reads.runs.lagging(self._table, reading.used)
 
+    async def _is_own_value(self, checked: CheckedValue, reading: Reading) -> bool:
+        """Whether the session has supplied the present value since the read, or has inserted the row with it."""
+        return await self._history.is_own_change(checked.value, reading.read, NO_ROW)
+
     async def _is_explained_by(self, difference: Difference) -> bool:
         checked = difference.checked
-        if await self._is_explained(checked, difference.reading, difference.shown):
+        reading = difference.reading
+        if await self._is_explained(checked, reading, difference.shown):
+            return True
+        # The read showed nothing of a row that the session's own write has since brought into its result.
+        if not difference.earlier and await self._has_written(checked.row, reading.used - checked.columns, reading):
             return True
         root = checked.row.members.get(checked.column, {}).get(())
         if root is None or checked.path is not None:
             return False
         # A read may print a document otherwise than it is stored, and its root member is independent of that.
-        as_member = Difference(
-            checked.as_member((), root), difference.reading, difference.earlier, difference.later, True
-        )
-        return await self._history.is_own_change(root, difference.reading.read, as_member.shown)
+        as_member = replace(difference, checked=checked.as_member((), root), is_by_name=True)
+        return await self._history.is_own_change(root, reading.read, as_member.shown)
 
     async def _is_explained(self, checked: CheckedValue, reading: Reading, shown: Any) -> bool:
         """Whether the session has made the change itself, or someone else has made the write's own."""

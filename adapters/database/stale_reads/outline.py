@@ -14,6 +14,7 @@ from sqlglot import exp
 
 from adapters.database.rows.catalog import Table
 from adapters.database.rows.dialect import Dialect
+from adapters.database.stale_reads import spelling
 from adapters.database.stale_reads.syntax import Node, conjuncts, constant_of, name_of
 from adapters.database.stale_reads.views import View, view_of
 
@@ -98,6 +99,31 @@ class _Scope:
         self._columns = {dialect.name(name): name for name in table.columns}
         self._all = frozenset(table.columns)
         self._generated = {name for name, column in table.columns.items() if column.is_generated}
+        self._plain = {name for name, column in table.columns.items() if spelling.is_plain(column)}
+        joins = query.args.get("joins") or ()
+        inner = [each.args.get("on") for each in joins if not each.side]
+        self._copies = self._equated([query.args.get("where"), *inner])
+        self._outer_copies = self._equated([each.args.get("on") for each in joins if each.side])
+
+    def _equated(self, conditions: Sequence[Node]) -> dict[tuple[str, str], str]:
+        """Return the columns of other tables that these conditions equate with the table's, by qualifier and name."""
+        copies = {}
+        for equality in (each for condition in conditions for each in conjuncts(condition)):
+            if not isinstance(equality, exp.EQ):
+                continue
+            for own, other in ((equality.this, equality.expression), (equality.expression, equality.this)):
+                column = self._own_column(own)
+                if column in self._plain and isinstance(other, exp.Column) and not self._own_column(other):
+                    copies[self._reference(other)] = column
+        return copies
+
+    def _reference(self, node: Node) -> tuple[str, str]:
+        if not isinstance(node, exp.Column):
+            return "", ""
+        return name_of(node.args.get("table"), self._kind), name_of(node.this, self._kind)
+
+    def _column_or_copy(self, node: Node) -> str:
+        return self._own_column(node) or self._copies.get(self._reference(node), "")
 
     def outline(self, labels: Sequence[str]) -> Outline | None:
         query = self._query
@@ -153,7 +179,10 @@ class _Scope:
         if end <= first or len(stars) != stars[-1] - first + 1:
             return None
         has_own = any(self._is_own_star(items[index]) for index in stars)
-        starred = self._starred(labels[first:end], shaping) if has_own else [Output(inputs=shaping)] * (end - first)
+        if has_own:
+            starred = self._starred(labels[first:end], shaping)
+        else:
+            starred = self._starred_copies([items[index] for index in stars], labels[first:end], shaping)
         before = [self._output(item, shaping) for item in items[:first]]
         return [*before, *starred, *(self._output(item, shaping) for item in following)]
 
@@ -172,9 +201,18 @@ class _Scope:
                 outputs.append(Output(mentioned=mentioned, inputs=shaping | mentioned))
         return outputs
 
+    def _starred_copies(self, stars: Sequence[Node], labels: Sequence[str], shaping: frozenset[str]) -> list[Output]:
+        """The columns of other tables may include one by which they are joined."""
+        qualifiers = {self._reference(each)[0] for each in stars}
+        copies = {name: column for (qualifier, name), column in self._copies.items() if qualifier in qualifiers}
+        columns = (copies.get(self._dialect.name(label)) if labels.count(label) == 1 else "" for label in labels)
+        return [self._plain_output(each) if each else Output(inputs=shaping) for each in columns]
+
     def _output(self, item: Node, shaping: frozenset[str]) -> Output:
-        if column := self._own_column(item.unalias()):
+        if column := self._column_or_copy(item.unalias()):
             return self._plain_output(column)
+        if column := self._outer_copies.get(self._reference(item.unalias()), ""):  # it is there without a row too
+            return Output(mentioned=frozenset([column]), inputs=shaping)
         mentioned = self._mentioned(item)
         is_summary = item.find(*_OVER_MANY_ROWS) is not None
         is_own = not is_summary and all(map(self._own_column, item.find_all(exp.Column)))
@@ -195,7 +233,7 @@ class _Scope:
             sides = []
         for side, others in sides:
             constants = [constant_of(each) for each in others]
-            if (column := self._own_column(side)) and all(constants):
+            if (column := self._column_or_copy(side)) and all(constants):
                 return column, [each.text for each in constants if each]
         return "", []
 

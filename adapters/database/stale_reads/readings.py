@@ -92,6 +92,15 @@ class Reading:
         """Whether the query uses no view or function that may read the table."""
         return self.reach is not None and self.reach.is_direct
 
+    @property
+    def is_lookup(self) -> bool:
+        """Whether the query lists the keys of its rows, and so names each written row that can have shaped it."""
+        if not (self.outline and self.outline.is_only_use and self.is_direct):
+            return False
+        table = self.table.table
+        is_plain = all(spelling.is_plain(table.columns[name]) for name in table.key)
+        return is_plain and self.table.has_named_keys and set(table.key) <= set(self.outline.fixed)
+
     @cached_property
     def used(self) -> frozenset[str]:
         """The table's columns that can shape the result."""
@@ -148,12 +157,9 @@ class Reading:
             rows = rows if len(rows) == 1 else []
         for position, output in enumerate(self.outline.outputs if self.outline else ()):
             view = output.view
-            if (
-                view
-                and output.mentioned == {column}
-                and view.length is None
-                and not (view.is_rounded or view.is_scalar)
-            ):
+            if view is None or output.mentioned != {column}:
+                continue
+            if view.length is None and not (view.is_rounded or view.is_scalar):
                 yield from ((view.path or (), cells[position]) for cells in rows)
 
     def states_present(self, written: WrittenRow, column: str) -> bool:
@@ -358,6 +364,8 @@ class Reading:
 
     def _is_compared_with(self, literal: Node, column: str) -> bool:
         """A row of VALUES or the argument of a table's function has no column beside it, and may be any."""
+        if self.outline and literal.name in self.outline.fixed.get(column, ()):
+            return True
         place = literal.find_ancestor(exp.Predicate, exp.Values, exp.Anonymous, exp.Select)
         if isinstance(place, exp.Anonymous):
             return place.find(exp.Column) is None

@@ -15,6 +15,7 @@ from adapters.database.stale_reads import spelling
 from adapters.database.stale_reads.assignments import (
     checked_columns,
     checked_members,
+    computed_columns,
     deleted_columns,
     selecting_key,
     selection_of,
@@ -57,6 +58,8 @@ def replacements_of(database: Database, found: Forecast) -> Replacements:
         compare=check.compare,
         advice=_ADVICE if changes.is_complete else _UNLISTED_ADVICE,
         is_complete=changes.is_complete,
+        tested=[each for each in changes.computed if each.how == "edits"],
+        present=changes.present_texts,
     )
 
 
@@ -65,13 +68,14 @@ class _Assignments:
     """What a statement does to its own rows, or a cascade to those of one table.
 
     key: identifies the rows. checked: the columns that get a constant or are deleted.
+    computed: those that get a value from other columns or rows.
     """
 
     key: Key
     selection: Selection
     checked: set[str]
     edits: Mapping[str, Edits] = field(default_factory=dict)
-    is_cascade: bool = False
+    computed: set[str] = field(default_factory=set)
 
 
 @dataclass
@@ -79,6 +83,7 @@ class _Changes:
     found: Forecast
     is_complete: bool = True
     values: dict[ReplacedValue, CheckedValue] = field(default_factory=dict)
+    computed: dict[ReplacedValue, None] = field(default_factory=dict)
     _rows: dict[str, WrittenRow] = field(default_factory=dict)
     _tables: dict[str, WrittenTable] = field(default_factory=dict)
 
@@ -96,7 +101,8 @@ class _Changes:
                 kind = (change.table, change.action)
                 assignments = others.get(kind) or others.setdefault(kind, _other_assignments(change, own.selection))
             names = change.written if change.action == "update" else _deleted_or_inserted(change.table)
-            kept = [name for name in names if is_small or name in assignments.checked or name in assignments.edits]
+            guarded = {*assignments.checked, *assignments.edits, *assignments.computed}
+            kept = [name for name in names if is_small or name in guarded]
             if kept:
                 self._add_row(change, kept, assignments, effect.adjusted)
         selecting = selecting_key(self.found.dialect, effect.screened.statement, effect.table)
@@ -113,7 +119,12 @@ class _Changes:
             checked |= {name for name, column in table.columns.items() if column.is_masked}
         edits = {name: each for name, each in checked_members(dialect, statement, table).items() if each}
         key = table.visible_key or (selecting_key(dialect, statement, table) if effect.rows == 1 else ())
-        return _Assignments(key, selection_of(dialect, statement, table), checked, edits)
+        computed = computed_columns(dialect, statement, table)
+        return _Assignments(key, selection_of(dialect, statement, table), checked, edits, computed)
+
+    def present_texts(self) -> list[str]:
+        """Return what restores the written rows in a result of which only digests are left."""
+        return [text for table in self._tables.values() for text in table.present_texts()]
 
     def add_members(self) -> None:
         """Add the members of the JSON documents, once all statements have been added."""
@@ -153,7 +164,7 @@ class _Changes:
             if value is None:
                 before = UNSEEN if is_masked and change.before else self._value(table, change.before, name)
                 # `based_on` needs no read of a pseudonym, or of a row that goes with its parent.
-                needs_no_read = before is NO_ROW or is_masked or (assignments.is_cascade and how == "removes")
+                needs_no_read = before is NO_ROW or is_masked or (assignments.selection.is_cascade and how == "removes")
                 value = ReplacedValue(
                     object=row_id, field=name, before=before, after=after, how=how, is_new=needs_no_read
                 )
@@ -164,6 +175,9 @@ class _Changes:
                 written.edits.setdefault(name, {}).update(assignments.edits[name])
             if how != "edits" and value.before is not NO_ROW:
                 value.how = how
+            if name in assignments.computed and value.how == "edits" and value.before is not NO_ROW:
+                value.is_new = True  # the agent has computed nothing, so `based_on` needs no read of it
+                self.computed[value] = None
 
     def _value(self, table: Table, row: Row | None, name: str) -> Any:
         if row is None:
@@ -179,8 +193,8 @@ def _other_assignments(change: RowChange, selection: Selection) -> _Assignments:
     if change.action != "delete":
         return _Assignments(table.visible_key, selection, set())
     references = frozenset(name for key in table.references for name in key.columns)
-    chosen = Selection(columns=references, literals=selection.literals)
-    return _Assignments(table.visible_key, chosen, deleted_columns(table), is_cascade=True)
+    chosen = Selection(columns=references, literals=selection.literals, is_cascade=True)
+    return _Assignments(table.visible_key, chosen, deleted_columns(table))
 
 
 def _deleted_or_inserted(table: Table) -> list[str]:

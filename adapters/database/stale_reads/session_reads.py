@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+import re
+from collections.abc import AsyncIterator, Collection, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property
-from typing import Any
+from typing import Final
 
 from adapters.database.reads.diagnostics import shown_name
 from adapters.database.reads.reader import Reader
@@ -15,6 +15,10 @@ from adapters.database.stale_reads.readings import Matches, Reading
 from adapters.database.stale_reads.second_runs import SecondRuns, may_omit_rows
 from adapters.database.stale_reads.written import WrittenRow, WrittenTable
 from remit import AgentRead, ReadHistory, Rejected
+
+_WORD: Final = re.compile(r"\w+")
+_LITERAL: Final = re.compile(r"""(\\"[^"]*"|`[^`]*`)|'[^'\\]*'|(?<![\w.])\d+\b""")
+"""In the JSON text of a query. The group is a quoted name, which must be kept."""
 
 
 @dataclass
@@ -32,8 +36,7 @@ class SessionReads:
 
     async def naming(self) -> AsyncIterator[Reading]:
         """Yield the reads whose query or result has a name of a written row, newest first."""
-        async for kept in self.history.reads():
-            read = kept.restored(self._present) if kept.has_placeholders else kept
+        async for read in self.history.reads():
             if not (self.table.may_be_named_in(read.arguments_json) or self.table.may_be_named_in(read.result_json)):
                 continue
             reading = self._reading(read)
@@ -42,15 +45,30 @@ class SessionReads:
                 yield reading
 
     async def newest_of_each_query(self) -> list[Reading]:
-        """Return the last read of each query that uses the table, newest first."""
-        newest: dict[str, Reading] = {}
+        """Return the last read of each query that uses the table, newest first, apart from lookups of other rows.
+
+        Queries that differ only in their literals use the same columns, so one of them can rule out all.
+        """
+        newest: dict[str, AgentRead] = {}
         async for read in self.history.reads():
-            if read.arguments_json not in newest and (reading := self._reading(read)):
-                newest[read.arguments_json] = reading
-        await self.reaches.load([each.sql for each in newest.values()])
-        for reading in newest.values():
+            if '"rows"' in read.result_json:
+                newest.setdefault(read.arguments_json, read)
+        shapes = {text: _LITERAL.sub(r"\1?", text) for text in newest}
+        samples: dict[str, Reading] = {}
+        for text, read in newest.items():
+            if shapes[text] not in samples and (reading := self._reading(read)):
+                samples[shapes[text]] = reading
+        await self._add_reaches(samples.values())
+        relevant = {shape for shape, each in samples.items() if each.used and not each.is_lookup}
+        readings = (self._reading(read) for text, read in newest.items() if shapes[text] in relevant)
+        found = list(filter(None, readings))
+        await self._add_reaches(found)
+        return found
+
+    async def _add_reaches(self, readings: Collection[Reading]) -> None:
+        await self.reaches.load([each.sql for each in readings])
+        for reading in readings:
             reading.reach = await self.reaches.of(reading.sql)
-        return [each for each in newest.values() if each.used]
 
     async def second_run(self, reading: Reading, *, is_unlimited: bool = False) -> tuple[Reading, Matches] | None:
         """Return the read, restored as far as its second run allows, and that run. None if that cannot be had.
@@ -86,9 +104,10 @@ class SessionReads:
 
     def _reading(self, read: AgentRead) -> Reading | None:
         if read.command_id not in self._readings:
-            restored = read.restored(self._present) if read.has_placeholders else read
-            sql = self._query_of(restored)
-            self._readings[read.command_id] = Reading(restored, sql, self.table) if sql else None
+            sql = self._query_of(read)
+            if read.has_placeholders:  # the aliases in the query restore the result's labels
+                read = read.restored(_WORD.findall(f"{sql} {sql.lower()}"))
+            self._readings[read.command_id] = Reading(read, sql, self.table) if sql else None
         return self._readings[read.command_id]
 
     def _query_of(self, read: AgentRead) -> str:
@@ -101,11 +120,3 @@ class SessionReads:
         except Rejected:
             return ""
         return "" if is_diagnostic else sql
-
-    @cached_property
-    def _present(self) -> list[Any]:
-        """What restores the labels and the written rows in a result of which only digests are left."""
-        table = self.table
-        forms = [table.present(written, name) for written in self.rows for name in table.table.visible]
-        labels = [*table.table.columns, *(name for key in table.table.referenced_by for name in key.columns)]
-        return [*labels, *(each for each in forms if isinstance(each, str))]

@@ -10,7 +10,7 @@ from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from adapters.database.review.labels import label_columns
-from adapters.database.review.telling_columns import identifier_columns
+from adapters.database.review.telling_columns import Kind, identifier_columns, kind_of
 from adapters.database.rows import display
 from adapters.database.rows.catalog import Table
 from adapters.database.rows.changes import Row
@@ -36,6 +36,7 @@ _SMALL_CHARS_MAX: Final = 2
 _IDENTIFIER_CHARS_MIN: Final = 4
 """A shorter code, such as that of a country or a currency, is shared by many rows."""
 _SEARCHED_NAMES_MAX: Final = 60
+_SHARED_KINDS: Final = (Kind.STATE, Kind.FLAG, Kind.DATE, Kind.BOOKKEEPING)
 
 
 def words_of(text: str) -> Words:
@@ -60,6 +61,7 @@ class Selection:
         compared_texts: The strings that it compares something with, which may be a column of another table.
         has_key: It lists the values of a unique key.
         may_insert: It inserts a row if it finds none.
+        is_cascade: The rows are deleted with those that the statement chooses.
     """
 
     columns: frozenset[str] = frozenset()
@@ -68,6 +70,7 @@ class Selection:
     compared_texts: frozenset[Words] = frozenset()
     has_key: bool = False
     may_insert: bool = False
+    is_cascade: bool = False
 
 
 @dataclass(eq=False)
@@ -164,6 +167,12 @@ class WrittenTable:
         return [key for key in keys if key and set(key) <= set(self.table.visible)]
 
     @cached_property
+    def has_named_keys(self) -> bool:
+        """Whether each row has its primary key among its names."""
+        key = set(self.table.key)
+        return bool(key) and all(key <= {name.column for name in self.names_of(each)} for each in self.rows)
+
+    @cached_property
     def rows_by_key(self) -> dict[Key, dict[tuple[str, ...], WrittenRow]]:
         """For each key, the rows that it identifies."""
         index = {}
@@ -177,6 +186,28 @@ class WrittenTable:
     def names_of(self, written: WrittenRow) -> list[Name]:
         """Return the values of a row's keys and labels, and those by which the write has chosen it."""
         return self._names_by_row[written]
+
+    def is_chosen_by_id(self, written: WrittenRow) -> bool:
+        """Whether the write has a value that can come from a ticket, and not just a range, a state or a date."""
+        selection = written.selection
+        if selection.has_key or selection.is_cascade:
+            return True
+        for name in self.names_of(written):
+            if not name.column:
+                return True
+            is_given = name.column in selection.columns and name.words in selection.literals
+            text = self.present(written, name.column)
+            if is_given and kind_of(self.table, name.column, text) not in _SHARED_KINDS:
+                return True
+        return False
+
+    def present_texts(self) -> list[str]:
+        """Return the rows' values, and the labels under which a result may have them."""
+        table = self.table
+        forms = [self.present(written, name) for written in self.rows for name in table.visible]
+        labels = [*table.columns, *(name for key in table.referenced_by for name in key.columns)]
+        labels += [f"{noun}{end}" for noun in self._nouns for end in ("", "_id")]
+        return [*labels, *(each for each in forms if isinstance(each, str))]
 
     def names_in(self, words: Words) -> Iterator[Name]:
         """Yield the names that occur among these words."""
@@ -202,11 +233,15 @@ class WrittenTable:
         for key in table.references:
             for own, other in zip(key.columns, key.parent_columns, strict=True):
                 labels[own].add(plain_label(other))
-        noun = plain_label(table.name)
-        nouns = {noun, noun.removesuffix("s"), noun.removesuffix("es"), re.sub("ies$", "y", noun)}
+        nouns = set(map(plain_label, self._nouns))
         for name in table.key:
             labels[name] |= {each + suffix for each in nouns for suffix in ("", "id", plain_label(name))}
         return dict(labels)
+
+    @property
+    def _nouns(self) -> set[str]:
+        noun = self.table.name.lower()
+        return {noun, noun.removesuffix("s"), noun.removesuffix("es"), re.sub("ies$", "y", noun)}
 
     @cached_property
     def _names_by_row(self) -> dict[WrittenRow, list[Name]]:

@@ -179,8 +179,9 @@ class Replacements:
         claims_read: The call names the version that it was made from, so it gets a warning if no read shows that.
         noted: Values that the write acts on without replacing them, such as a task that it archives. If one has
             changed since it was read, the call gets a note, which stops nothing.
-        tested: Values that the write builds on, such as the lines that it edits. They are checked like those it sets.
-        present: The object as the preview has read it, as JSON. It restores the results that are older than an hour.
+        tested: Values that are checked like those that the write sets, such as the lines that it edits.
+        present: The object as the preview has read it, as JSON, or a function that returns that. It restores the
+            results that are older than an hour.
         compare: Judges some values by one history, in place of `shown_by`, `hinted_by` and `read_again`. Remit calls
             it for the write's session, and then with the unseen values for each session that this one inherits from.
     """

@@ -110,7 +110,8 @@ class AgentHistory:
         replacements = self.replacements
         listed = (*replacements.values, *replacements.noted, *replacements.tested)
         values = [(each.object, each.field, each.before) for each in listed]
-        return KnownValues(values, replacements.present, self.arguments)
+        present = replacements.present() if callable(replacements.present) else replacements.present
+        return KnownValues(values, present, self.arguments)
 
     async def repeated(self, read: AgentRead) -> AgentRead:
         """Restore more of an erased result from what the same read returns now. Raises Unprepared.

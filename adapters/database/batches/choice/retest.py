@@ -17,10 +17,8 @@ from adapters.database.batches.choice.syntax import conjuncts, tests_absence
 from adapters.database.batches.choice.watching import Watched, Watching
 from adapters.database.batches.feedback import Feedback, Reads
 from adapters.database.batches.target import Target, not_in_batches
-from adapters.database.preview.bookkeeping import bookkeeping_columns
 from adapters.database.rows.dialect import SEQUENCE_FUNCTIONS
-from adapters.database.stale_reads.assignments import checked_columns, checked_members
-from adapters.database.stale_reads.conditions import equalities
+from adapters.database.stale_reads.assignments import checked_columns, checked_members, computed_columns
 from adapters.database.statement.clauses import Assignment
 from adapters.database.statement.text import Fragment
 
@@ -89,14 +87,8 @@ def replaced_columns(target: Target) -> set[str]:
     dialect = target.source.dialect
     table = target.table
     statement = target.screened.statement
-    unrelated = (each for each in statement.assignments if not (each.part or each.column in each.value.names))
-    names = {column.name for each in unrelated if (column := dialect.column(table, each.column))}
-    own = ("", statement.alias, statement.table)
-    pinned = (each for each in equalities(statement.where) if each.qualifier in own)
-    names -= {column.name for each in pinned if (column := dialect.column(table, each.column))}
-    names -= set(bookkeeping_columns(dialect, statement, table))
     with_members = {name for name, edits in checked_members(dialect, statement, table).items() if edits}
-    return names | checked_columns(dialect, statement, table) | with_members
+    return checked_columns(dialect, statement, table) | computed_columns(dialect, statement, table) | with_members
 
 
 class _Planner:

@@ -18,8 +18,8 @@ ROWS = {
     "read again": [READ, SOLD, READ, SET],
     "another column was edited": [READ, ("edit", "note = 'new'"), SET],
     "relative update": [READ, SOLD, ("write", "stock = stock - 1")],
-    "computed from another column": [READ, SOLD, ("write", "stock = price * 2")],
-    "subquery": [READ, SOLD, ("write", "stock = (SELECT stock FROM shelf WHERE id = 1)")],
+    "computed twice": [READ, ("write", "stock = price * 2"), ("write", "stock = price * 4")],
+    "relative with a subquery": [READ, SOLD, ("write", "stock = stock - (SELECT stock FROM shelf WHERE id = 1)")],
     "edit of a part": [READ, ("edit", "note = 'plain, new'"), ("write", "note = replace(note, 'plain', 'x')")],
     "bookkeeping time": [
         READ,

@@ -44,6 +44,8 @@ ROWS = {
     "a later statement": [READ, SOLD, ("write", "stock = stock - 1", "stock = 7")],
     "case": [READ, SOLD, ("write", "stock = CASE id WHEN {n} THEN 7 ELSE stock END")],
     "computed constant": [READ, SOLD, ("write", "stock = abs(10 - 3)")],
+    "computed from another column": [READ, SOLD, ("write", "stock = price * 2")],
+    "subquery": [READ, SOLD, ("write", "stock = (SELECT stock FROM shelf WHERE id = 1)")],
     "a condition on another value": [
         READ,
         SOLD,

@@ -88,6 +88,8 @@ STALE = {name: [*reads, RAISED, SET] for name, reads in PRICES.items()} | {
         ("edit", "due = '2999-01-01'"),
         NOTE,
     ],
+    "chosen by a range": [REPORT, RAISED, ("write", "UPDATE product SET price = 1100 WHERE price > 2000")],
+    "chosen by a state": [REPORT, RAISED, PAID, ("write", "UPDATE product SET price = 1100 WHERE state = 'paid'")],
     "deleted after an edit": [ROUNDED, WEIGHED, DELETE],
     "deleted with its parent": [
         read("SELECT sum(amount) FROM part WHERE product_id = {n}"),
