@@ -6,9 +6,14 @@ import sqlite3
 from dataclasses import dataclass, replace
 from functools import partial
 
+import tomlkit
+
+from execution.bus.memory import MemoryBus
+from execution.intents.reads.runner import ReadRunner
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.gateway.tools import IncomingToolCall
+from server.intents.ports import worker_systems
 from tests.adapters.database.wrapping import wrapped
 from tests.adapters.database.writing import arguments
 from tests.support.administration import issue
@@ -74,10 +79,24 @@ class Rows(System):
         return self.store.sql(f"SELECT {column} FROM product WHERE id = {number}")[0][0]
 
 
+def journal(desk, sql, *values):
+    with contextlib.closing(sqlite3.connect(desk.home / "remit.db", timeout=30)) as conn, conn:
+        return conn.execute(sql, values).fetchall()
+
+
+async def let_pass(desk, hours):
+    """Make the reads so far that much older, and have a worker delete what has expired."""
+    journal(desk, "UPDATE reads SET created_at_ms = created_at_ms - ?", int(hours * 3_600_000))
+    async with open_installation(load_config(desk.home)) as at, contextlib.aclosing(worker_systems(at)) as outside:
+        runner = ReadRunner(at.worker(outside.ports, MemoryBus()).env, outside.ports)
+        while await runner.purge():
+            pass
+    assert journal(desk, "SELECT count(*) FROM reads WHERE arguments IS NOT NULL OR result IS NOT NULL") == [(0,)]
+
+
 def forget_reads(desk):
     """Keep the reads of one sequence from counting in the next."""
-    with contextlib.closing(sqlite3.connect(desk.home / "remit.db", timeout=30)) as journal, journal:
-        journal.execute("DELETE FROM reads")
+    journal(desk, "DELETE FROM reads")
 
 
 def sql_call(number, *statements):
@@ -166,6 +185,9 @@ async def sessions_of(system, sessions, agent="writer"):
 async def rows(desk, db, *options, schema=PRODUCTS):
     db.sql(schema)
     await wrapped(desk, db, *options)
+    settings = tomlkit.parse(desk.settings.read_text())
+    settings.setdefault("engine", {})["sweep_s"] = 0.05  # the worker finds an approved write only by its sweep
+    desk.settings.write_text(tomlkit.dumps(settings))
     async with under_rule(desk, "shop.sql") as agent:
         yield Rows(agent, db)
 

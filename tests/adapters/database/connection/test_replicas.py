@@ -10,6 +10,7 @@ from pydantic import ValidationError
 from adapters.database.connection.replica_lag import replica_lag_s
 from adapters.database.settings import Settings
 from adapters.database.setup import replica as replica_setup
+from adapters.database.stale_reads import second_runs
 from tests.adapters.database.conftest import MYSQL_PRODUCTS
 from tests.adapters.database.replicas import replicated
 from tests.adapters.database.wrapping import change, doctors_warnings, section, traces, wrap, wrapped
@@ -133,6 +134,22 @@ async def test_queries_use_the_replica_with_its_masks_and_changes_use_the_primar
         assert (await desk.asks("wrap", "shop", "--no-read-url")).code == 0
         direct = await query(client_of(desk, bed), NAME)
         assert (direct["rows"], "note" in direct, "read_url" in section(desk)) == ([["Bea"]], False, False)
+
+
+async def test_a_lagging_replica_does_not_confirm_a_stale_read(pair, bed, desk, monkeypatch):
+    monkeypatch.setattr(second_runs, "REPLICA_WAIT_S", 0.3)
+    await wrapped(desk, bed, "--read-url", bed.read_url)
+    pair.catch_up()
+    read = "SELECT id, upper(name) FROM users"
+    write = change("UPDATE users SET name = 'Anne' WHERE id = 1")
+    async with connected(desk) as agent:
+        with pair.disconnected():
+            bed.sql(RENAME)
+            assert "ANN" in str(await agent.read("shop_sql", sql=read))
+            assert (await agent.propose("shop_sql", write))["error_code"] == "changed_since_read"
+        pair.catch_up()
+        assert "BEA" in str(await agent.read("shop_sql", sql=read))
+        assert (await agent.propose("shop_sql", write))["state"] == "AWAITING_APPROVAL"
 
 
 async def test_a_replica_is_not_read_until_it_hides_a_newly_left_out_column(pair, bed, desk):

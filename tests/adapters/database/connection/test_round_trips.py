@@ -66,6 +66,12 @@ async def test_whole_jobs(pg, tmp_path, sent, is_pooled):
             sent.clear()
             await job("UPDATE customer SET credit = 7 WHERE id = 2")
             one_row = count(sent)
+            after_a_read = []
+            for number, columns in ((3, "*"), (4, "name, round(credit / 100.0, 2)")):
+                await agent.read("shop_sql", sql=f"SELECT {columns} FROM customer WHERE id = {number}")
+                reading = count(sent)
+                await job(f"UPDATE customer SET credit = 7 WHERE id = {number}")
+                after_a_read.append(count(sent))
             before = dump(pg)
             deleted = await job("DELETE FROM customer WHERE id = 1")
             deletion = count(sent)
@@ -74,6 +80,8 @@ async def test_whole_jobs(pg, tmp_path, sent, is_pooled):
             undo = count(sent)
     assert dump(pg) == before
     assert one_row <= 40
+    assert reading <= 4
+    assert max(after_a_read) <= 46
     assert max(deletion, undo) <= 80
 
 

@@ -1,38 +1,16 @@
 """After an hour only the digests of a read are left, and they go on guarding writes."""
 
-import contextlib
 import json
-import sqlite3
 
 import pytest
 
-from execution.bus.memory import MemoryBus
-from execution.intents.reads.runner import ReadRunner
-from server.app import open_installation
-from server.configuration.loader import load_config
-from server.intents.ports import worker_systems
 from server.intents.sharing import KEY_FILE
-from tests.support.stale_reads import TEXT, files, issues, rows, sessions_of
+from tests.support.stale_reads import PRODUCTS, TEXT, files, issues, journal, let_pass, rows, sessions_of
 
 pytestmark = pytest.mark.slow
 
 STALE = "changed_since_read"
 READ = ("read",)
-
-
-def journal(desk, sql, *values):
-    with contextlib.closing(sqlite3.connect(desk.home / "remit.db", timeout=30)) as conn, conn:
-        return conn.execute(sql, values).fetchall()
-
-
-async def let_pass(desk, hours):
-    """Make the reads so far that much older, and have a worker delete what has expired."""
-    journal(desk, "UPDATE reads SET created_at_ms = created_at_ms - ?", int(hours * 3_600_000))
-    async with open_installation(load_config(desk.home)) as at, contextlib.aclosing(worker_systems(at)) as outside:
-        runner = ReadRunner(at.worker(outside.ports, MemoryBus()).env, outside.ports)
-        while await runner.purge():
-            pass
-    assert journal(desk, "SELECT count(*) FROM reads WHERE arguments IS NOT NULL OR result IS NOT NULL") == [(0,)]
 
 
 async def outcomes_after_an_hour(system, earlier_steps, *write):
@@ -51,16 +29,21 @@ def expected(harmless, stale):
     return dict.fromkeys(harmless, "SUCCESS") | dict.fromkeys(stale, STALE)
 
 
-async def test_rows(desk, lite):
+async def test_rows(desk, any_db):
     sold = ("edit", "stock = 8")
+    computed = ("read", "SELECT id AS product, stock * 3 AS thirds, note FROM product WHERE id = {n}")
+    listed = ("read", "SELECT * FROM supply WHERE product_id IN ({n}, 39)")
     harmless = {
         "unchanged": [READ],
-        "another column": [READ, ("edit", "note = 'new'")],
+        "another column": [READ, computed, ("edit", "note = 'new'")],
+        "only computed": [computed, listed, ("edit", "note = 'new'")],
         "read again": [READ, sold, READ],
         "own write": [READ, ("write", "stock = 9")],
     }
     stale = {"edited": [READ, sold], "edited after an own write": [READ, ("write", "stock = 9"), sold]}
-    async with rows(desk, lite) as system:
+    stale |= {"computed": [computed, sold], "view": [listed, sold]}
+    schema = f"{PRODUCTS} CREATE VIEW supply AS SELECT id AS product_id, stock + 100 AS planned FROM product"
+    async with rows(desk, any_db, schema=schema) as system:
         assert await outcomes_after_an_hour(system, stale | harmless, "stock = 7") == expected(harmless, stale)
         assert system.value(1, "stock") == 8
         assert (await system.play(1, [READ, ("write", "stock = 7")]))["state"] == "SUCCESS"

@@ -1,14 +1,15 @@
 """A read or a write clears a later write only in its own session, although all sessions share the agent's name."""
 
 import contextlib
+import json
 from dataclasses import replace
 
+import httpx
 import pytest
 
-from server.endpoints.connect.stdio_proxy import open_remote_gateway
 from tests.server.setup.wrapping.connected import HttpGateway, line
 from tests.support.connectors import ConnectorAgent, call
-from tests.support.stale_reads import issues, rows, sessions_of, sql_call
+from tests.support.stale_reads import issues, let_pass, rows, sessions_of, sql_call
 
 pytestmark = pytest.mark.slow
 
@@ -26,18 +27,13 @@ def through(system, call_tool):
     return replace(system, agent=ConnectorAgent(system.agent.desk, send, {}))
 
 
-async def test_two_chats_a_restart_and_calls_without_a_session(desk, lite):
-    async with rows(desk, lite) as system, HttpGateway(desk.home).running() as gateway:
+async def test_two_chats_and_a_restart(desk, any_db):
+    async with rows(desk, any_db) as system, HttpGateway(desk.home).running() as gateway:
 
         @contextlib.asynccontextmanager
         async def chat():
             async with gateway.client() as client:
                 yield through(system, client.call_tool)
-
-        @contextlib.asynccontextmanager
-        async def remit_call():
-            async with open_remote_gateway(gateway.url, desk.home / "tokens/writer", "0") as remote:
-                yield through(system, remote.call)
 
         async with chat() as first, chat() as second:
             for each in (first, second):
@@ -52,15 +48,30 @@ async def test_two_chats_a_restart_and_calls_without_a_session(desk, lite):
             await first.read(2)
         async with chat() as restarted:
             assert outcome(await restarted.write(2, "note = 'Second.'")) == STALE
-        assert lite.sql("SELECT note FROM product WHERE id < 3") == [("plain. First. Second.",), ("First.",)]
+        assert [system.value(each, "note") for each in (1, 2)] == ["plain. First. Second.", "First."]
 
-        for step in (("read",), ("write", "stock = 9"), ("write", "stock = 8")):
-            async with remit_call() as process:
-                status = await process.play(3, [step])
-                assert status is None or outcome(status) == "SUCCESS"
-        system.edit(3, "stock = 5")
-        async with remit_call() as process:
-            assert outcome(await process.write(3, "stock = 7")) == STALE
+
+@pytest.mark.parametrize("program", ["remit call", "HTTP"])
+async def test_a_program_without_a_session_on_two_nights(desk, lite, program):
+    async def remit_call(tool, given):
+        return (await desk.asks("call", tool, json.dumps(given), "--url", gateway.url, "--token-file", token)).document
+
+    async def post(tool, given):
+        body = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": tool, "arguments": given}}
+        headers = {"Authorization": f"Bearer {secret}", "Accept": "application/json, text/event-stream"}
+        async with httpx.AsyncClient(timeout=60, trust_env=False) as client:
+            response = await client.post(gateway.url, json=body, headers=headers)
+        return response.json()["result"]["structuredContent"]
+
+    async with rows(desk, lite) as system, HttpGateway(desk.home).running() as gateway:
+        token = str(desk.home / "tokens/writer")
+        secret = (desk.home / "tokens/writer").read_text().strip()
+        job = replace(system, agent=ConnectorAgent(desk, post if program == "HTTP" else remit_call, {}))
+        assert outcome(await job.play(1, [("read",), ("write", "stock = 9"), ("write", "stock = 8")])) == "SUCCESS"
+        assert outcome(await job.play(1, [("edit", "stock = 5"), ("write", "stock = 7")])) == STALE
+        await let_pass(desk, 24)
+        assert outcome(await job.write(1, "stock = 6")) == "SUCCESS"
+        assert outcome(await job.play(1, [("read",), ("write", "stock = 4"), ("write", "stock = 3")])) == "SUCCESS"
 
 
 async def test_what_a_session_inherits(desk, lite):
