@@ -16,7 +16,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final
 
-_MARK: Final = "\ufffd"
+_MARK: Final = "\ue000"
+"""A character for private use. U+FFFD would make a restored text count as unreadable."""
 _JSON_TEXT: Final = f"{_MARK}json"
 """The only member of what replaces a text that is JSON. It has the placeholder of the text, and those of its parts."""
 _DIGEST_BYTES: Final = 6

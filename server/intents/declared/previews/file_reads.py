@@ -29,7 +29,7 @@ def responses_for_file(tool: str, read: AgentRead, path: str, present: Any) -> l
         return [_ABSENT] if _shows_absence(tool, read, path) else []
     if posixpath.basename(path) not in unicodedata.normalize("NFC", str(read.arguments)):
         return []
-    response = responses_of(read.result)[0]
+    response = _response_of(read)
     if read.arguments.get("head") or read.arguments.get("tail"):
         is_same_file = normal_path(str(read.arguments.get("path"))) == path
         return _whole_of_lines(read.arguments, response, present) if is_same_file else []
@@ -43,6 +43,12 @@ def lines_of_file(read: AgentRead, path: str) -> str | None:
         return None
     response = responses_of(read.result)[0]
     return None if response.is_error else response.text
+
+
+def _response_of(read: AgentRead) -> CallResponse:
+    """Once a result is erased, nothing restores the text of an error. It most likely said that the file was missing."""
+    response = responses_of(read.result)[0]
+    return _ABSENT if response.is_error and read.has_placeholders else response
 
 
 def _whole_of_lines(arguments: Mapping[str, Any], response: CallResponse, present: Any) -> list[CallResponse]:
@@ -68,7 +74,7 @@ def _shows_absence(tool: str, read: AgentRead, path: str) -> bool:
     asked = normal_path(str(read.arguments.get("path")))
     folder = posixpath.dirname(path) or "."
     if tool == _INFO:
-        return asked == path and responses_of(read.result)[0].text.startswith("ENOENT:")
+        return asked == path and _response_of(read).text.startswith("ENOENT:")
     prefix = "" if asked == "." and not posixpath.isabs(folder) else asked.rstrip("/") + "/"
     is_above = tool == _TREE and folder != asked and folder.startswith(prefix)
     if asked != folder and not is_above:
