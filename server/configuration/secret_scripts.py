@@ -1,8 +1,8 @@
 """Runs a secret's file that is a script, and keeps the line that it prints in memory.
 
-Each script has a thread that runs it every five minutes, and sooner after a failure or a refused login. Readers get the
-last value at once. Until there is one they wait, except on a server's event loop, which gets `ScriptPending` instead.
-Nothing that a script prints reaches a message or a log.
+Each script has a thread that runs it after five minutes, less often while its value stays the same, and sooner after a
+failure or a refused login. Readers get the last value at once. Until there is one they wait, except on a server's event
+loop, which gets `ScriptPending` instead. Nothing that a script prints reaches a message or a log.
 """
 
 from __future__ import annotations
@@ -32,6 +32,8 @@ from capabilities.keyfile import checked_script
 
 TIMEOUT_S: Final = 30.0
 RENEW_EVERY_S: Final = 300.0
+SLOWDOWN_MAX: Final = 12
+"""The interval doubles up to this factor while the value stays the same. A password manager has a daily quota."""
 PAUSES_S: Final = (0.0, 1.0, 2.0, 5.0, 15.0, 30.0, 60.0)
 """The pause before each run in a series of early ones, since a run may prompt a person or count against a quota."""
 RENEWAL_WAIT_S: Final = 10.0
@@ -155,12 +157,14 @@ class _Script:
 
     def _keep_fresh(self) -> None:
         early_runs = 0
+        slowdown = 1
         try:
             while True:
                 earlier = self.value
                 self._run_once()
                 if self.value != earlier:  # the run was of use
                     early_runs = min(early_runs, _USEFUL_RUNS_MAX)
+                slowdown = min(2 * slowdown, SLOWDOWN_MAX) if self.value == earlier else 1
                 pause_s = PAUSES_S[min(max(early_runs, self._failures), len(PAUSES_S) - 1)]
                 self._earliest_s = time.monotonic() + pause_s
                 self._is_wanted.clear()
@@ -168,13 +172,17 @@ class _Script:
                 self._run = _new_run()
                 finished.set_result(None)
                 time.sleep(pause_s)
-                is_early = self._failures > 0 or self._is_wanted.wait(max(0.0, RENEW_EVERY_S - pause_s))
+                is_early = self._must_retry() or self._is_wanted.wait(max(0.0, slowdown * RENEW_EVERY_S - pause_s))
                 early_runs = early_runs + 1 if is_early else 0
                 if file_stamp(self._launch.path) != self.stamp:  # the next reader starts the new version
                     return
         finally:
             self.is_stopped = True
             self._run.set_result(None)
+
+    def _must_retry(self) -> bool:
+        """While the last value works, a lasting failure does not use up a quota."""
+        return self._failures > 0 and (self.value is None or self._failures < len(PAUSES_S))
 
     def _run_once(self) -> None:
         try:

@@ -1,9 +1,11 @@
 """A secret's file that is a script: how it is run, renewed, copied and kept from harm."""
 
 import asyncio
+import itertools
 import logging
 import os
 import stat
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -111,6 +113,37 @@ async def test_the_value_is_renewed_and_kept_while_renewal_fails(desk, monkeypat
     vault.unlink()
     await until(lambda: "keeps failing" in caplog.text)
     assert password(desk) == "second"
+
+
+@pytest.mark.parametrize(
+    ("values", "runs_max"),
+    [(itertools.repeat("same"), 30), (itertools.chain(["first"], itertools.repeat(None)), 35)],
+    ids=["a steady value", "a lasting failure"],
+)
+def test_a_script_runs_about_once_an_hour_and_a_changing_token_every_five_minutes(monkeypatch, values, runs_max):
+    def runs_in_a_day(printed):
+        passed = SimpleNamespace(seconds=0, runs=0)
+
+        def pause(seconds):
+            passed.seconds += seconds
+
+        def run(_):
+            passed.runs += 1
+            if (value := next(printed)) is None:
+                raise secret_scripts.ScriptFailed("exited with status 1")
+            return value
+
+        monkeypatch.setattr(secret_scripts, "_run_script", run)
+        monkeypatch.setattr(secret_scripts, "file_stamp", lambda _: (passed.seconds >= 86_400,))
+        monkeypatch.setattr(secret_scripts, "time", SimpleNamespace(sleep=pause, monotonic=lambda: passed.seconds))
+        event = SimpleNamespace(wait=pause, clear=lambda: None)
+        at_once = SimpleNamespace(Event=lambda: event, Thread=lambda target, **_: SimpleNamespace(start=target))
+        monkeypatch.setattr(secret_scripts, "threading", at_once)
+        secret_scripts._Script(secret_scripts.Launch(Path("script"), Path(), {}), (False,), None)
+        return passed.runs
+
+    assert 24 <= runs_in_a_day(values) <= runs_max
+    assert runs_in_a_day(map(str, itertools.count())) == 288
 
 
 async def test_a_serving_loop_never_waits_for_a_script(desk):
