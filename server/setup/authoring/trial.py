@@ -32,7 +32,7 @@ from server.intents.declared.operations import DeclaredOperation
 from server.intents.declared.schema import CallTable
 from server.intents.declared.systems import SystemConnection, SystemConnections
 from server.intents.loading import load_server
-from server.intents.places import places_of
+from server.intents.places import places_of, secret_sources
 from server.intents.wrapped.refusals import check_call
 from server.operations.approvals.approvals import CustomApprovalScreen
 from server.setup.authoring.harness import Harness
@@ -64,6 +64,9 @@ async def try_intent(config: Config, target: str, place: str | None, arguments: 
     if place is None or place not in places:
         raise usage_error(f'Choose a place of "{name}".', f"Pass --place with one of: {', '.join(places)}.")
     settings = places[place].settings
+    for source in secret_sources(config, name):
+        if source.section in (f"intent.{name}", f"intent.{name}.{place}"):
+            source.read()  # inside the engine, its error would lose the cause
     if (server := load_server(config, name)) is None:
         return await _Trial(intent, settings).run(place, arguments, arguments)
     tool = next(each for each in server.file.tools if each.name == tool_name)

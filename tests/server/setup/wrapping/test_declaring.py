@@ -52,6 +52,17 @@ def check(desk, target="edit", as_json=True, **arguments):
     return desk.remit("intent", "check", target, "--arguments", json.dumps(arguments), as_json=as_json)
 
 
+def test_a_trial_names_a_secret_that_cannot_be_read(desk, api):
+    text = EDIT.replace('"URL"', f'"{api.url}"\nsystems.api.bearer = "${{secrets.token}}"')
+    enable(desk, "edit", "edit.toml", text)
+    desk.rewrite('file = "edit.toml"', 'file = "edit.toml"\ntoken_file = "edit.token"')
+    (desk.home / "edit.token").touch(mode=0o600)
+    done = check(desk, as_json=False, id=1, due="Friday")
+    told = " ".join((done.stdout + done.stderr).split())
+    assert (done.code != 0, "edit.token" in told, "empty" in told, ".py" in told) == (True, True, True, False)
+    assert api.requests == []
+
+
 async def test_an_undo_sends_null_only_for_a_field_that_the_write_had_filled(desk, api):
     task = declare(desk, api)
     async with serving(desk) as agent:
