@@ -9,8 +9,7 @@ from enum import IntEnum
 from typing import NamedTuple
 
 from execution.core.command import SagaState
-from execution.core.follow_up import step_link_of
-from execution.core.plans.groups import link_of
+from execution.core.root_kinds import stands_alone
 from execution.core.states import AttemptSettlement, CommandKind, State
 
 
@@ -57,7 +56,7 @@ def _kind_of(saga: SagaState) -> WorkKind:
     if any(attempt.settlement is AttemptSettlement.OPEN for attempt in saga.attempts):
         return WorkKind.RECOVERY
     # A plan's call and an article's added step are approved before they exist.
-    if saga.approvals or link_of(root) is not None or step_link_of(root) is not None:
+    if saga.approvals or not stands_alone(root):
         return WorkKind.APPROVED
     return WorkKind.PROPOSAL
 

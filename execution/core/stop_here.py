@@ -15,9 +15,8 @@ from typing import Final
 from execution.core.calls.batches import has_stopped_early, runs_in_batches
 from execution.core.calls.undo import undoes
 from execution.core.command import Command, Review, SagaState, parse_params
-from execution.core.follow_up import step_link_of
 from execution.core.next_action import UNSTARTED, WAITING
-from execution.core.plans.groups import link_of
+from execution.core.root_kinds import stands_alone
 from execution.core.states import Blocker, CommandKind, EffectClass, Phase, ReviewKind
 
 STOPPING: Final = "stopping"
@@ -41,7 +40,7 @@ def is_stopping(root: Command) -> bool:
 def is_own_saga(root: Command) -> bool:
     """Whether it runs an author's intent by itself, unlike an article's steps, provisioning, a plan or an undo."""
     has_intent = "arguments" in parse_params(root.params).get("plan", {})
-    return has_intent and not (link_of(root) or step_link_of(root) or undoes(root))
+    return has_intent and stands_alone(root) and not undoes(root)
 
 
 def has_steps_to_stop(saga: SagaState) -> bool:

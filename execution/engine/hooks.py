@@ -16,10 +16,9 @@ from execution.catalog import CatalogEntry
 from execution.core.calls.readings import Readings
 from execution.core.command import Approval, Command, Review, SagaState, StepContext
 from execution.core.definition import CheckFinding, CheckGate
-from execution.core.follow_up import step_link_of
 from execution.core.next_action import Next
 from execution.core.outcomes import CannotTell, Receipt, Refused
-from execution.core.plans.groups import link_of
+from execution.core.root_kinds import stands_alone
 from execution.core.unit_of_work import UnitOfWork
 from execution.policy.size_limits import CallSize
 from execution.ports import Ports
@@ -124,7 +123,7 @@ class Hooks:
 
     def approval_source(self, root: Command) -> ApprovalSource | None:
         """Return None if the command stands alone, and is therefore approved by people or by a rule."""
-        if link_of(root) is None and step_link_of(root) is None:
+        if stands_alone(root):
             return None
         for source in self.approval_sources:
             if source.claims(root):

@@ -12,10 +12,11 @@ from capabilities.passkeys import PREFIX, Passkey
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.follow_up import STEP_RUN
 from execution.core.plans.groups import is_group, listed_calls
+from execution.core.root_kinds import WITHDRAWAL
 
 _BUILT_IN_INTENTS: Final = {
     "SEO_ARTICLE_PUBLISH": "publish",
-    "ARTICLE_WITHDRAW": "publish",
+    WITHDRAWAL: "publish",
     STEP_RUN: "publish",
     "SERVICE_PROVISION": "provision",
 }

@@ -31,6 +31,7 @@ from execution.core.states import (
 from execution.core.stop_here import is_stopping, was_stopped_here
 from execution.policy.approvers import approvers_needed, describe_awaited_approvers
 from execution.proposal import StatusMessage, WaitingFor
+from execution.text.endings import ENDINGS
 from execution.text.phrases import (
     ForAgent,
     OffPage,
@@ -60,25 +61,12 @@ _SOON: Final = frozenset(
     }
 )
 
-_ENDINGS: Final = {
-    "rejected": "An approver rejected it.",
-    "approval_expired": "Nobody approved it in time. If it is still wanted, it can be proposed again.",
-    "cancelled": "It was cancelled.",
-    "superseded": "A later version was proposed in its place.",
-    "withdrawn": "An administrator requested its withdrawal.",
-    "revoked": "Its authorization was revoked.",
-    "abandoned": "An administrator abandoned it.",
-}
+_ENDINGS: Final = {name: f"{words.sentence} {words.advice}".strip() for name, words in ENDINGS.items()}
 
 _ENDING_CLAUSES: Final = {
     "completed": "it is done",
     "failed": "it has failed",
-    "approval_expired": "nobody approved it in time",
-    "cancelled": "it was cancelled",
-    "superseded": "a later version has replaced it",
-    "withdrawn": "a withdrawal has replaced it",
-    "revoked": "its authorization was revoked",
-    "abandoned": "an administrator abandoned it",
+    **{name: words.clause for name, words in ENDINGS.items()},
 }
 
 _REJECTIONS: Final = {

@@ -35,6 +35,7 @@ from execution.core.command import SagaState, StepContext
 from execution.core.definition import ApprovalGate, SagaDefinition
 from execution.core.follow_up import FollowUp, SagaEnding
 from execution.core.outcomes import Absent, CannotTell, Present
+from execution.core.root_kinds import WITHDRAWAL
 from execution.intents.manual_tasks import FINISH_BY_HAND
 from execution.policy.risk import NOTHING
 from execution.ports import Ports
@@ -120,7 +121,7 @@ ASK_SEARCH_ENGINES: Final = FollowUp(
 )
 
 ARTICLE_WITHDRAW_V1: Final[SagaDefinition[Ports]] = SagaDefinition(
-    name="ARTICLE_WITHDRAW",
+    name=WITHDRAWAL,
     version=1,
     intent=WITHDRAW,
     operation="withdraw",

@@ -30,6 +30,7 @@ from execution.core.states import ApprovalState, Blocker, RejectionReason, State
 from execution.proposal import CallView, CommandView, GroupView, StatusMessage
 from execution.store.commands import registry
 from execution.store.connection import Connection
+from execution.text.endings import ending_sentences
 from execution.text.phrases import OffPage, join_phrases, with_review_hint
 from execution.text.plurals import plural
 from execution.views.messages import WORKING
@@ -65,12 +66,9 @@ _CAUSES: Final = {
     "tool_error": "The tool returned an error.",
 }
 _STOPPED_BY: Final = {
-    "cancelled": "It was cancelled.",
+    **ending_sentences("cancelled", "revoked", "abandoned", "rejected"),
     WITHDRAWN_BY_AGENT: "The agent stopped it.",
     CONTEXT_SWITCHED: REFUSALS[CONTEXT_SWITCHED],
-    "revoked": "Its authorization was revoked.",
-    "abandoned": "An administrator abandoned it.",
-    "rejected": "An approver rejected it.",
 }
 _SHORTFALLS: Final = {
     Verification.ALREADY_THERE: ("found what was already there, and Remit did not write that",) * 2,

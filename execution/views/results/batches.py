@@ -26,6 +26,7 @@ from execution.proposal import CommandView, ProgressView, StatusMessage
 from execution.store.commands.registry import load_saga
 from execution.store.connection import Connection
 from execution.store.objects.undone import is_whole_undo, undos_of
+from execution.text.endings import ending_sentences
 from execution.text.phrases import phrase, with_review_hint
 from execution.views.results.read_back import was_stored_differently
 
@@ -40,9 +41,7 @@ _ADVICE: Final = (
 )
 _CAUSES: Final = {
     ErrorCode.ALREADY_UNDONE: "An undo that the restored journal lacks has reversed some or all of that.",
-    "cancelled": "It was cancelled.",
-    "revoked": "Its authorization was revoked.",
-    "abandoned": "An administrator abandoned it.",
+    **ending_sentences("cancelled", "revoked", "abandoned"),
     "approval_expired": "Its approval ended, and nobody renewed it.",
 }
 

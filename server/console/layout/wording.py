@@ -21,6 +21,7 @@ from execution.core.reviews.verdicts import only_page_differs
 from execution.core.states import RejectionReason, ReviewKind
 from execution.proposal import CommandView
 from execution.store.access.authority import FROZEN_ALL, Restriction, RestrictionKind
+from execution.text.endings import ENDINGS
 from execution.text.invisible_chars import escape_invisible
 from execution.text.phrases import step_label
 from execution.text.timestamps import format_duration
@@ -97,14 +98,7 @@ _TITLES_BY_CAUSE: Final = {
     ("LATE_FACT", "schedule_policy_changed"): "Scheduled article needs reauthorization",
     ("LATE_FACT", "schedule_target_changed"): "Scheduled article was changed in WordPress",
 }
-_ENDINGS: Final = {
-    "rejected": "rejected",
-    "cancelled": "cancelled",
-    "approval_expired": "expired",
-    "superseded": "replaced",
-    "revoked": "revoked",
-    "withdrawn": "withdrawn",
-}
+_ENDINGS: Final = {name: words.badge for name, words in ENDINGS.items() if words.badge}
 _READINESS_BADGES: Final[Mapping[str | None, tuple[str, str]]] = {
     "pending": ("calm", "not ready yet"),
     "stuck": ("bad", "stuck"),
