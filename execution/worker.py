@@ -17,7 +17,6 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from execution.articles.hooks import STANDARD_HOOKS
 from execution.bus.memory import MemoryBus
 from execution.bus.network import NetworkBus
 from execution.bus.protocol import Bus
@@ -25,7 +24,8 @@ from execution.bus.signals import FAST_POLL_S, Signals
 from execution.catalog import Catalog
 from execution.core.command import DueSaga
 from execution.core.decisions.outage import Pause
-from execution.engine.leased_saga import WorkerContext
+from execution.engine.hooks import Hooks
+from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.engine.orchestrator import release_lease, run_saga
 from execution.engine.performer import Performer
 from execution.engine.quarantine import NeedsIsolation
@@ -84,6 +84,7 @@ class Worker:
         incarnation: str,
         approvers: Approvers,
         operators: Approvers,
+        hooks: Hooks[LeasedSaga, WorkerContext],
         bus: Bus | None = None,
         pace: Throttle | None = None,
         signals: Signals | None = None,
@@ -133,7 +134,7 @@ class Worker:
             admit=self._backlogs.admit,
             note_place=self._backlogs.note_place,
             size_limits=size_limits,
-            hooks=STANDARD_HOOKS,
+            hooks=hooks,
         )
 
     @property

@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Final
 
 from _remit.collector import end_start_up
+from execution.articles.status.reader import ArticleStatusReader
 from execution.settings import EngineSettings, TenantQuotas
 from execution.store.access import changes
 from execution.store.errors import StoreUnavailable, StoreUnusable
@@ -24,7 +25,6 @@ from execution.store.incarnation import (
     stored_identity,
 )
 from execution.store.writer import Store
-from execution.views.status import StatusReader
 from server.configuration import access_edits, removed_people, restored_people
 from server.configuration.loader import CONFIG_NAME, JOURNAL_COPY_MARKER, Config, ConfigError
 from server.configuration.settings import Settings
@@ -126,7 +126,7 @@ async def _open_installation(
             ids=ids,
             store=store,
             catalog=catalog,
-            status=StatusReader(store, catalog, clock, checks_workers=True),
+            status=ArticleStatusReader(store, catalog, clock, checks_workers=True),
             engine=engine_settings(config.settings),
             identity=identity,
         )

@@ -14,10 +14,10 @@ from execution.articles.ports.categories import PRIMARY_CATEGORY
 from execution.articles.ports.custom_fields import ACF, TERMS
 from execution.articles.ports.post_fields import META, TEXTS, changed_fields, field_hash
 from execution.articles.ports.search import DEFAULTS
-from execution.articles.ports.site_parts import STAMPS
+from execution.articles.ports.wordpress import Article
 from execution.core.events import canonical
+from execution.core.kinds import STAMPS
 from execution.core.outcomes import Absent, Foreign, LookupResult, Present
-from execution.ports import Article
 
 
 def request_body(fields: Mapping[str, Any], article: Article, *, always: tuple[str, ...] = ()) -> dict[str, object]:

@@ -24,9 +24,9 @@ from adapters.wordpress.term_creation import TermCreation
 from adapters.wordpress.terms import classify_term_creation
 from adapters.wordpress.text_fields import escape_for_sanitizer
 from execution.articles.ports.categories import PRIMARY_CATEGORY, NewCategory
+from execution.articles.ports.wordpress import Article
 from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, FailureClass, Landed, Lost, Unprepared, Unsent, WriteOutcome
-from execution.ports import Article
 
 CREATIONS_S: Final = 20.0
 """The post's request begins at most this long after the fence. Otherwise the next attempt sends it."""

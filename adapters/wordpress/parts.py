@@ -28,16 +28,16 @@ from execution.articles.ports.site_parts import (
     CUSTOMIZED,
     MEDIA,
     PART_NAMES,
-    STAMPS,
     TERM_KINDS,
     part_kind,
     writable_fields,
 )
-from execution.articles.text.html_tokens import HtmlTag, tokenize_with_source
 from execution.articles.text.visible_text import DELIMITER
 from execution.core.events import canonical
+from execution.core.kinds import STAMPS
 from execution.core.outcomes import CannotTell, FailureClass, Landed, Receipt, Unprepared, WriteOutcome
 from execution.core.request import Prepared
+from execution.text.html_tokens import HtmlTag, tokenize_with_source
 
 Row = dict[str, Any]
 LISTED_MAX: Final = 500

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from adapters.wordpress.posts import Post
 from execution.articles.ports.search import DEFAULTS, DESCRIPTION
+from execution.articles.ports.wordpress import Article
 from execution.core.outcomes import Receipt
-from execution.ports import Article
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

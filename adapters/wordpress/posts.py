@@ -25,9 +25,9 @@ from capabilities.strict_json import JsonValue
 from execution.articles.ports.categories import PRIMARY_CATEGORY
 from execution.articles.ports.post_fields import META, TEXTS, VISIBILITY
 from execution.articles.ports.search import SearchSettings
-from execution.articles.ports.wordpress import Rendering
+from execution.articles.ports.wordpress import Article, Rendering
 from execution.core.outcomes import Receipt
-from execution.ports import Article, MarkedObject
+from execution.ports import MarkedObject
 
 TRASHED: Final = "__trashed"
 KEY: Final = "_remit_key"

@@ -15,8 +15,8 @@ from adapters.http.responses import Reply, UnreadableResponse
 from adapters.wordpress.posts import Post, differing_fields, error_code, parse_post, parse_response_json, same_slug
 from adapters.wordpress.refusals import CREATE, TRASH, UPDATE, classify_refusal
 from execution.articles.ports.post_fields import ALTERED, CUSTOM, changed_fields, field_hash
+from execution.articles.ports.wordpress import Article
 from execution.core.outcomes import BASE_CHANGED, FailureClass, Landed, Lost, Present, Receipt, Refused, WriteOutcome
-from execution.ports import Article
 
 
 def live_post_receipt(

@@ -18,10 +18,10 @@ from typing import Final
 
 from _remit.error_codes import ErrorCode
 from adapters.wordpress.rest import API, NOT_OFFERED, WordPressReader
-from execution.articles.text.html_tokens import HtmlTag, tokenize_with_source
 from execution.articles.text.markup_loss import describe_attribute, describe_style, list_markup, style_declarations
 from execution.articles.text.visible_text import DELIMITER
 from execution.core.outcomes import CannotTell
+from execution.text.html_tokens import HtmlTag, tokenize_with_source
 
 
 def _elements(attributes: Mapping[str, str], common: str = "") -> dict[str, frozenset[str]]:

@@ -64,7 +64,7 @@ from adapters.wordpress.transport import WordPressHttp
 from adapters.wordpress.type_access import check_post_types
 from execution.articles.ports.categories import PRIMARY_CATEGORY
 from execution.articles.ports.post_fields import FURTHER_FIELDS, REDIRECTS_MOVES, TEXTS
-from execution.articles.ports.wordpress import PublicPage, Rendering
+from execution.articles.ports.wordpress import Article, PublicPage, Rendering
 from execution.core.events import canonical
 from execution.core.outcomes import (
     Absent,
@@ -79,7 +79,7 @@ from execution.core.outcomes import (
 )
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
-from execution.ports import Article, Listing, Symptom
+from execution.ports import Listing, Symptom
 
 _MARKER: Final = re.compile(r"[a-z2-7]{16,52}")
 _REDIRECT: Final = "remit_redirect"

@@ -8,11 +8,11 @@ from functools import partial
 from typing import Final
 
 from execution.admission.new_saga import ARTIFACT
-from execution.articles.text.lint import STORED_IMAGE
 from execution.proposal import IntakeRefused, Proposal, StoredArtifact
 from execution.store.commands import artifacts
 from execution.store.connection import Connection
 from execution.store.writer import Store
+from execution.text.picture_sources import STORED_IMAGE
 
 CONTENT_REFS_MAX: Final = 200
 HEAD_BYTES: Final = 64

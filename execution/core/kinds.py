@@ -14,6 +14,10 @@ ARTICLE_LIVE: Final = "publish"
 ARTICLE_GONE: Final = frozenset({"gone", "trash"})
 DESCRIPTION_DROPPED: Final = "description_dropped"
 """A key in a publication's receipt: the site did not store the approved description, or printed another one."""
+STAMPS: Final = "written"
+"""A key in the `Receipt.data` of an edit. It holds the stamps of the written fields, as JSON text."""
+SEARCH_FIELD: Final = "search result"
+"""The field of an edit's preview that shows the article as a search engine would."""
 DRAFT_KEPT: Final = "kept"
 """Set in the receipt of a removal step that left the object alone, because someone had worked on it."""
 
@@ -26,6 +30,7 @@ class ObjectKind:
         any other stays in effect from its pivot on.
     gone_statuses: statuses in which a later version cannot reuse the external object.
     is_implied: statuses and lists do not name the kind, because it was the only one when their format was fixed.
+    has_own_presenter: the general wording of a status would be wrong for it.
     """
 
     resource_prefix: str
@@ -33,6 +38,7 @@ class ObjectKind:
     live_status: str | None = None
     gone_statuses: frozenset[str] = frozenset()
     is_implied: bool = False
+    has_own_presenter: bool = False
 
     @property
     def can_be_withdrawn(self) -> bool:
@@ -47,6 +53,7 @@ _KINDS: Final = {
         live_status=ARTICLE_LIVE,
         gone_statuses=ARTICLE_GONE,
         is_implied=True,
+        has_own_presenter=True,
     )
 }
 

@@ -8,10 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
-from importlib import import_module
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Generic, Protocol, TypeVar
 
-from _remit import import_path
 from execution.catalog import CatalogEntry
 from execution.core.calls.readings import Readings
 from execution.core.command import Approval, Command, Review, SagaState, StepContext
@@ -19,70 +17,76 @@ from execution.core.definition import CheckFinding, CheckGate
 from execution.core.next_action import Next
 from execution.core.outcomes import CannotTell, Receipt, Refused
 from execution.core.root_kinds import stands_alone
-from execution.core.unit_of_work import UnitOfWork
+from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.policy.size_limits import CallSize
 from execution.ports import Ports
 from execution.proposal import Proposal
+from execution.store.connection import Connection
 from execution.store.errors import FenceRefused
 
-if TYPE_CHECKING:  # the context holds the hooks
-    from execution.engine.leased_saga import Guard, LeasedSaga, WorkerContext
-
+Leased_contra = TypeVar("Leased_contra", contravariant=True)
+"""`LeasedSaga`, which cannot be imported here, because it holds the hooks."""
+Context_contra = TypeVar("Context_contra", contravariant=True)
+"""`WorkerContext`, likewise."""
+Guard = Callable[[Connection, CommitUnit], None]
+"""Runs in a commit's transaction after the unit is written. If it raises, the unit is rolled back."""
 RecordRequest = Callable[[UnitOfWork, Approval], None]
 ApprovalCheck = Callable[[], Awaitable["tuple[str | None, Guard | None]"]]
 """Verifies an approval that no person gave for this command. Returns its ID, and a guard for the fence's commit."""
 
 
-class ApprovalSource(Protocol):
+class ApprovalSource(Protocol[Leased_contra]):
     """Approves a command by the signatures on the command that it belongs to."""
 
     def claims(self, root: Command, /) -> bool:
         """Whether this source is responsible for the command."""
 
-    async def approve(self, leased: LeasedSaga, request: Approval, record: RecordRequest, /) -> Next | CannotTell:
+    async def approve(self, leased: Leased_contra, request: Approval, record: RecordRequest, /) -> Next | CannotTell:
         """Approve the request, or ask a person. Return `CannotTell` if it has to be made again later."""
 
-    async def prepare_check(self, leased: LeasedSaga, step_id: str, /) -> ApprovalCheck:
+    async def prepare_check(self, leased: Leased_contra, step_id: str, /) -> ApprovalCheck:
         """Make the external reads that the check needs. The engine then connects, and runs the check at the fence."""
 
-    async def handle_refusal(self, leased: LeasedSaga, step_id: str, refused: FenceRefused, /) -> Next | Refused | None:
+    async def handle_refusal(
+        self, leased: Leased_contra, step_id: str, refused: FenceRefused, /
+    ) -> Next | Refused | None:
         """Journal a refusal by this source's guard, or return the step's outcome. Return None for other refusals."""
 
 
-class Composite(Protocol):
+class Composite(Protocol[Leased_contra, Context_contra]):
     """Runs a command that consists of other commands."""
 
-    async def run_gate(self, leased: LeasedSaga, gate_id: str, /) -> Next:
+    async def run_gate(self, leased: Leased_contra, gate_id: str, /) -> Next:
         """Run one of its gates."""
 
-    async def request_approval(self, leased: LeasedSaga, request: Approval, record: RecordRequest, /) -> Next:
+    async def request_approval(self, leased: Leased_contra, request: Approval, record: RecordRequest, /) -> Next:
         """Let it start if rules cover its commands. Otherwise ask a person."""
 
-    async def preview_again(self, leased: LeasedSaga, step_id: str, /) -> Next | None:
+    async def preview_again(self, leased: Leased_contra, step_id: str, /) -> Next | None:
         """Replace its outdated preview. Return None if the approval can be requested now."""
 
-    async def measure(self, leased: LeasedSaga, subject: Mapping[str, Any], /) -> list[CallSize]:
+    async def measure(self, leased: Leased_contra, subject: Mapping[str, Any], /) -> list[CallSize]:
         """Return the sizes of the commands that this subject asks for."""
 
-    async def measure_running(self, env: WorkerContext, root_id: str, /) -> list[CallSize]:
+    async def measure_running(self, env: Context_contra, root_id: str, /) -> list[CallSize]:
         """Return the sizes of the commands under the approval that it runs with."""
 
-    async def read_state(self, env: WorkerContext, saga: SagaState, /) -> Readings | CannotTell:
+    async def read_state(self, env: Context_contra, saga: SagaState, /) -> Readings | CannotTell:
         """Read the objects of all its commands."""
 
-    async def settle_after_restore(self, env: WorkerContext, saga: SagaState, /) -> UnitOfWork | None:
+    async def settle_after_restore(self, env: Context_contra, saga: SagaState, /) -> UnitOfWork | None:
         """Return the change to the review that a restore has opened, if the saga is a composite with such a review."""
 
-    async def object_to_ruling(self, leased: LeasedSaga, review: Review, /) -> str | None:
+    async def object_to_ruling(self, leased: Leased_contra, review: Review, /) -> str | None:
         """Return why the ruling must be refused, if the saga is a composite whose objects contradict it."""
 
 
-class FollowUps(Protocol):
+class FollowUps(Protocol[Leased_contra, Context_contra]):
     """Runs the commands that follow another command's pivot."""
 
     async def preview(
         self,
-        env: WorkerContext,
+        env: Context_contra,
         root: Command,
         intent: CatalogEntry,
         context: StepContext,
@@ -92,20 +96,20 @@ class FollowUps(Protocol):
         """Return what the approver signs about them. `source` is the subject, or the proposal of a call in a plan."""
 
     async def check(
-        self, leased: LeasedSaga, gate: CheckGate[Ports], context: StepContext, /
+        self, leased: Leased_contra, gate: CheckGate[Ports], context: StepContext, /
     ) -> tuple[CheckFinding, ...] | Receipt | CannotTell:
         """Run a check of a follow-up, and compare its result with what that approver was shown."""
 
-    async def run(self, leased: LeasedSaga, /) -> Next:
+    async def run(self, leased: Leased_contra, /) -> Next:
         """Start those that are due."""
 
-    async def is_signed(self, leased: LeasedSaga, /) -> bool:
+    async def is_signed(self, leased: Leased_contra, /) -> bool:
         """Whether the signed approval of the command before it lists this follow-up."""
 
-    def wake_related(self, env: WorkerContext, saga: SagaState, /) -> None:
+    def wake_related(self, env: Context_contra, saga: SagaState, /) -> None:
         """Wake the commands whose follow-ups wait for this saga, which has ended or must wait."""
 
-    async def wake_outdated(self, env: WorkerContext, root: Command, /) -> None:
+    async def wake_outdated(self, env: Context_contra, root: Command, /) -> None:
         """Wake the follow-ups of the object's earlier versions, because this command has passed its pivot."""
 
 
@@ -114,14 +118,14 @@ class NoApprovalSource(Exception):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Hooks:
+class Hooks(Generic[Leased_contra, Context_contra]):
     """The implementations that a worker uses."""
 
-    approval_sources: Sequence[ApprovalSource]
-    composite: Composite
-    follow_ups: FollowUps
+    approval_sources: Sequence[ApprovalSource[Leased_contra]]
+    composite: Composite[Leased_contra, Context_contra]
+    follow_ups: FollowUps[Leased_contra, Context_contra]
 
-    def approval_source(self, root: Command) -> ApprovalSource | None:
+    def approval_source(self, root: Command) -> ApprovalSource[Leased_contra] | None:
         """Return None if the command stands alone, and is therefore approved by people or by a rule."""
         if stands_alone(root):
             return None
@@ -130,12 +134,3 @@ class Hooks:
                 return source
         # Treating it as a command that stands alone would skip the checks of the command that it belongs to.
         raise NoApprovalSource(f"This worker cannot verify the approval of {root.command_id}, so it sends nothing.")
-
-
-def load_standard_hooks() -> Hooks:
-    """Return the hooks for a program that builds a context without any, as earlier releases allowed.
-
-    They are loaded by name, because the engine must not depend on their packages.
-    """
-    hooks: Hooks = import_module(import_path.loaded_name("execution.articles.hooks")).STANDARD_HOOKS
-    return hooks

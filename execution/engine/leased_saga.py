@@ -29,7 +29,7 @@ from execution.core.outcomes import CannotTell, LookupResult, Receipt, WriteOutc
 from execution.core.states import CommandKind
 from execution.core.unit_of_work import Authorization, CommitUnit, UnitOfWork
 from execution.core.windows import FreezeWindows
-from execution.engine.hooks import Hooks, load_standard_hooks
+from execution.engine.hooks import Guard, Hooks
 from execution.engine.observer import step_context, step_receipts
 from execution.engine.performer import Performer
 from execution.engine.quiescence_timer import QuiescenceTimer
@@ -53,8 +53,6 @@ from execution.store.writer import Store
 
 T = TypeVar("T")
 Change = Callable[[UnitOfWork], None]
-Guard = Callable[[Connection, CommitUnit], None]
-"""Runs in a commit's transaction after the unit is written. If it raises, the unit is rolled back."""
 COMMIT_TRIES: Final = 20
 """How often a change is reapplied after a concurrent commit."""
 _RULING_TRIES_PER_PERIOD: Final = 8
@@ -99,7 +97,7 @@ class WorkerContext:
     """Returns what one person may currently approve, by system."""
     last_rules: dict[str, list[str]] = field(default_factory=dict)
     """The IDs of the approval rules that were last found for each intent. They only tell what to read ahead."""
-    hooks: Hooks = field(default_factory=load_standard_hooks)
+    hooks: Hooks[LeasedSaga, WorkerContext]
 
     def decision_context(
         self,

@@ -29,7 +29,8 @@ from execution.core.plans.groups import is_awaiting_restore_review, link_of
 from execution.core.states import ApprovalState, AttemptSettlement, Blocker, CommandKind
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
-from execution.engine.leased_saga import Guard, LeasedSaga, WorkerContext
+from execution.engine.hooks import Guard
+from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.policy.approvers import rule_name
 from execution.store.batches.jobs import PrefetchingWork
 from execution.store.commands import turns

@@ -9,12 +9,12 @@ from typing import Any, Final
 
 from pydantic import BaseModel
 
-from execution.articles.text.copies.sources import stored_sources, with_sources
 from execution.catalog import Plan
 from execution.core.calls.attachments import MEDIA
 from execution.core.plans.step_copies import PICTURES_MAX, ArgumentLimits
 from execution.proposal import IntakeRefused, Proposal
 from execution.text.picture_advice import HOW_TO_UPLOAD
+from execution.text.picture_sources import stored_sources, with_sources
 
 BY_HASH: Final = "artifact://sha256/"
 _ENVELOPE: Final = "arguments"

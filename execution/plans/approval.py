@@ -45,7 +45,8 @@ from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine.approval.own_changes import find_own_change_in_plan
 from execution.engine.approval.renewals import offer_renewal, with_renewal
 from execution.engine.context_switches import has_lost_planned_switch
-from execution.engine.leased_saga import Guard, LeasedSaga
+from execution.engine.hooks import Guard
+from execution.engine.leased_saga import LeasedSaga
 from execution.plans.preview import CHANGED, NOTHING_READ, Preview
 from execution.policy.approvers import approval_problem, approvers_needed, is_withdrawn, matches_shown_text
 from execution.policy.people import is_proposer

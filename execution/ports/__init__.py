@@ -14,8 +14,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from execution.articles.ports.site_browser import SiteBrowser
-from execution.articles.ports.wordpress import Article, WordPress
 from execution.core.outcomes import Receipt
 from execution.ports.artifacts import Artifacts
 from execution.ports.cache import PageCache
@@ -37,13 +35,11 @@ from execution.ports.webhook import Webhook, WebhookEvent
 class Ports:
     """All adapters that sagas use.
 
-    wordpress, browsers, media, caches: by site name. services: by service name. recipients, webhooks: by list name.
+    media, caches: by site name. services: by service name. recipients, webhooks: by list name.
     links: None if link checks are off. intents: what each `catalog.CatalogEntry.ports` opened, by intent name.
     """
 
     artifacts: Artifacts
-    wordpress: Mapping[str, WordPress] = field(default_factory=dict)
-    browsers: Mapping[str, SiteBrowser] = field(default_factory=dict)
     caches: Mapping[str, PageCache] = field(default_factory=dict)
     monitoring: Monitoring | None = None
     media: Mapping[str, MediaLibrary] = field(default_factory=dict)
@@ -65,7 +61,6 @@ __all__ = [
     "BRANCHES",
     "Application",
     "ArchivedFile",
-    "Article",
     "Artifacts",
     "Clock",
     "ContentVersion",
@@ -96,5 +91,4 @@ __all__ = [
     "Symptom",
     "Webhook",
     "WebhookEvent",
-    "WordPress",
 ]

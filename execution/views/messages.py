@@ -6,7 +6,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Final
 
-from execution.articles.status.presenter import CACHE_UNKNOWN, CORRECTABLE, ArticlePresenter
 from execution.catalog import StatusWording
 from execution.core import nested
 from execution.core.calls.batches import has_stopped_early, is_amid_batches
@@ -43,7 +42,7 @@ from execution.text.phrases import (
     with_review_hint,
 )
 from execution.text.timestamps import format_timestamp
-from execution.views.presenter import Presenter
+from execution.views.presenter import Presenter, is_correctable, presenter_of
 
 _SOON: Final = frozenset(
     {
@@ -115,11 +114,6 @@ def _name_steps(saga: SagaState, names: Iterable[str], separator: str = ", ") ->
     """Steps that an intent's author has named keep their names. Those of an article are Remit's own."""
     listed = step_names(names, separator)
     return in_plain_words(listed) if saga.root.object_kind == ARTICLE else listed
-
-
-def presenter_of(saga: SagaState, wording: StatusWording | None = None, now_ms: int | None = None) -> Presenter:
-    """Return the presenter for the saga's kind of object."""
-    return (ArticlePresenter if saga.root.object_kind == ARTICLE else Presenter)(saga, wording, now_ms)
 
 
 def say_to_user(saga: SagaState, told: MessageFacts) -> str:
@@ -294,8 +288,7 @@ def _finished_message(presenter: Presenter, told: MessageFacts, finding: str) ->
         return _accepted_message(told).with_failures(*notes)
     if told.proven and told.later is None:
         caveat = presenter.caveat()
-        # Readers may get an old copy from a cache, so the article does not count as verified.
-        verdict = "" if CACHE_UNKNOWN in presenter.gaps() else " and verified"
+        verdict = " and verified" if presenter.reaches_readers() else ""
         return StatusMessage(
             outcome=f"is {told.past}{caveat or verdict}",
             reservations=presenter.gaps(),
@@ -388,7 +381,7 @@ def _describe_wait(presenter: Presenter, told: MessageFacts) -> str:
 def next_action(word: str, done: bool, ruled: bool, error_code: str | None = None) -> str:
     """wait | tell_user | stop | fix_input: what an agent should do with this answer."""
     if done:
-        return "fix_input" if word in (State.FAILED, State.COMPENSATED) and error_code in CORRECTABLE else "stop"
+        return "fix_input" if word in (State.FAILED, State.COMPENSATED) and is_correctable(error_code) else "stop"
     return "wait" if ruled or word in _SOON else "tell_user"
 
 

@@ -5,11 +5,13 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from functools import cached_property
+from typing import Final
 
 from execution.catalog import StatusWording
 from execution.core.calls.tools import wrapped_tool_name
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.decisions.stale_gates import pivot_done
+from execution.core.kinds import kind_of
 from execution.core.left_unknown import is_pivot_left_unknown
 from execution.core.saga_outcome import CommandOutcome, StepOutcome, command_outcome, is_authors_saga
 from execution.core.states import EffectClass
@@ -35,6 +37,9 @@ class Presenter:
     revision_is_repeat = True
     """Whether a new version of an object that already succeeded must name that command in `repeat_of`."""
 
+    correctable: frozenset[str] = frozenset()
+    """The error codes that corrected arguments can fix."""
+
     def __init__(self, saga: SagaState, wording: StatusWording | None = None, now_ms: int | None = None) -> None:
         self.saga = saga
         self.now_ms = now_ms
@@ -44,6 +49,10 @@ class Presenter:
     def outcome(self) -> CommandOutcome:
         """What happened to the command and its steps."""
         return command_outcome(self.saga)
+
+    def reaches_readers(self) -> bool:
+        """Whether those who read the object get what Remit has verified."""
+        return True
 
     def lacks_steps(self) -> bool:
         """Whether the pivot of an author's own saga has succeeded, and another step is not known to stand.
@@ -149,3 +158,23 @@ class Presenter:
     def page_verified(self) -> bool | None:
         """Whether a public page was seen to show the result. None if there is no such page."""
         return None
+
+
+_REGISTERED: Final[dict[str, type[Presenter]]] = {}
+
+
+def register_presenter(kind: str, presenter: type[Presenter]) -> None:
+    """Describe the commands on this kind of object with another class."""
+    _REGISTERED[kind] = presenter
+
+
+def presenter_of(saga: SagaState, wording: StatusWording | None = None, now_ms: int | None = None) -> Presenter:
+    """Return the presenter for the saga's kind of object. Raises KeyError if this process has not registered it."""
+    kind = saga.root.object_kind
+    presenter = _REGISTERED[kind] if kind_of(kind).has_own_presenter else Presenter
+    return presenter(saga, wording, now_ms)
+
+
+def is_correctable(error_code: str | None) -> bool:
+    """Whether corrected arguments can fix the error. A plan ends with its call's code, so every kind counts."""
+    return any(error_code in presenter.correctable for presenter in _REGISTERED.values())

@@ -17,7 +17,6 @@ from typing import Final
 from execution.admission.history import ObjectState, load_object_state_by_root
 from execution.admission.precedence import next_version
 from execution.admission.repeat import describe_proposer
-from execution.articles.status.objects import ArticleState, ArticleView, article_state_of, recent_articles
 from execution.catalog import Catalog, StatusWording
 from execution.core.agent_withdrawal import is_withdrawn_by_agent
 from execution.core.calls.attachments import is_erased, unsealed_saga
@@ -30,7 +29,6 @@ from execution.core.command import Command, SagaState, parse_params, parse_recei
 from execution.core.decisions.outage import is_outage
 from execution.core.definition import SagaDefinition
 from execution.core.editor_changes import corrected_fields, corrected_title, latest_revision
-from execution.core.follow_up import ADDED_STEPS, frozen_step_names, step_link_of
 from execution.core.person import person_of
 from execution.core.plans.groups import Outcome, is_group, outcome_of, progress_of
 from execution.core.saga_outcome import step_outcome
@@ -68,17 +66,10 @@ from execution.store.objects.targets import replaced_by
 from execution.store.writer import Store
 from execution.tracing import trace_id
 from execution.views.follow_ups import follow_ups
-from execution.views.messages import (
-    MessageFacts,
-    next_action,
-    outage_sentences,
-    poll_after_s,
-    presenter_of,
-    status_message,
-)
+from execution.views.messages import MessageFacts, next_action, outage_sentences, poll_after_s, status_message
 from execution.views.nested import failure_sentences, nested_saga_views
 from execution.views.outages import with_outage_advice
-from execution.views.presenter import Findings
+from execution.views.presenter import Findings, presenter_of
 from execution.views.results.losses import with_loss
 from execution.views.results.read_back import with_notices, with_possible_losses, with_read_back
 from execution.views.results.responses import step_results, system_messages
@@ -179,10 +170,6 @@ class StatusReader:
 
         return await self._store.read(read_journal)
 
-    async def articles(self, tenant: str, site: str | None = None, limit: int = 50) -> tuple[ArticleView, ...]:
-        """Return the state of the most recently changed articles."""
-        return await self._store.read(lambda conn: recent_articles(conn, self._catalog, tenant, site=site, limit=limit))
-
     async def saga(self, command_id: str) -> SagaState | None:
         """Return the stored rows of a command's saga, for operators' tools, or None."""
 
@@ -199,7 +186,7 @@ class StatusReader:
         return self._view_for_command_id(conn, command_id)
 
     def read_listed_views(self, conn: Connection, roots: Sequence[Command]) -> tuple[CommandView, ...]:
-        """Return the statuses that `list_commands` gives, in a snapshot that is already open."""
+        """Return the statuses of a list, in a snapshot that is already open."""
         return self._load_status_views(conn, roots)
 
     def read_listed_view(self, conn: Connection, root: Command) -> CommandView:
@@ -242,36 +229,25 @@ class StatusReader:
         return self._with_added_steps(conn, view, saga)
 
     def _with_added_steps(self, conn: Connection, view: CommandView, saga: SagaState) -> CommandView:
-        """This comes last, because the article is finished for every other purpose while its steps still run."""
-        root = saga.root
-        if step_link := step_link_of(root):
-            from execution.articles.status.added_steps import with_doubt_after_restore, with_post_finding
-            from execution.views.step_titles import added_step_title  # most sites have no added steps
+        """Add what the steps that follow the command have done. Only some kinds of object have such steps."""
+        return view
 
-            view = with_doubt_after_restore(view, saga)
-            view = with_post_finding(conn, view, saga)
-            return replace(view, step_of=step_link.command_id, short_title=added_step_title(conn, saga))
-        has_own_steps = bool(frozen_step_names(root))
-        is_finished_plan = is_group(root) and root.is_terminal
-        if not (has_own_steps or (is_finished_plan and any(ADDED_STEPS in each.subject for each in saga.approvals))):
-            return view
-        from execution.articles.status.added_steps import with_added_steps, with_steps_of_calls  # most sites have none
-
-        add_steps = with_added_steps if has_own_steps else with_steps_of_calls
-        return add_steps(conn, view, saga, partial(self._load_status_view, conn))
+    def _object_content(self, conn: Connection, saga: SagaState, standing: ObjectState | None) -> str | None:
+        """Return the state of the object across all its commands, if its kind has one."""
+        return None
 
     def _own_status_view(self, conn: Connection, saga: SagaState, *, with_contents: bool) -> CommandView:
         root = saga.root
         definition = self._catalog.find_or_newest(root.command_type, root.definition_version)
         object_state = _current_object_state(conn, saga)
-        article_state = article_state_of(conn, saga, object_state)
+        content = self._object_content(conn, saga, object_state)
         intent = self._catalog.intents[definition.intent] if definition else None
         presenter = presenter_of(saga, intent.wording if intent else None)
         findings = presenter.ending_findings(conn)
         blockers = read_blockers(conn, root)
         now_ms = self._clock.now_ms()
         view = build_status(
-            saga, definition, object_state, article_state, blockers, findings, presenter.wording, now_ms=now_ms
+            saga, definition, object_state, content, blockers, findings, presenter.wording, now_ms=now_ms
         )
 
         # The order of the additions matters, because a later one can extend or replace the message of an earlier one.
@@ -453,7 +429,7 @@ def build_status(
     saga: SagaState,
     definition: SagaDefinition[Ports] | None = None,
     standing: ObjectState | None = None,
-    content: ArticleState | None = None,
+    content: str | None = None,
     raised: Mapping[Blocker, RaisedBlocker] = NOTHING_KNOWN,
     findings: Findings = (),
     wording: StatusWording | None = None,

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, fields
 from typing import Any, Final
 
+from execution.articles.ports.sites import SitePorts
 from execution.catalog import Catalog
 from execution.core.definition import Action
 from execution.core.quiescence import Bounds
@@ -42,7 +43,8 @@ def external_adapters(ports: Ports) -> tuple[ExternalAdapter, ...]:
 
 
 def _adapters_in_ports(ports: Ports) -> Iterator[tuple[str, str, Any]]:
-    for field in fields(ports):
+    sites_first = sorted(fields(ports), key=lambda field: field.name not in SitePorts.__slots__)
+    for field in sites_first:
         value = getattr(ports, field.name)
         if isinstance(value, Mapping):
             yield from ((field.name, f"{field.name} {key}", adapter) for key, adapter in value.items())

@@ -16,6 +16,7 @@ from _remit.error_codes import ErrorCode
 from adapters.http.oauth import AccessTokens
 from adapters.notify.webhook import WebhookEndpoint
 from adapters.web.links import PublicLinkChecker
+from execution.articles.ports.sites import SitePorts
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.core.quiescence import Bounds
 from execution.ports import Artifacts, Clock, Ports
@@ -143,7 +144,7 @@ def build_adapters(at: Installation, *, requires_scripts: bool = False) -> Exter
         )
     intents = {name: intent.ports() for name, intent in at.catalog.intents.items() if intent.ports}
     intents |= {f"propose_{name}": server.ports() for name, server in at.catalog.servers.items()}
-    ports = Ports(
+    ports = SitePorts(
         artifacts=StoredArtifacts(at.store),
         wordpress=MappingProxyType(sites),
         browsers=MappingProxyType({name: sub_adapter(site, "browser") for name, site in sites.items()}),

@@ -14,6 +14,7 @@ from functools import partial
 from typing import Final
 
 from _remit.error_codes import ErrorCode
+from execution.articles.ports.sites import wordpress_sites
 from execution.core.decisions.outage import BUSY, CONDITION_CODES, is_outage
 from execution.engine.performer import Performer
 from execution.ports import Ports, Severity, SupportsProbe
@@ -68,7 +69,7 @@ class ServerWatch:
         self._turns = asyncio.Semaphore(AT_ONCE_MAX)
         self._has_news = asyncio.Event()
         first_contact_s = math.inf if is_passive else 0.0
-        watched = [_Watched(WORDPRESS, site, math.inf) for site in ports.wordpress]
+        watched = [_Watched(WORDPRESS, site, math.inf) for site in wordpress_sites(ports)]
         watched += [_Watched(server, place, first_contact_s) for server, place in checked_places(at)]
         self._watched = {(each.system, each.place): each for each in watched}
 
@@ -186,7 +187,7 @@ class ServerWatch:
             await self._record(watched, failure, working_pause_s=math.inf)
 
     async def _site_works(self, site: str) -> bool:
-        adapter = self._ports.wordpress[site]
+        adapter = wordpress_sites(self._ports)[site]
         if not isinstance(adapter, SupportsProbe):
             return True
         symptoms = await Performer(ports=self._ports, observe_deadline_s=PROBE_TIMEOUT_S).probe(adapter)

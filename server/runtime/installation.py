@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 from capabilities.jwks import KeySource
 from capabilities.token import TokenVerifier
+from execution.articles.status.reader import ArticleStatusReader
 from execution.bus.signals import Signals
 from execution.catalog import Catalog
 from execution.ports import Ports
@@ -22,7 +23,6 @@ from execution.settings import EngineSettings
 from execution.store.incarnation import JournalIdentity
 from execution.store.rate_limits import SharedRates
 from execution.store.writer import Store
-from execution.views.status import StatusReader
 from server.configuration.loader import Config
 from server.configuration.settings import RateLimitedSection, Settings
 from server.machine import SystemClock, SystemJitter, UlidGenerator
@@ -49,7 +49,7 @@ class Installation:
     ids: UlidGenerator
     store: Store
     catalog: Catalog
-    status: StatusReader
+    status: ArticleStatusReader
     engine: EngineSettings
     identity: JournalIdentity
     signals: Signals = field(default_factory=Signals)
@@ -91,6 +91,7 @@ class Installation:
 
     def worker(self, ports: Ports, bus: Bus) -> Worker:
         """Build a worker. `bus` announces the commands that need work."""
+        from execution.articles.hooks import STANDARD_HOOKS
         from execution.worker import Worker
         from server.permissions.operators import ConfiguredOperators, approvers_of, known_operators
         from server.permissions.person_limits import PersonLimits
@@ -98,6 +99,7 @@ class Installation:
 
         self.status.assume_worker()
         return Worker(
+            hooks=STANDARD_HOOKS,
             store=self.store,
             catalog=self.catalog,
             ports=ports,

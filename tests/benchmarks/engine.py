@@ -15,6 +15,7 @@ from typing import Final
 
 from _remit.platform import seconds_since_boot
 from execution.admission.intake import Intake
+from execution.articles.hooks import STANDARD_HOOKS
 from execution.catalog import Catalog, CatalogEntry, Plan, PreviousVersion
 from execution.core.command import DueSaga, StepContext
 from execution.core.definition import Action, SagaDefinition, StepDefinition
@@ -154,6 +155,7 @@ async def run(path: Path, *, sagas: int, concurrency: int) -> Measured:
 
 def new_worker(store: Store, catalog: Catalog, numbers: Numbers, *, concurrency: int) -> Ended:
     return Ended(
+        hooks=STANDARD_HOOKS,
         store=store,
         catalog=catalog,
         ports=Ports(artifacts=NoArtifacts()),

@@ -16,6 +16,7 @@ from typing import Any, Final
 from capabilities.keyfile import create_private_file
 from capabilities.keys import load_operator_key
 from execution.admission.intake import Intake
+from execution.articles.hooks import STANDARD_HOOKS
 from execution.bus.memory import MemoryBus
 from execution.core.command import Review, SagaState
 from execution.core.states import ApprovalState, CompensationState, Verdict
@@ -113,6 +114,7 @@ def new_worker(at: Installation, ports: Ports, owner: str, dress: Callable[[Perf
     """A worker as `server.app` composes it, but with short jitter; `dress` may put something around the performer."""
     engine: EngineSettings = at.engine
     worker = Worker(
+        hooks=STANDARD_HOOKS,
         store=at.store,
         catalog=build_catalog(at.config),
         ports=ports,

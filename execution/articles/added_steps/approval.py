@@ -32,7 +32,8 @@ from execution.core.plans.step_notices import StepNotice
 from execution.core.states import ApprovalState, Phase
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine.approval.renewals import offer_renewal
-from execution.engine.leased_saga import Guard, LeasedSaga
+from execution.engine.hooks import Guard
+from execution.engine.leased_saga import LeasedSaga
 from execution.plans.approval import frozen_values, has_same_values
 from execution.policy.approvers import approval_problem, approvers_needed, is_withdrawn, matches_shown_text
 from execution.proposal import IntakeRefused

@@ -15,19 +15,19 @@ from execution.articles.text.copies.markup import PlainMarkup, absolute_url, pla
 from execution.articles.text.copies.metadata import without_metadata
 from execution.articles.text.copies.pictures import UnusablePicture, convert_picture, picture_problem
 from execution.articles.text.copies.shortening import shorten
-from execution.articles.text.copies.sources import (
-    hosted_url,
-    length_with_urls,
-    picture_sources,
-    stored_sources,
-    text_length,
-)
 from execution.core.outcomes import CannotTell
 from execution.core.plans.step_copies import PICTURES_MAX, URL_CHARS, ArgumentLimits, StepCopy
 from execution.ports.artifacts import WritableArtifacts
 from execution.ports.media import DownloadFailed
 from execution.proposal import IntakeRefused
 from execution.text.images import image_type
+from execution.text.picture_sources import (
+    hosted_url,
+    length_with_urls,
+    picture_sources,
+    stored_sources,
+    text_length,
+)
 from execution.text.plurals import list_first, plural
 
 if TYPE_CHECKING:

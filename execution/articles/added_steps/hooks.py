@@ -15,8 +15,8 @@ from execution.core.follow_up import ADDED_STEPS, step_link_of
 from execution.core.next_action import Next
 from execution.core.outcomes import CannotTell, Receipt, Refused
 from execution.core.plans.groups import is_group, progress_of
-from execution.engine.hooks import ApprovalCheck, RecordRequest
-from execution.engine.leased_saga import Guard, LeasedSaga, WorkerContext
+from execution.engine.hooks import ApprovalCheck, Guard, RecordRequest
+from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.ports import Ports
 from execution.proposal import Proposal
 from execution.store.errors import FenceRefused

@@ -29,8 +29,6 @@ PART_NAMES: Final = {
 TERM_KINDS: Final = ("category", "tag")
 PLAIN_KINDS: Final = (*TERM_KINDS, "menu-item", "site", MEDIA)
 """Their content is a line of text, which cannot hold blocks."""
-STAMPS: Final = "written"
-"""A key in the `Receipt.data` of an edit. It holds the stamps of the written fields, as JSON text."""
 ALTERED: Final = "altered"
 """A key in the `Receipt.data` of a part's write. It lists the other fields that the site changed, joined by commas."""
 CUSTOMIZED: Final = "Saving this makes a copy of the theme's version, which updates of the theme no longer change."
@@ -39,7 +37,6 @@ ALT_TEXT_REACH: Final = (
 )
 PICTURE_FIELD: Final = "picture"
 """In a plan's preview of an alt text, the field with the reference of Remit's copy of the picture."""
-SEARCH_FIELD: Final = "search result"
 TEXT_FIELD: Final = "text that becomes public"
 FIGURES_FIELD: Final = "ratings and prices in the structured data (not checked)"
 """Further fields in a plan's preview of an edit."""

@@ -18,6 +18,7 @@ from execution.articles.ports.categories import NewCategory
 from execution.articles.ports.custom_fields import proposed_added_fields
 from execution.articles.ports.post_fields import VISIBILITY
 from execution.articles.ports.search import seo_fields
+from execution.articles.ports.wordpress import Article
 from execution.articles.publishing.content.inline_images import UploadedImage, with_uploaded_images
 from execution.articles.publishing.content.picture_markup import with_pictures
 from execution.articles.publishing.content.pictures import featured_item
@@ -28,7 +29,7 @@ from execution.core.editor_changes import SCHEDULE
 from execution.core.frozen import fast_init
 from execution.core.identity import BusinessKey, marker
 from execution.core.outcomes import REPLACES_VERSION, FailureClass, Unprepared
-from execution.ports import Article, Artifacts, Ports
+from execution.ports import Artifacts, Ports
 
 REF: Final = "artifact://sha256/"
 DRAFT: Final = "CREATE_WORDPRESS_DRAFT"

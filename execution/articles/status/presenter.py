@@ -100,7 +100,6 @@ _PROBLEMS: Final = {
 _NOT_INPUT_ERRORS: Final = frozenset(
     {ErrorCode.CANNOT_EDIT_PAGES, ErrorCode.STILL_PUBLISHED, ErrorCode.MARKUP_STRIPPED}
 )
-CORRECTABLE: Final = frozenset(_PROBLEMS)
 PAGE_VERIFIED: Final = "verified"
 _PAGE_GAPS: Final = {
     "unchecked": "its public page was not checked",
@@ -174,6 +173,11 @@ class ArticlePresenter(Presenter):
     suggests_version = True
     key_argument = "article_id"
     revision_is_repeat = False
+    correctable = frozenset(_PROBLEMS)
+
+    def reaches_readers(self) -> bool:
+        """They may get an old copy from a cache."""
+        return CACHE_UNKNOWN not in self.gaps()
 
     def name(self) -> str:
         root = self.saga.root

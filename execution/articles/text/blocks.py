@@ -23,8 +23,8 @@ from execution.articles.text.escaping import (
     escape_verbatim,
     prevent_embeds,
 )
-from execution.articles.text.html_tokens import BLOCK_LEVEL, VOID, HtmlTag, decode_entities, tokenize_html
 from execution.articles.text.notices import ContentRefused
+from execution.text.html_tokens import BLOCK_LEVEL, VOID, HtmlTag, decode_entities, tokenize_html
 
 # Classes by which the Markdown renderer marks what HTML has no element for.
 MORE: Final = "remit-more"

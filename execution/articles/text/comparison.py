@@ -17,10 +17,10 @@ from typing import Final
 from urllib.parse import unquote
 
 from execution.articles.text.document_cache import document_cache
-from execution.articles.text.html_tokens import decode_entities
 from execution.articles.text.notices import quote_excerpt
 from execution.articles.text.outline import OBJECT, MediaElement, Outline, parse_outline
 from execution.articles.text.table_of_contents import without_table_of_contents
+from execution.text.html_tokens import decode_entities
 
 DIFFERENCES_MAX: Final = 20
 """Reported by each check. This also bounds the searches that fail, each of which scans the whole page."""

@@ -9,10 +9,10 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from execution.articles.text.escaping import escape_attribute
-from execution.articles.text.html_tokens import HtmlTag, decode_entities, tokenize_with_source
 from execution.articles.text.phone_numbers import DIAL_LINK, NumberChange, number_change
 from execution.articles.text.text_matches import Splice
 from execution.articles.text.visible_text import BREAK, DELIMITER, Span, TextRun, text_runs
+from execution.text.html_tokens import HtmlTag, decode_entities, tokenize_with_source
 
 FOOTNOTE_MARK: Final = re.compile(r'<sup [^<>]*?data-fn="(?P<id>[^"<>]++)"[^<>]*+><a [^<>]*+>(?P<number>\d++)</a>')
 _TARGET: Final = re.compile(r"""(?:\shref=["']|"url":")(?P<target>[^"']++)""")

@@ -7,8 +7,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from execution.articles.text.html_tokens import HtmlTag, tokenize_with_source
 from execution.articles.text.visible_text import DELIMITER, Span
+from execution.text.html_tokens import HtmlTag, tokenize_with_source
 
 _BLOCK_END: Final = re.compile(r"\s*+<!--\s++/wp:(?:html|heading|list)\s++-->")
 

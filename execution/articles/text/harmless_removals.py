@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from execution.articles.text.html_tokens import BLOCK_LEVEL, VOID, HtmlTag
+from execution.text.html_tokens import BLOCK_LEVEL, VOID, HtmlTag
 
 _WRAPPERS: Final = frozenset(
     {"address", "article", "big", "center", "font", "footer", "header", "hgroup", "main", "nav", "nobr", "picture"}

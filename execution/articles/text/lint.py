@@ -14,12 +14,12 @@ from urllib.parse import unquote
 from execution.articles.text.citation_marks import CHAT_MARKUP
 from execution.articles.text.document_cache import document_cache
 from execution.articles.text.front_matter import split_front_matter
-from execution.articles.text.html_tokens import ELEMENTS, HtmlTag, decode_entities, tokenize_html
 from execution.articles.text.notices import ContentNotice, notice_listing
 from execution.articles.text.outline import OBJECT, Outline, parse_outline
+from execution.text.html_tokens import ELEMENTS, HtmlTag, decode_entities, tokenize_html
+from execution.text.picture_sources import STORED_IMAGE
 
 ARTIFACT: Final = re.compile(r"artifact://sha256/(?P<sha256>[0-9a-f]{64})")
-STORED_IMAGE: Final = re.compile(r"artifact://(?:(?:sha256|uploads)/[0-9a-f]{64}|pictures/[a-z0-9][a-z0-9._-]{0,63})")
 LIBRARY_IMAGE: Final = re.compile(r"media:([1-9][0-9]{0,17})")
 
 _ABSOLUTE: Final = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]++:|//")

@@ -28,11 +28,11 @@ from execution.articles.text.as_written.scripts import is_cjk
 from execution.articles.text.as_written.wrapping import is_wrapped, unwrapped_breaks_to_keep
 from execution.articles.text.blocks import EMBED, MATH, MORE, SHORTCODE
 from execution.articles.text.citation_marks import CITATION_MARK, without_citation_marks
-from execution.articles.text.html_tokens import BLOCK_LEVEL, ELEMENTS, VOID, HtmlTag, tokenize_html
 from execution.articles.text.markdown_cost import COST_MAX, LINK_CHARS_MAX, RAW_TAGS_MAX, parsed_cost
 from execution.articles.text.markdown_syntax import new_parser
 from execution.articles.text.notices import ContentNotice, ContentRefused, notice_listing
 from execution.articles.text.raised_text import with_raised_text
+from execution.text.html_tokens import BLOCK_LEVEL, ELEMENTS, VOID, HtmlTag, tokenize_html
 
 _ALERT: Final = re.compile(r"\[!([a-zA-Z]+)\][+-]?(?![(\[])[ \t]*(.*)(\n?)")
 _HEADING_ID: Final = re.compile(r"\{(?::|/\*)? ?#([\w:.-]++) ?(?:\*/)?\}\Z")

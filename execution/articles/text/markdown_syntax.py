@@ -23,9 +23,9 @@ from mdit_py_plugins.footnote.index import footnote_ref
 from execution.articles.text.as_written.definitions import parse_definition, show_unused_definitions
 from execution.articles.text.as_written.delimiters import with_literal_delimiters
 from execution.articles.text.as_written.formulas import ENVIRONMENT_START, environment_end, formula_at
-from execution.articles.text.html_tokens import ELEMENTS, VOID
 from execution.articles.text.notices import ContentRefused
 from execution.articles.text.sanitizer import ALLOWED_TAGS
+from execution.text.html_tokens import ELEMENTS, VOID
 
 NESTING_MAX: Final = 32
 TOKENS_MAX: Final = 400_000

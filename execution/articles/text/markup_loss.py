@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from execution.articles.text.html_tokens import HtmlTag, tokenize_html
+from execution.text.html_tokens import HtmlTag, tokenize_html
 from execution.text.plurals import list_first
 
 LISTED_MAX: Final = 5

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from execution.articles.text.document_cache import document_cache
-from execution.articles.text.html_tokens import BLOCK_LEVEL, VOID, HtmlTag, decode_entities, tokenize_with_source
+from execution.text.html_tokens import BLOCK_LEVEL, VOID, HtmlTag, decode_entities, tokenize_with_source
 
 OBJECT: Final = "\ufffc"
 """Takes the place of something that is not prose."""

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from html import unescape
 from typing import Final
 
-from execution.articles.text.html_tokens import HtmlTag, tokenize_html
+from execution.text.html_tokens import HtmlTag, tokenize_html
 
 _NOINDEX: Final = re.compile(r"(?:^|,)\s*(?:noindex|none)\b", re.IGNORECASE)
 _CARD_TAGS: Final = ("og:title", "og:description", "og:image")

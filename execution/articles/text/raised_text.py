@@ -6,8 +6,8 @@ from collections import defaultdict
 from html import escape
 from typing import Final
 
-from execution.articles.text.html_tokens import BLOCK_LEVEL, VOID, HtmlTag, tokenize_with_source
 from execution.articles.text.markup_loss import style_declarations
+from execution.text.html_tokens import BLOCK_LEVEL, VOID, HtmlTag, tokenize_with_source
 
 _PROPERTIES: Final = ("vertical-align", "font-variant-position")
 _ELEMENTS: Final = {"super": "sup", "sub": "sub"}

@@ -17,7 +17,6 @@ from typing import Final
 
 from execution.articles.text import dependent_markup as dependent
 from execution.articles.text.elements import count_nested_links, find_elements
-from execution.articles.text.html_tokens import VOID, HtmlComment, HtmlTag, tokenize_with_source
 from execution.articles.text.notices import quote_excerpt
 from execution.articles.text.phone_numbers import number_change
 from execution.articles.text.text_matches import (
@@ -30,6 +29,7 @@ from execution.articles.text.text_matches import (
     splits_word,
 )
 from execution.articles.text.visible_text import DELIMITER, Span, TextRun, fold, text_runs
+from execution.text.html_tokens import VOID, HtmlComment, HtmlTag, tokenize_with_source
 
 MATCHES_MAX: Final = 200
 _BLOCK: Final = "<!-- wp:"

@@ -13,16 +13,16 @@ from execution.articles.text.harmless_removals import (
     is_harmless_wrapper,
     is_picture_variant,
 )
-from execution.articles.text.html_tokens import (
+from execution.articles.text.markup_loss import style_declarations
+from execution.articles.text.notices import ContentRefused
+from execution.articles.text.raised_text import with_raised_text
+from execution.text.html_tokens import (
     HtmlComment,
     HtmlTag,
     nesting_depth,
     tokenize_html,
     tokenize_with_source,
 )
-from execution.articles.text.markup_loss import style_declarations
-from execution.articles.text.notices import ContentRefused
-from execution.articles.text.raised_text import with_raised_text
 
 DEPTH_MAX: Final = 1_000
 REFERENCES_MAX: Final = 200_000

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 from typing import Final
 
-from execution.articles.text.html_tokens import HtmlTag, decode_entities, tokenize_with_source
+from execution.text.html_tokens import HtmlTag, decode_entities, tokenize_with_source
 
 LABEL_LETTERS_MAX: Final = 60
 """Room for a title and a button that collapses the table."""

@@ -11,8 +11,8 @@ from typing import Final
 from urllib.parse import unquote
 
 from execution.articles.text.comparison import same_text
-from execution.articles.text.html_tokens import HtmlTag, decode_entities, tokenize_html
 from execution.articles.text.notices import ContentNotice, notice_listing
+from execution.text.html_tokens import HtmlTag, decode_entities, tokenize_html
 
 _FIRST_HEADING: Final = re.compile(
     r"(?P<before>(?>[\s\ufeff]|<!--[^>]*+>|</?(?:p|figure|img|article|header)\b[^>]*+>)*+)"

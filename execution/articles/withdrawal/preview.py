@@ -8,6 +8,8 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.post_fields import TEXTS, changed_fields
+from execution.articles.ports.sites import wordpress_sites
+from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.edits.undone_posts import describe_edited_fields, restored_fields
 from execution.articles.publishing.params import PublishParams, content_of
 from execution.articles.publishing.site.consequences import consequences_of_unpublishing, losses_on_save
@@ -18,7 +20,7 @@ from execution.core.calls.undo import CHANGED_SINCE
 from execution.core.definition import CheckFinding
 from execution.core.outcomes import CannotTell, Unprepared, require_value
 from execution.core.plans.undo_notes import report_edit
-from execution.ports import Ports, WordPress
+from execution.ports import Ports
 from execution.proposal import Proposal
 
 
@@ -51,7 +53,7 @@ async def _preview_call(
     ports: Ports, proposal: Proposal, frozen: Mapping[str, Any], now_ms: int
 ) -> CallPreview | CannotTell:
     params = WithdrawParams.of(frozen)
-    site = for_post_type(require_value(ports.wordpress.get(params.site), "site_not_configured"), frozen)
+    site = for_post_type(require_value(wordpress_sites(ports).get(params.site), "site_not_configured"), frozen)
     live = await site.field_values(post_id=params.post_id)
     if isinstance(live, CannotTell):
         return _refusal("The post was deleted after this command.") if live.code == ErrorCode.GONE else live

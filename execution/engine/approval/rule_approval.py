@@ -44,7 +44,8 @@ from execution.core.plans.groups import Outcome, is_call_under_rules, is_group, 
 from execution.core.states import ApprovalState, Blocker, CommandKind, State
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine.approval.proposed_state import ask_person
-from execution.engine.leased_saga import Guard, LeasedSaga, WorkerContext
+from execution.engine.hooks import Guard
+from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.policy.approval_rules import (
     ADD,
     NOT_FOR_PLANS,

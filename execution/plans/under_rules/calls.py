@@ -20,8 +20,8 @@ from execution.core.plans.groups import is_awaiting_restore_review, link_of, pro
 from execution.core.unit_of_work import CommitUnit
 from execution.engine.approval.proposed_state import ask_person
 from execution.engine.approval.rule_approval import ForeseenCall, is_next_run, request_approval, verify_rule_approval
-from execution.engine.hooks import RecordRequest
-from execution.engine.leased_saga import Guard, LeasedSaga
+from execution.engine.hooks import Guard, RecordRequest
+from execution.engine.leased_saga import LeasedSaga
 from execution.plans.approval import (
     DIFFERS,
     PLAN_STOPPED,

@@ -9,7 +9,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from execution.articles.ports.site_parts import STAMPS
 from execution.core.calls.attachments import full_receipt
 from execution.core.calls.changes import ChangeAction
 from execution.core.calls.check_fields import PreviewData
@@ -20,6 +19,7 @@ from execution.core.calls.signed_changes import signed_changes
 from execution.core.calls.undo import undoes
 from execution.core.command import SagaState, parse_receipt
 from execution.core.identity import ARTICLE
+from execution.core.kinds import STAMPS
 from execution.core.outcomes import Receipt
 from execution.core.plans.groups import Outcome, outcome_of
 from execution.core.plans.selection import AgentWrite, Selected, StayReason

@@ -13,7 +13,6 @@ from enum import StrEnum
 from typing import Final
 
 from capabilities.scope import WITHDRAW_ACTION
-from execution.articles.ports.site_parts import SEARCH_FIELD
 from execution.catalog import Catalog
 from execution.core.calls.attachments import full_receipt
 from execution.core.calls.changes import ChangeAction
@@ -22,6 +21,7 @@ from execution.core.calls.shown_values import AS_SHOWN
 from execution.core.calls.signed_changes import signed_changes
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.identity import ARTICLE
+from execution.core.kinds import SEARCH_FIELD
 from execution.core.plans.blocking import goes_past_refusals
 from execution.core.plans.groups import progress_of
 from execution.core.plans.selection import (

@@ -11,7 +11,7 @@ from execution.core.calls.batches import shortfall_of
 from execution.core.calls.existing import steps_found_existing
 from execution.core.calls.losses import is_lost
 from execution.core.command import SagaState
-from execution.views.messages import presenter_of
+from execution.views.presenter import presenter_of
 from execution.views.results.read_back import was_stored_differently
 from execution.views.summary import SagaSummary
 

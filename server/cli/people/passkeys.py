@@ -35,7 +35,7 @@ PasskeyOption = Annotated[
 _NO_LONGER_VALID: Final = "Approvals, rules and agents' access signed by this passkey are no longer valid."
 
 
-def invite_device(name: str, valid_s: float, *, replace: bool, home: HomeOption, as_json: bool) -> None:
+def invite_device(name: str, valid_s: int, *, replace: bool, home: HomeOption, as_json: bool) -> None:
     """Print a single-use link with which a person creates another passkey."""
     from server.gateway.results import format_time
     from server.operations.people import invitations

@@ -135,8 +135,8 @@ def _header(shown: RequestScreen) -> str:
 
 def _picture_urls(shown: RequestScreen, html: str, origins: Sequence[str]) -> dict[str, str]:
     """Remit's copy comes first, because that is what the signature covers."""
-    from execution.articles.text.copies.sources import hosted_url, picture_sources
     from execution.articles.text.reading.markup import site_picture_url
+    from execution.text.picture_sources import hosted_url, picture_sources
 
     copies = {each.source: each.sha256 for each in shown.pictures() if each.sha256}
     urls = {}

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from html import unescape
 from typing import Final
 
-from execution.articles.text.html_tokens import tokenize_html
+from execution.text.html_tokens import tokenize_html
 from execution.text.invisible_chars import escape_invisible
 from execution.text.plurals import list_few
 from execution.text.whole_words import has_words

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any, Literal
 
 from execution.articles.text.copies.pictures import picture_problem
-from execution.articles.text.copies.sources import length_with_urls, stored_sources, text_length
 from execution.core.plans.step_copies import URL_CHARS, ArgumentLimits
 from execution.intents.model import Context
+from execution.text.picture_sources import length_with_urls, stored_sources, text_length
 from server.intents.declared.expressions import Scope, render_templates, template_references
 from server.intents.declared.schema import Declaration, require
 

@@ -115,7 +115,7 @@ class CustomApprovalScreen(RequestScreen):
         names = self.subject.get(MEDIA, {}).get("pictures", ())
         given = {name: source for name in names if (source := self.arguments.get(name))}
         for name in self.subject.get(MEDIA, {}).get("illustrated", ()):
-            from execution.articles.text.copies.sources import stored_sources
+            from execution.text.picture_sources import stored_sources
 
             sources = stored_sources(self.arguments.get(name) or "")
             given |= {f"{name}, picture {number}": source for number, source in enumerate(sources, start=1)}

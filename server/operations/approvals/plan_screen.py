@@ -7,9 +7,9 @@ from dataclasses import asdict, dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from capabilities.details import GrantAction
-from execution.articles.ports.site_parts import SEARCH_FIELD
 from execution.core.calls.call_risks import STATUS_WARNINGS
 from execution.core.calls.risk_kinds import Lists, Risk, RiskKind, risks_of_kind
+from execution.core.kinds import SEARCH_FIELD
 from execution.core.plans.selection import SELECTION, SORTING
 from execution.proposal import CallView, GroupView
 from execution.text.plurals import list_first

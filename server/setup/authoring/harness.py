@@ -18,6 +18,7 @@ from capabilities import base64url
 from capabilities.keys import generate_operator_key, sign_approval
 from execution.admin.operations import OperationRefused, Operations
 from execution.admission.intake import Intake
+from execution.articles.hooks import STANDARD_HOOKS
 from execution.audit import Auditor
 from execution.audit.report import AuditScope
 from execution.catalog import Catalog, CatalogEntry, Place
@@ -154,6 +155,7 @@ class Harness:
             intent = replace(intent, connect=lambda _: self._client, older=older)
         self._compiled = self._compile(intent)
         self._env = Worker(
+            hooks=STANDARD_HOOKS,
             store=self.store,
             catalog=Catalog([self._compiled]),
             ports=Ports(

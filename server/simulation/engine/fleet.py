@@ -10,6 +10,8 @@ from typing import Final
 
 from execution.admin.operations import Operations
 from execution.admission.intake import Intake
+from execution.articles.hooks import STANDARD_HOOKS
+from execution.articles.status.reader import ArticleStatusReader
 from execution.bus.memory import MemoryBus
 from execution.catalog import Catalog
 from execution.core.command import DueSaga, SagaState
@@ -17,7 +19,6 @@ from execution.engine.after_restore import freeze_after_restore
 from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.store.writer import Store
-from execution.views.status import StatusReader
 from execution.worker import Worker
 from server.simulation.engine.environment import ScheduleEnvironment
 from server.simulation.engine.journal_io import CommitSide, SimulatedDisk, simulated_store
@@ -285,6 +286,7 @@ class ProcessFleet:
         rng = seeded_random(f"{at.scenario.seed} {process.name} bus")
         bus = UnreliableBus(at.loop, rng, self)
         worker = Worker(
+            hooks=STANDARD_HOOKS,
             store=store,
             catalog=self.catalogs[process.name],
             ports=at.world.ports(
@@ -315,7 +317,7 @@ class ProcessFleet:
             process,
             Intake(store, catalog, clock, at.ids, at.settings, wake=wake),
             Operations(store, clock, wake=wake),
-            StatusReader(store, catalog, clock),
+            ArticleStatusReader(store, catalog, clock),
             store,
         )
 

@@ -5,7 +5,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from execution.articles.ports.wordpress import PublicPage, Rendering
+from execution.articles.ports.sites import SitePorts
+from execution.articles.ports.wordpress import Article, PublicPage, Rendering
 from execution.articles.publishing.earlier_versions import SEO_ARTICLE_PUBLISH_V1
 from execution.articles.publishing.planning.plan import plan_publication
 from execution.articles.settings import PublishSettings, SiteRules
@@ -25,7 +26,6 @@ from execution.core.outcomes import (
 )
 from execution.core.quiescence import Bounds
 from execution.ports import (
-    Article,
     ContentVersion,
     Image,
     Incident,
@@ -409,7 +409,7 @@ class World:
 
     @property
     def ports(self) -> Ports:
-        return Ports(
+        return SitePorts(
             artifacts=Contents({PICTURE: PNG, **self.plan.artifacts, **self.sources}),
             wordpress={"blog": self.site},
             caches={"blog": self.pages},

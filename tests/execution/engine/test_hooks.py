@@ -1,11 +1,10 @@
 """The engine runs plans and added steps through hooks, and sends nothing for a command that no hook claims."""
 
-from dataclasses import fields, replace
+from dataclasses import replace
 
 import pytest
 
 from execution.engine.hooks import NoApprovalSource
-from execution.engine.leased_saga import WorkerContext
 from tests.support.access.waiting_writes import added_step, call_of_a_plan
 from tests.support.access.waiting_writes import stepped_home as stepped_home
 
@@ -16,23 +15,6 @@ def remove_approval_source(write, root):
     others = [source for source in hooks.approval_sources if not source.claims(root)]
     assert len(others) == len(hooks.approval_sources) - 1
     worker.env = replace(worker.env, hooks=replace(hooks, approval_sources=others))
-
-
-@pytest.mark.parametrize("kind", [call_of_a_plan, added_step])
-async def test_a_context_that_is_built_without_hooks_runs_plans_and_steps(stepped_home, kind):
-    """Programs written for earlier releases pass none."""
-    write = await kind(stepped_home)
-    worker = stepped_home.worker
-    arguments = {each.name: getattr(worker.env, each.name) for each in fields(WorkerContext) if each.name != "hooks"}
-    worker.env = WorkerContext(**arguments)
-
-    await write.run()
-    for _ in range(2):  # a plan has a second call
-        await stepped_home.run(write.signed_id)
-        await stepped_home.run(stepped_home.newest_command())
-
-    assert (await stepped_home.run(write.signed_id)).root.state == "SUCCESS"
-    assert stepped_home.effects().count(write.effect) == 1
 
 
 @pytest.mark.parametrize("is_approved", [False, True], ids=["at the request", "at the fence"])

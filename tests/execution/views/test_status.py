@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from execution.articles.status import reader  # noqa: F401 (registers the presenter of articles)
 from execution.core.attempt_evidence import REBASED
 from execution.core.states import (
     ApprovalState,

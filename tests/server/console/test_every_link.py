@@ -12,13 +12,13 @@ from urllib.parse import urldefrag, urljoin
 import pytest
 import tomlkit
 
+from execution.articles.status.reader import ArticleStatusReader
 from execution.catalog import Catalog
 from execution.core.follow_up import step_link_of
 from execution.core.plans.groups import link_of
 from execution.store.approvals import pending
 from execution.store.commands import registry
 from execution.store.opening import open_store
-from execution.views.status import StatusReader
 from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
@@ -132,7 +132,7 @@ async def console_of(home, snapshot, path):
     path.write_bytes(snapshot.journal)
     store = open_store(path)
     clock = StoppedClock(snapshot.now_ms)
-    status = StatusReader(store, snapshot.catalog, clock)
+    status = ArticleStatusReader(store, snapshot.catalog, clock)
     try:
         yield console_app(replace(home, store=store, clock=clock, catalog=snapshot.catalog, status=status, wake=None))
     finally:

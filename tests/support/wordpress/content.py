@@ -5,8 +5,9 @@ import secrets
 from typing import Any
 
 from adapters.wordpress import WordPressSite
+from execution.articles.ports.wordpress import Article
 from execution.core.outcomes import Foreign, Landed, LookupResult, Present, Receipt
-from execution.ports import Article, Image, MediaLibrary
+from execution.ports import Image, MediaLibrary
 from tests.support.pictures import png
 from tests.system.conformance.beds import carry_out, fresh_marker
 

@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from adapters.wordpress import WordPressSite
+from execution.articles.ports.wordpress import Article
 from execution.core.outcomes import WriteOutcome
 from execution.core.quiescence import Bounds
-from execution.ports import Article
 from server.simulation.sandbox.accounts import ACCOUNTS
 from server.simulation.sandbox.running import Sandbox, SandboxSettings
 from tests.support.services import WordPress

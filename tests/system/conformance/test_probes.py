@@ -16,6 +16,7 @@ from adapters.web.cloudflare import CloudflareCache
 from adapters.web.healthchecks import Healthchecks
 from adapters.web.public_pages import PublicPages
 from adapters.wordpress import WordPressSite
+from execution.articles.ports.sites import SitePorts
 from execution.engine.performer import Performer
 from execution.ports import Ports, Severity, Symptom
 from server.doctor.systems import external_adapters, run_probes
@@ -158,7 +159,7 @@ class Breaking(Mute):
 
 
 async def test_adapters_are_discovered_and_missing_or_failing_probes_are_reported() -> None:
-    ports = Ports(artifacts=NoArtifacts(), wordpress={"blog": Mute()}, mail=Breaking())  # type: ignore[dict-item, arg-type]  # only what a probe needs
+    ports = SitePorts(artifacts=NoArtifacts(), wordpress={"blog": Mute()}, mail=Breaking())  # type: ignore[dict-item, arg-type]  # only what a probe needs
     assert [external.name for external in external_adapters(ports)] == ["wordpress blog", "mail"]
     found = {checked.subject: checked.symptom for checked in await run_probes(ports)}
     assert found["wordpress blog"].code == "not_probed"

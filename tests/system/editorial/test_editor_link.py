@@ -2,9 +2,9 @@
 
 import pytest
 
+from execution.articles.ports.wordpress import Article
 from execution.articles.publishing.content.content import render
 from execution.articles.publishing.gates.draft_link import is_inert_in_editor
-from execution.ports import Article
 from tests.support.wordpress.editing import Site
 from tests.system.editorial.steps import new_article
 

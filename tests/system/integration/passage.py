@@ -15,19 +15,11 @@ from adapters.web.cloudflare import CloudflareCache
 from adapters.web.healthchecks import Healthchecks
 from adapters.wordpress import WordPressSite
 from adapters.wordpress.media import WordPressMedia
+from execution.articles.ports.wordpress import Article
 from execution.core.outcomes import WriteOutcome
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
-from execution.ports import (
-    Article,
-    ContentVersion,
-    Image,
-    Incident,
-    MailMessage,
-    MonitoringCheck,
-    PublicationRecord,
-    Service,
-)
+from execution.ports import ContentVersion, Image, Incident, MailMessage, MonitoringCheck, PublicationRecord, Service
 
 Hook = Callable[[], Awaitable[None]]
 

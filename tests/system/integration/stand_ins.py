@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from execution.admission.intake import Intake
+from execution.articles.hooks import STANDARD_HOOKS
 from execution.catalog import Catalog, CatalogEntry, Plan, PreviousVersion
 from execution.core.command import StepContext
 from execution.core.definition import (
@@ -228,6 +229,7 @@ async def stage(
     settings = replace(SETTINGS, slots=slots, lease_s=30.0, renew_s=10.0, observe_deadline_s=LONG_S)
     catalog = Catalog(list(intents))
     worker = Worker(
+        hooks=STANDARD_HOOKS,
         store=store,
         catalog=catalog,
         ports=Ports(artifacts=NoArtifacts()),

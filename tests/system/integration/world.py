@@ -28,8 +28,11 @@ from adapters.notify.mail import SmtpSecurity
 from execution.admin.operations import Operations
 from execution.admission.intake import Intake
 from execution.admission.repeat import build_repeat_proposal, operator_proposer
+from execution.articles.hooks import STANDARD_HOOKS
+from execution.articles.ports.sites import SitePorts
 from execution.articles.publishing import saga as publish_article
 from execution.articles.settings import PublishSettings, SiteRules
+from execution.articles.status.reader import ArticleStatusReader
 from execution.articles.withdrawal import saga as withdraw_article
 from execution.articles.withdrawal.saga import withdrawal_proposal
 from execution.bundled.provisioning import saga as provision_service
@@ -56,7 +59,6 @@ from execution.store.incarnation import establish_identity
 from execution.store.opening import open_store
 from execution.store.writer import Store
 from execution.text.images import IMAGE_BYTES_MAX
-from execution.views.status import StatusReader
 from execution.worker import Worker
 from server.intents.ports import StoredArtifacts
 from server.simulation.sandbox import cloudflare, github, healthchecks
@@ -194,7 +196,7 @@ class Process:
     worker: Worker
     intake: Intake
     operations: Operations
-    status: StatusReader
+    status: ArticleStatusReader
     changed: bool
 
 
@@ -426,9 +428,9 @@ class World:
         self.observed += 1
         return view
 
-    def _hot_status(self, catalog: Catalog) -> StatusReader:
+    def _hot_status(self, catalog: Catalog) -> ArticleStatusReader:
         """`hot` switches threads once per read, and `read` once per query."""
-        return StatusReader(SimpleNamespace(read=self.store.hot), catalog, self.clock)
+        return ArticleStatusReader(SimpleNamespace(read=self.store.hot), catalog, self.clock)
 
     def is_routine(self, offered: Proposal | None) -> bool:
         """Whether this is a plain first version, with no fault or hook to disturb it."""
@@ -537,6 +539,7 @@ async def _process(
     catalog = Catalog([*publishing, provision_service.provisioning_intent(SERVICES)])
     own = replace(ports, artifacts=StoredArtifacts(store))
     worker = Worker(
+        hooks=STANDARD_HOOKS,
         store=store,
         catalog=catalog,
         ports=own,
@@ -556,7 +559,7 @@ async def _process(
         worker=worker,
         intake=Intake(store, catalog, clock, ids, settings, wake=worker.wake),
         operations=Operations(store, clock, wake=worker.wake),
-        status=StatusReader(store, catalog, clock),
+        status=ArticleStatusReader(store, catalog, clock),
         changed=identity.changed,
     )
 
@@ -608,7 +611,7 @@ async def world_at(
         mail=True,
         **publish,
     )
-    ports = Ports(
+    ports = SitePorts(
         artifacts=NoArtifacts(),
         wordpress={"blog": site, "shop": site},
         media={"blog": site.media, "shop": site.media},

@@ -23,7 +23,8 @@ from execution.core.plans.step_runs import article_workflow
 from execution.core.states import EffectClass, Phase, Verdict
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
-from execution.engine.leased_saga import Guard, LeasedSaga
+from execution.engine.hooks import Guard
+from execution.engine.leased_saga import LeasedSaga
 from execution.store.commands import journal
 from execution.store.connection import Connection
 from execution.store.errors import FenceRefusalReason, FenceRefused

@@ -18,7 +18,6 @@ from execution.articles.text.as_written.whole_text import fenced_article_notes, 
 from execution.articles.text.blocks import text_to_blocks, to_blocks, wrap_block
 from execution.articles.text.elements import replace_elements
 from execution.articles.text.front_matter import split_front_matter
-from execution.articles.text.html_tokens import BLOCK_LEVEL, HtmlTag, decode_entities, tokenize_html
 from execution.articles.text.json_ld.documents import START_TAG, find_scripts
 from execution.articles.text.lint import lint
 from execution.articles.text.markdown_cost import COST_MAX, DELIMITER_COST, LINE_COST, RAW_TAGS_MAX, estimated_cost
@@ -34,6 +33,7 @@ from execution.articles.text.sanitizer import (
 )
 from execution.articles.text.titles import TEXT_BEFORE_TITLE, preamble_notes, title_warnings, without_title_heading
 from execution.core.events import canonical
+from execution.text.html_tokens import BLOCK_LEVEL, HtmlTag, decode_entities, tokenize_html
 
 __all__ = [
     "COST_MAX",

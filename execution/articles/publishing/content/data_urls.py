@@ -7,10 +7,10 @@ import re
 from typing import Final
 
 from execution.articles.publishing.content.picture_markup import image_sources
-from execution.articles.text.html_tokens import HtmlTag, tokenize_with_source
 from execution.articles.text.lint import ARTIFACT
 from execution.articles.text.notices import ContentRefused
 from execution.proposal import IntakeRefused
+from execution.text.html_tokens import HtmlTag, tokenize_with_source
 from execution.text.images import image_in_data_url
 from execution.text.picture_advice import HOW_TO_UPLOAD
 

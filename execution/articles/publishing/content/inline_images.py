@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from execution.articles.text.escaping import escape_attribute
-from execution.articles.text.html_tokens import HtmlTag, tokenize_html, tokenize_with_source
 from execution.articles.text.lint import ARTIFACT
+from execution.text.html_tokens import HtmlTag, tokenize_html, tokenize_with_source
 
 _IMAGE_BLOCK: Final = re.compile(
     rf'<!-- wp:image -->(?P<start>\n<figure class="wp-block-image"><img src="{ARTIFACT.pattern}" alt="[^"<>]*+")>'

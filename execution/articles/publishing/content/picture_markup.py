@@ -14,9 +14,9 @@ from typing import Final
 from execution.articles.publishing.content.inline_images import UploadedImage, with_uploaded_images
 from execution.articles.publishing.content.pictures import pictures_of
 from execution.articles.text.escaping import escape_attribute
-from execution.articles.text.html_tokens import HtmlComment, HtmlTag, tokenize_html, tokenize_with_source
 from execution.core.command import StepContext
 from execution.core.outcomes import Receipt
+from execution.text.html_tokens import HtmlComment, HtmlTag, tokenize_html, tokenize_with_source
 
 _IMAGE_BLOCK: Final = re.compile(r"<!-- wp:image (\{.*\} )?-->", re.DOTALL)
 _FIGURE: Final = '<figure class="wp-block-image">'

@@ -10,12 +10,13 @@ from urllib.parse import urljoin
 from execution.articles.publishing.content.picture_markup import image_sources
 from execution.articles.publishing.content.pictures import FEATURED, INLINE, Picture
 from execution.articles.text.image_hosts import has_origin, is_allowed
-from execution.articles.text.lint import LIBRARY_IMAGE, STORED_IMAGE
+from execution.articles.text.lint import LIBRARY_IMAGE
 from execution.articles.text.slugs import slugify
 from execution.ports.reads import UNPUBLISHED_SCOPE
 from execution.proposal import IntakeRefused, Proposal, StoredArtifact
 from execution.text.images import IMAGE_BYTES_MAX, INLINE_IMAGES_MAX, image_type
 from execution.text.picture_advice import HOW_TO_UPLOAD
+from execution.text.picture_sources import STORED_IMAGE
 
 ALT_CHARS_MAX: Final = 200
 """For the media library, whose copy of the alt text is sent in a URL. The content keeps the full text."""

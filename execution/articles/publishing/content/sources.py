@@ -9,9 +9,9 @@ from typing import Any, Final
 from execution.articles.text.blocks import wrap_block
 from execution.articles.text.elements import Element, find_elements, replace_elements
 from execution.articles.text.escaping import escape_attribute, escape_verbatim
-from execution.articles.text.html_tokens import HtmlTag
 from execution.articles.text.replacements import in_style_of
 from execution.proposal import IntakeRefused
+from execution.text.html_tokens import HtmlTag
 
 _HEADING_ID: Final = "remit-sources"
 _LIST_ID: Final = "remit-sources-list"

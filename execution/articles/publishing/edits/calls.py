@@ -15,13 +15,13 @@ from execution.articles.ports.site_extras import ReadsAhead
 from execution.articles.ports.site_parts import (
     FIGURES_FIELD,
     MEDIA,
-    SEARCH_FIELD,
     TEXT_FIELD,
     TEXT_NOTES_FIELD,
     UNCHANGED_SUFFIX,
     UNSAVABLE,
     part_kind,
 )
+from execution.articles.ports.sites import wordpress_sites
 from execution.articles.publishing.content.content import plain_text
 from execution.articles.publishing.edits.alt_text import alt_text_fields
 from execution.articles.publishing.edits.categories import preview_categories
@@ -49,6 +49,7 @@ from execution.articles.text.json_ld.documents import documents_in
 from execution.articles.text.json_ld.figures import figures_in, rating_warnings
 from execution.catalog import CallPreview, GroupSupport
 from execution.core.definition import CheckFinding
+from execution.core.kinds import SEARCH_FIELD
 from execution.core.outcomes import CannotTell, require_value
 from execution.core.plans.groups import NOT_REPRODUCIBLE, NOT_REPRODUCIBLE_MESSAGE
 from execution.ports import Ports
@@ -78,9 +79,9 @@ def _obstacle(params: Mapping[str, Any]) -> str:
 
 async def _read_ahead(ports: Ports, calls: Sequence[Mapping[str, Any]]) -> None:
     first = calls[0]
-    if is_part_edit(first) or first["site"] not in ports.wordpress:
+    if is_part_edit(first) or first["site"] not in wordpress_sites(ports):
         return
-    site = for_post_type(ports.wordpress[first["site"]], first)
+    site = for_post_type(wordpress_sites(ports)[first["site"]], first)
     if isinstance(site, ReadsAhead):
         alike = (each for each in calls if all(each.get(name) == first.get(name) for name in ("site", "post_type")))
         await site.read_ahead([each["post_id"] for each in alike if str(each.get("post_id")).isdecimal()])
@@ -129,7 +130,7 @@ async def _preview(
         if isinstance(findings, CannotTell):
             return findings
         if not findings:
-            site = for_post_type(ports.wordpress[params.site], frozen)
+            site = for_post_type(wordpress_sites(ports)[params.site], frozen)
             categories = await preview_categories(site, params)
             others = await preview_links_and_tags(site, params, base)
             findings = (*categories.findings, *others.findings)
@@ -176,7 +177,7 @@ async def _post_consequences(
 ) -> _Consequences | CannotTell | CheckFinding:
     """Return the consequences of the edit, or a finding if the post is no longer as it was read."""
     params = PublishParams.of(frozen)
-    site = for_post_type(require_value(ports.wordpress.get(params.site), "site_not_configured"), frozen)
+    site = for_post_type(require_value(wordpress_sites(ports).get(params.site), "site_not_configured"), frozen)
     post = await site.field_values(post_id=params.post_id or "")
     if isinstance(post, CannotTell):
         return changed_finding(params) if post.code == ErrorCode.GONE else post
@@ -204,7 +205,7 @@ async def _post_findings(
 ) -> tuple[CheckFinding, ...] | CannotTell:
     """Find what the call must keep or restore and cannot. Its own checks run only after the earlier calls."""
     params = PublishParams.of(frozen)
-    site = for_post_type(require_value(ports.wordpress.get(params.site), "site_not_configured"), frozen)
+    site = for_post_type(require_value(wordpress_sites(ports).get(params.site), "site_not_configured"), frozen)
     if unrestorable := await unrestorable_references(site, params):
         return unrestorable
     if findings := await custom_field_findings(site, params):

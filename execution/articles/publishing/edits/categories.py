@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from execution.articles.ports.categories import PRIMARY_CATEGORY, ManagesCategories
+from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.gates.fields import FIELD_REFUSED
 from execution.articles.publishing.params import PublishParams
 from execution.articles.publishing.site.field_lookup import FieldRefused, require_read_result
 from execution.articles.publishing.site.primary_category import choose_primary
 from execution.articles.publishing.steps.terms import check_categories
 from execution.core.definition import CheckFinding
-from execution.ports import WordPress
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -11,13 +11,14 @@ from typing import Any
 
 from execution.articles.ports.live_post import LivePost
 from execution.articles.ports.post_fields import FOOTNOTES
+from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.params import CHECK_FIELDS, PublishParams, article_of, artifact_ref
 from execution.articles.publishing.planning.edit_summary import read_of
 from execution.articles.publishing.site.languages import choose_language
 from execution.articles.publishing.site.target import site_of
 from execution.core.command import StepContext
 from execution.core.request import Prepared
-from execution.ports import Ports, WordPress
+from execution.ports import Ports
 
 
 async def prepare_editable_draft(ports: Ports, context: StepContext) -> Prepared:

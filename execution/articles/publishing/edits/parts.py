@@ -14,6 +14,7 @@ from typing import Any
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.live_post import LivePost
 from execution.articles.ports.site_parts import ALTERED, SiteParts, part_kind, writable_fields
+from execution.articles.ports.sites import wordpress_sites
 from execution.articles.publishing.edits.alt_text import alt_text_subject
 from execution.articles.publishing.edits.undone_posts import restored_fields
 from execution.articles.publishing.gates.checks import article_findings
@@ -157,7 +158,9 @@ async def compare_part(ports: Ports, context: StepContext) -> ThreeWayComparison
 
 def parts_of(ports: Ports, params: PublishParams) -> SiteParts:
     """Return the port for the parts of the command's site. Raises Unprepared."""
-    return require_value(require_value(ports.wordpress.get(params.site), "site_not_configured").parts, "no_site_parts")
+    return require_value(
+        require_value(wordpress_sites(ports).get(params.site), "site_not_configured").parts, "no_site_parts"
+    )
 
 
 async def _read(ports: Ports, params: PublishParams) -> LivePost | CannotTell | None:

@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from execution.articles.ports.live_post import LivePost
+from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.params import PublishParams
 from execution.articles.publishing.site.field_lookup import require_read_result
 from execution.articles.publishing.site.links import link_warning
 from execution.articles.publishing.steps.terms import check_tags
 from execution.core.definition import CheckFinding
 from execution.core.plans.projection import active_projection
-from execution.ports import WordPress
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

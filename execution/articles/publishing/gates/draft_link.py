@@ -14,8 +14,7 @@ from execution.articles.ports.categories import PRIMARY_CATEGORY
 from execution.articles.ports.custom_fields import TERMS
 from execution.articles.ports.post_fields import CUSTOM, FOOTNOTES, SETTINGS, parse_footnotes
 from execution.articles.ports.search import SEO
-from execution.articles.ports.wordpress import Rendering
-from execution.ports import Article
+from execution.articles.ports.wordpress import Article, Rendering
 
 _SET_BY_WORDPRESS: Final = frozenset({*SETTINGS, "categories", "tags", PRIMARY_CATEGORY})
 _ADDRESS: Final = re.compile(r"//|\b(?:javascript|data):\S", re.IGNORECASE)

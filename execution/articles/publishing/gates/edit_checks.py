@@ -7,6 +7,7 @@ from typing import Final
 
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.post_fields import TEXTS, changed_fields
+from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.gates.checks import article_findings
 from execution.articles.publishing.params import PublishParams, article_of, base_content
 from execution.articles.publishing.planning.edit_summary import label_of
@@ -20,7 +21,7 @@ from execution.core.calls.undo import CHANGED_SINCE
 from execution.core.command import StepContext
 from execution.core.definition import CheckFinding
 from execution.core.outcomes import BASE_CHANGED, CannotTell
-from execution.ports import Ports, WordPress
+from execution.ports import Ports
 
 MARKUP_STRIPPED: Final = ErrorCode.MARKUP_STRIPPED
 NOTHING_TO_CHANGE: Final = "nothing_to_change"

@@ -15,6 +15,7 @@ from execution.articles.ports.categories import PRIMARY_CATEGORY
 from execution.articles.ports.custom_fields import added_field_label
 from execution.articles.ports.post_fields import FOOTNOTES, META
 from execution.articles.ports.site_structure import SiteEntry, SiteStructure
+from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.params import (
     CHECK_FIELDS,
     DRAFT,
@@ -41,7 +42,7 @@ from execution.core.command import StepContext
 from execution.core.definition import CheckFinding, CheckGate
 from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, Receipt
-from execution.ports import Ports, WordPress
+from execution.ports import Ports
 from execution.text.phrases import with_agent_advice, with_remedy
 from execution.text.timestamps import parse_instant
 

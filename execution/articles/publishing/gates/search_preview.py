@@ -22,6 +22,7 @@ from execution.articles.ports.search import (
     ShowsSearch,
     same_url,
 )
+from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.gates.share_card import ShareCardChange
 from execution.articles.publishing.params import PublishParams, article_of
 from execution.articles.publishing.planning.edit_summary import describe_change, search_value_text
@@ -48,7 +49,7 @@ from execution.articles.publishing.site.target import resolved_params, site_of
 from execution.articles.purge_urls import live_url
 from execution.articles.text.notices import quote_excerpt
 from execution.core.command import StepContext
-from execution.ports import Ports, WordPress
+from execution.ports import Ports
 
 _SHAPE_THE_RESULT: Final = frozenset({"title", "slug", "status", DESCRIPTION, *DEFAULTS})
 _MAY_BE_IN_THE_URL: Final = frozenset({"categories", "author", "date_gmt", "parent"})

@@ -20,7 +20,6 @@ from execution.articles.publishing.planning.appendices import (
     with_appendices_of,
 )
 from execution.articles.text.escaping import escape_text
-from execution.articles.text.html_tokens import ELEMENTS, HtmlTag, tokenize_with_source
 from execution.articles.text.notices import ContentNotice, quote_excerpt
 from execution.articles.text.replacements import (
     EditedHtml,
@@ -37,6 +36,7 @@ from execution.core.calls.refusals import CUT_TEXT
 from execution.core.events import canonical
 from execution.proposal import IntakeRefused, Proposal
 from execution.text.diffs.cut_text import is_cut_copy
+from execution.text.html_tokens import ELEMENTS, HtmlTag, tokenize_with_source
 
 CHANGES: Final = "content_is_changes"
 """An argument that marks a proposal's content as JSON with `replacements`, `prepend` and `append`."""

@@ -18,7 +18,7 @@ from capabilities.details import GrantAction
 from execution.articles.ports.live_post import LivePost
 from execution.articles.ports.post_fields import FOOTNOTES, TEXTS, field_hash, field_hashes, field_values
 from execution.articles.ports.search import SOCIAL
-from execution.articles.ports.site_parts import STAMPS, part_kind
+from execution.articles.ports.site_parts import part_kind
 from execution.articles.publishing.params import ATTACH_TAGS, FIND_POST, REF, PublishParams
 from execution.articles.publishing.planning.edit_plan import PlanWhole, check_base, frozen_edit, plan_as_whole
 from execution.articles.publishing.planning.edit_summary import describe_change, label_of, read_of, value_pairs
@@ -27,6 +27,7 @@ from execution.articles.text.escaping import escape_text
 from execution.catalog import Plan, PreviousVersion
 from execution.core.calls.undo import HIDES_POST, NOT_UNDOABLE, UNDOES
 from execution.core.command import Command, SagaState, parse_receipt
+from execution.core.kinds import STAMPS
 from execution.core.outcomes import Receipt
 from execution.ports.reads import PARTS_SCOPE
 from execution.proposal import IntakeRefused, Proposal

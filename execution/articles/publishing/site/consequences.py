@@ -7,9 +7,9 @@ from typing import Any, Final
 from urllib.parse import unquote
 
 from execution.articles.ports.post_fields import REDIRECTS_MOVES
+from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.params import PublishParams
 from execution.core.outcomes import CannotTell
-from execution.ports import WordPress
 from execution.text.plurals import list_first
 
 CHILDREN_SHOWN_MAX: Final = 10

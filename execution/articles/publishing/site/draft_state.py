@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.site_structure import Autosave
+from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.params import DRAFT, status_of
 from execution.articles.publishing.site.target import NEW_POST, rebased_version, resolved_params, site_of
 from execution.core.command import StepContext
 from execution.core.draft_state import DraftLookup, DraftState
 from execution.core.outcomes import CannotTell
-from execution.ports import Ports, WordPress
+from execution.ports import Ports
 
 
 def accepts_draft_status(context: StepContext, status: str) -> bool:

@@ -11,9 +11,9 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from execution.articles.ports.site_structure import Language, SiteEntry, SiteStructure
+from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.params import PublishParams
 from execution.articles.publishing.site.field_lookup import FieldRefused, require_read_result
-from execution.ports import WordPress
 
 
 async def choose_language(

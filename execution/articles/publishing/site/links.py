@@ -9,6 +9,7 @@ from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
 from _remit.error_codes import ErrorCode
+from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.params import DRAFT
 from execution.articles.publishing.site.target import site_of
 from execution.articles.text.notices import notice_listing
@@ -16,7 +17,7 @@ from execution.articles.text.outline import parse_outline
 from execution.core.command import StepContext
 from execution.core.definition import CheckGate
 from execution.core.outcomes import CannotTell, Receipt
-from execution.ports import Ports, WordPress
+from execution.ports import Ports
 
 LINKS_MAX: Final = 200
 PATH_CHARS_MAX: Final = 2_048

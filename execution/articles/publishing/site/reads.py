@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
 from execution.articles.ports.site_parts import TERM_KINDS
+from execution.articles.ports.sites import site_browsers
 from execution.core.calls.tools import GET_POST, LIST
 from execution.core.outcomes import require_value
 from execution.core.read_scope import reusing_reads
@@ -32,7 +33,7 @@ def site_reads(secrets: Callable[[str], Collection[str]]) -> tuple[ReadOperation
 
 
 async def _get_post(ports: Ports, request: ReadRequest) -> Mapping[str, Any]:
-    site, given = require_value(ports.browsers.get(request.place), "unknown_site"), request.arguments
+    site, given = require_value(site_browsers(ports).get(request.place), "unknown_site"), request.arguments
     unpublished, parts = UNPUBLISHED_SCOPE in request.scopes, PARTS_SCOPE in request.scopes
     with reusing_reads():
         return await site.post(
@@ -47,7 +48,7 @@ async def _list_site_content(ports: Ports, request: ReadRequest) -> Mapping[str,
 
 async def _list_or_read_match(ports: Ports, request: ReadRequest) -> Mapping[str, Any]:
     """A search that matches exactly one post or part returns it, which saves the agent a call."""
-    site, given = require_value(ports.browsers.get(request.place), "unknown_site"), request.arguments
+    site, given = require_value(site_browsers(ports).get(request.place), "unknown_site"), request.arguments
     search, page, unpublished = given.get("search", ""), given.get("page", 1), UNPUBLISHED_SCOPE in request.scopes
     parts = PARTS_SCOPE in request.scopes
     if terms := {kind: given[kind] for kind in TERM_KINDS if kind in given}:

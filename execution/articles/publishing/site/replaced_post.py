@@ -7,10 +7,10 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.post_fields import TEXTS, VISIBILITY
+from execution.articles.ports.wordpress import Article, WordPress
 from execution.core.calls.readings import CURRENT, Reading, from_document, to_document
 from execution.core.outcomes import CannotTell, FailureClass, Unprepared
 from execution.core.request import Prepared, WrappedRequest
-from execution.ports import Article, WordPress
 from execution.store.commands.saved_values import load_saved_values
 from execution.store.connection import Connection
 

@@ -14,13 +14,15 @@ from urllib.parse import unquote, urlsplit
 
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.site_extras import KeepsKeyStrategy
+from execution.articles.ports.sites import wordpress_sites
+from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.params import CHECK_FIELDS, DRAFT, FIND_POST, PublishMode, PublishParams
 from execution.articles.publishing.site.take_over import has_path
 from execution.articles.text.advice import NOT_A_DRAFT
 from execution.core.command import StepContext
 from execution.core.definition import CheckFinding, CheckGate
 from execution.core.outcomes import BASE_CHANGED, CannotTell, Present, Receipt, require_value
-from execution.ports import Ports, WordPress
+from execution.ports import Ports
 from execution.text.phrases import with_agent_advice
 
 PUBLISH: Final = "PUBLISH_WORDPRESS_POST"
@@ -30,7 +32,7 @@ NEW_POST: Final = frozenset({PublishMode.FIRST, PublishMode.RECREATE})
 
 def site_of(ports: Ports, context: StepContext) -> WordPress:
     """Return the port for the command's site, post type and language. Raises Unprepared for an unknown site."""
-    site = require_value(ports.wordpress.get(context.site), "site_not_configured")
+    site = require_value(wordpress_sites(ports).get(context.site), "site_not_configured")
     if (checked := context.receipts.get(CHECK_FIELDS)) and checked.data["language"]:
         site = site.in_language(str(checked.data["language"]))
     site = for_post_type(site, context.params)

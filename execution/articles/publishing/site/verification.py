@@ -24,7 +24,7 @@ from typing import Final
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.post_fields import FOOTNOTES, SETTINGS, TEXTS, VISIBILITY, field_hash
 from execution.articles.ports.search import DESCRIPTION
-from execution.articles.ports.wordpress import PublicPage, Rendering
+from execution.articles.ports.wordpress import Article, PublicPage, Rendering, WordPress
 from execution.articles.publishing.content.content import plain_text
 from execution.articles.publishing.params import (
     CHECK_FIELDS,
@@ -57,7 +57,7 @@ from execution.articles.text.page_head import parse_head
 from execution.core.command import StepContext
 from execution.core.kinds import DESCRIPTION_DROPPED
 from execution.core.outcomes import CannotTell, LookupResult, Present, Receipt, Unprepared
-from execution.ports import Article, Ports, WordPress
+from execution.ports import Ports
 
 PROBLEMS_SHOWN_MAX: Final = 3
 _NEXT_PAGE: Final = "<!--nextpage-->"

@@ -21,6 +21,7 @@ from _remit.error_codes import ErrorCode
 from execution.articles.ports.categories import PRIMARY_CATEGORY
 from execution.articles.ports.post_fields import FOOTNOTES, VISIBILITY, changed_fields, parse_footnotes
 from execution.articles.ports.search import DEFAULTS
+from execution.articles.ports.wordpress import Article, WordPress
 from execution.articles.publishing.content.pictures import library_label
 from execution.articles.publishing.params import DRAFT, PublishParams, artifact_ref, new_tags, status_of
 from execution.articles.publishing.site.draft_state import accepts_draft_status
@@ -32,7 +33,7 @@ from execution.articles.publishing.steps.saved_text import text_to_sign
 from execution.core.command import StepContext
 from execution.core.editor_changes import KEPT, REWRITTEN, SCHEDULE, UNAPPLIED
 from execution.core.outcomes import CannotTell, Present
-from execution.ports import Article, Ports, WordPress
+from execution.ports import Ports
 
 _NOT_COPIED: Final = frozenset({"status", "protected", "slug", "content", "tags", SCHEDULE, *REPORTED})
 """The status, slug and time stay as proposed. The content is stored by hash, and tags by name."""

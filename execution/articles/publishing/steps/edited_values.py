@@ -15,7 +15,6 @@ from urllib.parse import unquote
 from execution.articles.ports.live_post import LivePost
 from execution.articles.ports.post_fields import TEXTS, changed_fields
 from execution.articles.ports.search import VARIABLE
-from execution.articles.ports.site_parts import STAMPS
 from execution.articles.publishing.content.pictures import featured_item
 from execution.articles.publishing.params import artifact_ref
 from execution.articles.publishing.site.target import PUBLISH
@@ -23,6 +22,7 @@ from execution.articles.publishing.steps.draft_revision import approved_params
 from execution.articles.purge_urls import live_url
 from execution.core.calls.attachments import document_digest
 from execution.core.command import StepContext
+from execution.core.kinds import STAMPS
 from execution.store.commands.groups import load_document
 from execution.store.connection import Connection
 

@@ -10,12 +10,12 @@ from dataclasses import replace
 from typing import Final
 
 from _remit.error_codes import ErrorCode
+from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.site.draft_state import admin_url_of, unsaved_work
 from execution.core.command import StepContext
 from execution.core.draft_state import ADMIN_URL, UNSAVED, DraftState
 from execution.core.kinds import DRAFT_KEPT
 from execution.core.outcomes import Absent, CannotTell, Foreign, LookupResult, Present, Receipt
-from execution.ports import WordPress
 
 _PUBLIC: Final = (DraftState.PUBLISHED, DraftState.SCHEDULED)
 """A scheduled draft would go live without approval, so it still needs a review."""

@@ -12,12 +12,13 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from execution.articles.ports.post_fields import TEXTS
+from execution.articles.ports.wordpress import Article
 from execution.articles.publishing.params import article_of
 from execution.articles.publishing.site.target import PUBLISH, site_of
 from execution.core.command import StepContext
 from execution.core.editor_changes import REWRITTEN
 from execution.core.outcomes import CannotTell
-from execution.ports import Article, Ports
+from execution.ports import Ports
 
 _NO_BASELINE: Final = "none"
 """No post has this hash. With an empty one, the site would take the hash from the draft's version."""

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.live_post import LivePost
+from execution.articles.ports.sites import site_browsers
 from execution.articles.publishing.params import artifact_ref
 from execution.articles.publishing.planning.plan import risk_minimum
 from execution.articles.publishing.steps.edited_values import description_of
@@ -36,7 +37,7 @@ _MESSAGES: Final[Mapping[str, str]] = {
 
 async def _read_public_post(ports: Ports, context: StepContext) -> dict[str, Any] | None:
     """Return the post as fields of the approval's subject, or None if it is not public. Raises Unprepared."""
-    site = require_value(ports.browsers.get(context.site), "site_not_configured")
+    site = require_value(site_browsers(ports).get(context.site), "site_not_configured")
     found = await site.post(context.params["post_id"], unpublished=False)
     if found.get("post_id") != context.params["post_id"]:
         return None

@@ -21,8 +21,8 @@ from typing import Final
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.categories import PRIMARY_CATEGORY, NewCategory
 from execution.articles.ports.site_extras import TranslatesTags
-from execution.articles.ports.site_parts import STAMPS
 from execution.articles.ports.terms import SiteTerms, TermMatch, tag_receipt
+from execution.articles.ports.wordpress import Article
 from execution.articles.publishing.params import (
     ATTACH_TAGS,
     CHECK_FIELDS,
@@ -41,6 +41,7 @@ from execution.articles.publishing.steps.wordpress import BY_ID, SYSTEM, publica
 from execution.core.command import StepContext
 from execution.core.definition import Action, CheckFinding, CheckGate, LookupContract, StepDefinition
 from execution.core.events import canonical
+from execution.core.kinds import STAMPS
 from execution.core.outcomes import (
     REPLACES_VERSION,
     VERSION_SET_BY,
@@ -54,7 +55,7 @@ from execution.core.outcomes import (
 from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from execution.core.states import ResendPolicy
-from execution.ports import Article, Ports
+from execution.ports import Ports
 from execution.text.phrases import with_remedy
 
 CANDIDATES_SHOWN_MAX: Final = 5

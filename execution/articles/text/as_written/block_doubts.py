@@ -12,7 +12,7 @@ from markdown_it.token import Token
 
 from execution.articles.text.as_written.line_breaks import line_breaks_to_keep
 from execution.articles.text.as_written.scripts import CJK_LETTER, CJK_LETTERS
-from execution.articles.text.html_tokens import ELEMENTS
+from execution.text.html_tokens import ELEMENTS
 
 _GREATER_THAN: Final = re.compile(
     r"(?:[\s>]|[-+*] |\d{1,9}[.)] )*?(>(?:=|[_.]<|[$¥￥€£]\d|(?!\d++[.)、）](?!\d)|\d{4}[年/-])\d).*)"

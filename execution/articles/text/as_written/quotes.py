@@ -15,7 +15,7 @@ from typing import Final
 
 from execution.articles.text.as_written.scripts import CJK_LETTER
 from execution.articles.text.blocks import MATH
-from execution.articles.text.html_tokens import BLOCK_LEVEL, HtmlTag, tokenize_with_source
+from execution.text.html_tokens import BLOCK_LEVEL, HtmlTag, tokenize_with_source
 
 _TAG: Final = "\0"
 """Stands for an inline tag in the text of a passage."""

@@ -7,8 +7,8 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Final
 
-from execution.articles.text.html_tokens import ELEMENTS, HtmlTag, tokenize_html, tokenize_with_source
 from execution.articles.text.notices import ContentNotice, notice_listing
+from execution.text.html_tokens import ELEMENTS, HtmlTag, tokenize_html, tokenize_with_source
 
 _FENCE: Final = re.compile(r"^ {0,3}(?P<marks>`{3,}+|~{3,}+)[^\S\n]*+(?P<language>[\w+#-]*+)[^`\n]*+$", re.MULTILINE)
 _TEXT_LANGUAGES: Final = frozenset({"", "htm", "html", "markdown", "md", "mdx", "plaintext", "text", "txt", "xhtml"})

@@ -11,8 +11,8 @@ from urllib.parse import urldefrag, urljoin
 
 from execution.articles.text.as_written.scripts import CJK_LETTERS
 from execution.articles.text.copies.addresses import AddressNotes
-from execution.articles.text.copies.sources import source_of
-from execution.articles.text.html_tokens import BLOCK_LEVEL, VOID, HtmlTag, decode_entities, tokenize_with_source
+from execution.text.html_tokens import BLOCK_LEVEL, VOID, HtmlTag, decode_entities, tokenize_with_source
+from execution.text.picture_sources import source_of
 
 SCROLLING_SECTION: Final = '<section style="overflow-x:auto">'
 """Lets a wide table scroll on a phone."""

@@ -6,7 +6,7 @@ import unicodedata
 from typing import Final
 
 from execution.articles.text.as_written.scripts import is_cjk
-from execution.articles.text.copies.sources import text_length
+from execution.text.picture_sources import text_length
 
 _JOINER: Final = "\u200d"
 _INSIDE_WORD: Final = ".,'\u2019-_"

@@ -9,7 +9,7 @@ from typing import Any, Final
 from capabilities import strict_json
 from execution.articles.text.document_cache import document_cache
 from execution.articles.text.elements import Element, find_elements, without_elements
-from execution.articles.text.html_tokens import HtmlTag
+from execution.text.html_tokens import HtmlTag
 
 Node = dict[str, Any]
 SCRIPT_BYTES_MAX: Final = 524_288

@@ -11,7 +11,6 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from execution.articles.text.html_tokens import HtmlTag, tokenize_with_source
 from execution.articles.text.json_ld.documents import START_TAG
 from execution.articles.text.reading.markup import (
     KNOWN_ELEMENTS,
@@ -20,6 +19,7 @@ from execution.articles.text.reading.markup import (
     unknown_attributes,
 )
 from execution.articles.text.reading.saved_blocks import without_repeated_anchors
+from execution.text.html_tokens import HtmlTag, tokenize_with_source
 
 _COMMENTS: Final = frozenset({"<!--more-->", "<!--nextpage-->"})
 _FOOTNOTES: Final = "<!-- wp:footnotes /-->"

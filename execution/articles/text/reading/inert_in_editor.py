@@ -13,8 +13,8 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from execution.articles.text.html_tokens import HtmlTag, tokenize_with_source
 from execution.articles.text.reading.harmless import PLAIN_TAG, is_harmless_source
+from execution.text.html_tokens import HtmlTag, tokenize_with_source
 
 _VIDEO_URL: Final = (
     r"https://(?:(?:www\.)?youtube\.com/watch\?v=[\w-]{6,20}+|youtu\.be/[\w-]{6,20}+|vimeo\.com/\d{1,12}+)"

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 from urllib.parse import urljoin
 
-from execution.articles.text.html_tokens import HtmlTag
+from execution.text.html_tokens import HtmlTag
 
 _ELEMENTS: Final = (
     "a abbr address article aside b bdi big blockquote br caption center cite code col colgroup dd del details dfn div "

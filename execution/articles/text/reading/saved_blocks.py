@@ -18,8 +18,8 @@ from typing import Final, Literal, NamedTuple
 
 from execution.articles.text.blocks import block_start
 from execution.articles.text.escaping import escape_attribute
-from execution.articles.text.html_tokens import HtmlTag, decode_entities, tokenize_with_source
 from execution.articles.text.reading.markup import block_delimiter
+from execution.text.html_tokens import HtmlTag, decode_entities, tokenize_with_source
 
 _SPACE: Final = " \t\r\n"
 _NESTING_MAX: Final = 50

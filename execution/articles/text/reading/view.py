@@ -16,7 +16,10 @@ from collections.abc import Mapping
 from html import escape
 from typing import Final
 
-from execution.articles.text.html_tokens import (
+from execution.articles.text.reading.markup import KNOWN_ELEMENTS, block_delimiter, unknown_attributes
+from execution.articles.text.reading.saved_blocks import without_repeated_anchors
+from execution.text.diffs.line_diff import collapse_whitespace
+from execution.text.html_tokens import (
     BLOCK_LEVEL,
     VOID,
     HtmlTag,
@@ -24,9 +27,6 @@ from execution.articles.text.html_tokens import (
     tokenize_html,
     tokenize_with_source,
 )
-from execution.articles.text.reading.markup import KNOWN_ELEMENTS, block_delimiter, unknown_attributes
-from execution.articles.text.reading.saved_blocks import without_repeated_anchors
-from execution.text.diffs.line_diff import collapse_whitespace
 from execution.text.invisible_chars import escape_invisible
 
 INDENTS_MAX: Final = 6

@@ -5,13 +5,13 @@ from __future__ import annotations
 import base64
 from typing import Any
 
-from execution.articles.text.copies.sources import stored_sources, with_sources
 from execution.core.calls.check_fields import PreviewData
 from execution.core.plans.step_copies import PICTURES_MAX
 from execution.intents.media import BY_HASH
 from execution.intents.model import Context
 from execution.intents.redaction import mask_secrets, secrets_of
 from execution.ports.artifacts import WritableArtifacts
+from execution.text.picture_sources import stored_sources, with_sources
 from server.intents.declared.expressions import BadValue, Scope, as_text, evaluate, template_references
 from server.intents.declared.schema import CallTable, CheckTable, Declaration, StepTable
 

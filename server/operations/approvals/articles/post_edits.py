@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from capabilities.details import GrantAction
-from execution.articles.ports.site_parts import FIGURES_FIELD, PICTURE_FIELD, SEARCH_FIELD, TEXT_FIELD, UNCHANGED_SUFFIX
+from execution.articles.ports.site_parts import FIGURES_FIELD, PICTURE_FIELD, TEXT_FIELD, UNCHANGED_SUFFIX
+from execution.core.kinds import SEARCH_FIELD
 from execution.proposal import CallView
 from server.operations.approvals.pictures import picture_of_call
 from server.operations.approvals.search_view import SearchView, search_view

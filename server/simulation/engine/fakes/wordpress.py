@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from execution.articles.ports.post_fields import TEXTS, changed_fields
 from execution.articles.ports.search import DEFAULTS
-from execution.articles.ports.wordpress import PublicPage, Rendering
+from execution.articles.ports.wordpress import Article, PublicPage, Rendering
 from execution.core.outcomes import (
     Absent,
     CannotTell,
@@ -30,7 +30,6 @@ from execution.core.outcomes import (
 )
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
-from execution.ports import Article
 from server.simulation.engine.fakes.history import StateHistory
 from server.simulation.engine.fakes.search import FakeSearch, head_tags
 from server.simulation.engine.fakes.terms import FakeTerms

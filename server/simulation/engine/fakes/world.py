@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 
+from execution.articles.ports.sites import SitePorts
 from execution.ports import Ports
 from execution.store.writer import Store
 from server.simulation.engine.fakes.database_mail import FakeMailRelay, FakePublications, JournalArtifacts
@@ -33,7 +34,7 @@ class SimulatedWorld:
     def ports(self, store: Store, opening: Callable[[], Awaitable[None]] | None = None) -> Ports:
         """The ports of one worker. `opening`: what happens when it reads content."""
         edge = self.edge
-        return Ports(
+        return SitePorts(
             artifacts=JournalArtifacts(store, opening),
             wordpress=self.sites,
             media=self.libraries,

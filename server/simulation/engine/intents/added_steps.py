@@ -16,6 +16,7 @@ from pydantic import BaseModel
 
 from execution.admin.operations import OperationRefused, Operations
 from execution.admission.intake import Intake
+from execution.articles.ports.sites import SitePorts
 from execution.articles.publishing.saga import publish_intent
 from execution.articles.publishing.steps.added_steps import ArticleSteps
 from execution.articles.settings import PublishSettings, SiteRules
@@ -148,7 +149,7 @@ class AddedStepSchedule(WatchedSchedule):
 
     def _new_ports(self, store: Store) -> Ports:
         clients = {entry.name: Clients() for entry in self._steps}
-        return Ports(artifacts=JournalArtifacts(store, None), wordpress={BLOG: self._site}, intents=clients)
+        return SitePorts(artifacts=JournalArtifacts(store, None), wordpress={BLOG: self._site}, intents=clients)
 
     async def _operate(self, store: Store) -> list[FinishedProposal]:
         intake = Intake(store, self._catalog, self._clock, self._ids, DEFAULT_SETTINGS)

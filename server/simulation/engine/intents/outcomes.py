@@ -8,6 +8,7 @@ from functools import partial
 from typing import Final
 
 from execution.admin.operations import Operations
+from execution.articles.status.reader import ArticleStatusReader
 from execution.core.command import Review, SagaState
 from execution.core.states import Verdict
 from execution.outcome_events.events import Outcome
@@ -16,7 +17,6 @@ from execution.ports import WebhookEvent
 from execution.store.batches.idle_poll import IdlePoll
 from execution.store.commands import outcome_queue
 from execution.store.writer import Store
-from execution.views.status import StatusReader
 from server.simulation.engine.bench import SimulationDatabase
 from server.simulation.engine.intents.files import FileWorld
 from server.simulation.engine.intents.identities import AGENT
@@ -69,7 +69,7 @@ class _SendingSchedule(IntentSchedule):
         store = self._new_store_for_process(process, self._disk)
         sender = OutcomeSender(
             store=store,
-            statuses=StatusReader(store, self._catalog, self._clock),
+            statuses=ArticleStatusReader(store, self._catalog, self._clock),
             clock=self._clock,
             ids=self._ids,
             receivers=self._receiver,

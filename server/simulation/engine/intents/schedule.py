@@ -17,6 +17,7 @@ from capabilities import base64url
 from capabilities.keys import OperatorKey, sign_approval
 from execution.admin.operations import OperationRefused, Operations
 from execution.admission.intake import Intake
+from execution.articles.hooks import STANDARD_HOOKS
 from execution.catalog import Catalog, CatalogEntry, Place
 from execution.core.calls.attachments import unsealed_plan
 from execution.core.command import Review, SagaState
@@ -162,6 +163,7 @@ class IntentSchedule:
 
     def _new_worker(self, name: str, store: Store) -> Worker:
         return Worker(
+            hooks=STANDARD_HOOKS,
             store=store,
             catalog=self._catalog,
             ports=self._new_ports(store),

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from execution.articles.ports.wordpress import Article
 from execution.articles.publishing.earlier_versions import SEO_ARTICLE_PUBLISH_V1
 from execution.articles.publishing.gates.gates import HUMAN_APPROVAL, VALIDATE_PUBLICATION
 from execution.articles.publishing.steps.featured_image import UPLOAD_FEATURED_IMAGE
@@ -30,7 +31,7 @@ from execution.core.outcomes import (
     Unprepared,
 )
 from execution.core.states import EffectClass, ResendPolicy
-from execution.ports import Article, Ports
+from execution.ports import Ports
 from tests.execution.articles.world import (
     DRAFT,
     LIVE,

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from adapters.wordpress import WordPressSite
+from execution.articles.ports.sites import SitePorts
 from execution.articles.publishing.gates.gates import HUMAN_APPROVAL, VALIDATE_PUBLICATION
 from execution.articles.publishing.steps.wordpress import (
     CREATE_WORDPRESS_DRAFT,
@@ -53,7 +54,7 @@ class Run:
 
     def __init__(self, blog: Blog, plan: Plan) -> None:
         self.world = World(plan)
-        self.ports = Ports(artifacts=Contents(dict(plan.artifacts)), wordpress={"blog": blog.site})
+        self.ports = SitePorts(artifacts=Contents(dict(plan.artifacts)), wordpress={"blog": blog.site})
 
     def context(self, step: str) -> StepContext:
         return self.world.context(step)

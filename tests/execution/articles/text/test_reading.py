@@ -3,9 +3,9 @@
 import pytest
 
 from execution.articles.publishing.content.content import plain_text, render, with_structured_data
-from execution.articles.text.html_tokens import HtmlTag, tokenize_html
 from execution.articles.text.reading.harmless import is_harmless_rendering, is_harmless_source
 from execution.articles.text.reading.view import INDENTS_MAX, reading_html, text_direction
+from execution.text.html_tokens import HtmlTag, tokenize_html
 
 SITE = "https://blog.example"
 PICTURE = f"{SITE}/wp-content/uploads/2027/01/plums-1024x768.jpg"

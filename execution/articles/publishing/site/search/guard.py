@@ -16,6 +16,7 @@ from typing import Any, Final
 from execution.articles.ports.custom_fields import ACF, TERMS, only_added_fields, proposed_added_fields
 from execution.articles.ports.post_fields import field_hash
 from execution.articles.ports.search import CANONICAL, DEFAULTS, DESCRIPTION, INDEX, SOCIAL, VARIABLE, SearchSettings
+from execution.articles.ports.wordpress import Article, WordPress
 from execution.articles.publishing.params import (
     CHECK_FIELDS,
     DRAFT,
@@ -33,7 +34,7 @@ from execution.articles.publishing.site.target import NEW_POST, rebased_version,
 from execution.core.command import StepContext
 from execution.core.events import canonical
 from execution.core.outcomes import BASE_CHANGED, Absent, CannotTell, Foreign, LookupResult, Present
-from execution.ports import Article, Ports, WordPress
+from execution.ports import Ports
 
 REPORTED: Final = ("indexing", "canonical_url")
 """Without Remit's plugin, these two can be read from the SEO plugin but not written."""

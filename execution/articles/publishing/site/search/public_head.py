@@ -8,6 +8,7 @@ from html import unescape
 from typing import Any, Final
 
 from execution.articles.ports.search import DESCRIPTION, INDEX, OTHER_SEO_PLUGIN, TITLE, SearchSettings, ShowsSearch
+from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.content.content import plain_text
 from execution.articles.publishing.params import PublishParams
 from execution.articles.publishing.site.field_lookup import FieldRefused, require_read_result
@@ -17,7 +18,6 @@ from execution.articles.text.advice import INSTALL_PLUGIN
 from execution.articles.text.notices import quote_excerpt
 from execution.articles.text.page_head import PageHead, parse_head
 from execution.core.outcomes import CannotTell
-from execution.ports import WordPress
 from execution.text.phrases import with_remedy
 
 UPDATE_PLUGIN: Final = (

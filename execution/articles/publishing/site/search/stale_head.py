@@ -14,6 +14,7 @@ from urllib.parse import unquote
 
 from execution.articles.ports.post_fields import field_hash
 from execution.articles.ports.search import CANONICAL, SAVED_TWICE, SearchSettings, ShowsSearch
+from execution.articles.ports.wordpress import Article, WordPress
 from execution.articles.publishing.params import CHECK_FIELDS, article_of
 from execution.articles.publishing.site.field_lookup import require_read_result
 from execution.articles.publishing.site.search.guard import IMAGE_BEFORE
@@ -23,7 +24,7 @@ from execution.articles.purge_urls import url_origin
 from execution.core.command import StepContext
 from execution.core.outcomes import LookupResult, Present, Receipt
 from execution.core.request import Prepared
-from execution.ports import Article, Ports, WordPress
+from execution.ports import Ports
 
 _SET_AFTER_THE_ROW: Final = ("categories", "featured_media")
 

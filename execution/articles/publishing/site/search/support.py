@@ -25,12 +25,12 @@ from execution.articles.ports.search import (
     SearchSettings,
     ShowsSearch,
 )
+from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.params import PublishParams, proposed_seo
 from execution.articles.publishing.site.field_lookup import FieldRefused, require_read_result
 from execution.articles.publishing.site.search.public_head import UPDATE_PLUGIN, refuse_foreign_values
 from execution.articles.text.advice import GIVE_EDITOR_ROLE, INSTALL_PLUGIN
 from execution.articles.text.notices import quote_excerpt
-from execution.ports import WordPress
 from execution.text.phrases import with_agent_advice, with_remedy
 
 _INSTALL: Final = (

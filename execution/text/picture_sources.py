@@ -5,8 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from html import escape
+from typing import Final
 
-from execution.articles.text.html_tokens import HtmlTag, Piece, tokenize_html, tokenize_with_source
+from execution.text.html_tokens import HtmlTag, Piece, tokenize_html, tokenize_with_source
+
+STORED_IMAGE: Final = re.compile(r"artifact://(?:(?:sha256|uploads)/[0-9a-f]{64}|pictures/[a-z0-9][a-z0-9._-]{0,63})")
 
 
 def source_of(piece: Piece) -> str:
