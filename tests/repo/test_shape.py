@@ -37,6 +37,7 @@ AMBIENT_ALLOWED: Final = {
     "adapters/wordpress/rest.py": "a cache-busting parameter; nothing depends on its value",
     "adapters/upstream/sign_ins.py": "when a token expires, which processes share through a file",
     "adapters/kubernetes/connection/client_credentials.py": "whether the token of a credential plugin has expired",
+    "adapters/kubernetes/reads/logs.py": "whether a log reaches back as far as the requested period",
     "adapters/database/rows/timestamps.py": "whether an application's timestamp is in the future, like a deadline",
     "adapters/database/connection/client.py": "how long after its last write it looks for abandoned transactions",
     "adapters/database/postgresql/control.py": "a transaction's label, which no other process may choose too",

@@ -26,12 +26,12 @@ from tests.upgrades.served_interface import enable_listeners, served_paths, serv
 pytestmark = pytest.mark.xdist_group(__name__)
 LAST = list(RELEASES)[-1]
 TABLE = "| Breaking change | Upgrade step |\n|---|---|\n"
+ADVICE = f"Restore these, or name them in the changelog's unreleased section, under:\n{TABLE}"
 
 
-def assert_announced(broken):
+def unannounced(broken):
     announced = announced_breaks(unreleased_part(text("CHANGELOG.md"), manual.version_at(LAST)))
-    unannounced = sorted(set(broken) - announced)
-    assert unannounced == [], f"Restore these, or name them in the changelog's unreleased section, under:\n{TABLE}"
+    return sorted(set(broken) - announced)
 
 
 def generated(page):
@@ -100,35 +100,35 @@ def served(tmp_path_factory):
 
 def test_python_names_take_the_released_calls(python_names):
     assert {"remit.Step", "remit.testing.Harness.propose", "remit.orders.build"} <= python_names.keys()
-    assert_announced(broken_python_names(python_names))
+    assert unannounced(broken_python_names(python_names)) == [], ADVICE
 
 
 def test_commands_and_options_stay():
-    assert_announced(broken_commands(typer.main.get_command(app)))
+    assert unannounced(broken_commands(typer.main.get_command(app))) == [], ADVICE
 
 
 @pytest.mark.parametrize("page", manual.KEY_PAGES)
 def test_configuration_keys_stay(page):
     assert manual.configuration_keys(manual.reference_at(LAST, page))
-    assert_announced(broken_keys(page))
+    assert unannounced(broken_keys(page)) == [], ADVICE
 
 
 def test_error_codes_stay():
-    assert_announced(broken_codes())
+    assert unannounced(broken_codes()) == [], ADVICE
 
 
 def test_tools_keep_their_arguments_and_results(served):
     released, current = served
     assert {"propose_publish", "propose_shop_sql", "propose_plan", "propose_undo"} <= released.tools.keys()
     assert {"state", "verified"} <= released.tools["result"].keys()
-    assert_announced(broken_calls(released.tools, current.tools))
+    assert unannounced(broken_calls(released.tools, current.tools)) == [], ADVICE
 
 
 def test_routes_stay(served):
     released, current = served
     assert {"/mcp", "/readyz", "/token", "/join", "/metrics"} <= released.paths
     assert "/srv/notes" not in released.paths
-    assert_announced(released.paths - current.paths)
+    assert unannounced(released.paths - current.paths) == [], ADVICE
 
 
 @pytest.mark.parametrize(
@@ -199,5 +199,4 @@ def test_a_break_needs_an_unreleased_entry_with_its_step(unreleased, released, i
 
 
 def test_an_unannounced_break_fails():
-    with pytest.raises(AssertionError, match="remit keys rotate"):
-        assert_announced(["remit keys rotate"])
+    assert unannounced(["remit keys rotate"]) == ["remit keys rotate"]

@@ -27,7 +27,7 @@ async def refused(world: World, gateway: Process, offered: Proposal, proposer: P
     """What acceptance says, and its preview before it; nothing is written for it."""
     before = written(world)
     told = []
-    for ask in (gateway.intake.foresee, gateway.intake.propose):
+    for ask in (gateway.intake.dry_run, gateway.intake.propose):
         with pytest.raises(IntakeRefused) as error:
             await ask(offered, proposer)
         told.append(error.value)

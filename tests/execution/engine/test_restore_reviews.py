@@ -31,7 +31,7 @@ async def test_one_round_of_rulings_lets_the_command_finish(tmp_path, stage):
             for review in reviews:
                 await answer(world, restored, review.review_id, Verdict.ABSENT)
             view = await looked(world, restored, command_id)
-            assert (view.reviews, restored.worker.env.pace.news()) == ((), {})
+            assert (view.reviews, restored.worker.env.pace.take_new_pauses()) == ((), {})
             if stage != "approved":
                 _, asked = await restored.operations.pending(command_id)
                 by = {"operator": "operator:olivia", "signature": signed(asked, "operator:olivia")}
@@ -46,7 +46,9 @@ async def test_a_paused_system_does_not_delay_the_review_of_a_message(tmp_path, 
     async with world_at(tmp_path, monitoring=True) as world:
         command_id = await world.until_approval(proposal(notify=["team"]))
         async with world.another("r", backed_up(world)) as restored:
-            restored.worker.env.pace.share({system: Pause(until_ms=world.clock.now_ms() + 3_600_000, code="busy")})
+            restored.worker.env.pace.adopt_pauses(
+                {system: Pause(until_ms=world.clock.now_ms() + 3_600_000, code="busy")}
+            )
             await run_saga(restored.worker.env, command_id)
             steps = {review.step for review in (await restored.status.view(command_id)).reviews}
         assert steps == ({NOTIFY, PUBLISH} if system == "monitoring" else {NOTIFY})

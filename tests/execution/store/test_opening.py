@@ -86,7 +86,7 @@ def test_revision_list_matches_the_migration_files() -> None:
 
 
 def test_importing_the_store_does_not_import_alembic() -> None:
-    code = "import sys, execution.store.opening, execution.store.meta; sys.exit('alembic' in sys.modules)"
+    code = "import sys, execution.store.opening, execution.store.incarnation; sys.exit('alembic' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code]).returncode == 0
 
 

@@ -312,7 +312,7 @@ async def test_audit_finds_a_draft_created_after_compensation_and_a_ruling_remov
 
 
 async def _draft_slug(world: World, saga: Any) -> str:
-    row = saga.named("CREATE_WORDPRESS_DRAFT")
+    row = saga.find_part("CREATE_WORDPRESS_DRAFT")
     definition = world.first.worker.env.catalog.definition(saga.root.command_type, saga.root.definition_version)
     plan = json.loads(saga.root.params)["plan"]
     installation = world.first.worker.env.installation

@@ -105,7 +105,7 @@ async def test_failed_read_keeps_journal_results_and_only_rate_limits_pause_the_
     assert (await room.query(read="tags"))["code"] == "read_failed"
     for found in await asyncio.gather(*(room.query(search="jam") for _ in range(6))):
         assert (found["commands"], "was not searched" in found["note"]) == ([], True)
-    assert room.worker.env.pace.closed() == {}
+    assert room.worker.env.pace.paused_systems() == {}
     assert [(await room.query(read="tags"))["code"] for _ in range(2)] == ["rate_limited", "system_paused"]
 
 
