@@ -33,6 +33,8 @@ from adapters.database.preview.prediction import COUNT_DIFFERS, Effect, count_ca
 from adapters.database.preview.sequence import Requested
 from adapters.database.preview.time_limit import TOO_LARGE, query_timeout_s
 from adapters.database.preview.trigger_scope import TriggerScope
+from adapters.database.privacy.probes.refusals import refuse_probes
+from adapters.database.privacy.probes.search import Inspected
 from adapters.database.privacy.secret_sources import finder_of
 from adapters.database.review.summary import rows
 from adapters.database.rows import display
@@ -88,14 +90,16 @@ class Assessment:
         return keys[0], keys[-1]
 
 
-async def assess(database: Database, statements: Sequence[Requested], ignored: Sequence[str] = ()) -> Assessment:
-    """Raises Rejected or Unavailable."""
+async def assess(
+    database: Database, statements: Sequence[Requested], ignored: Sequence[str] = (), *, is_new: bool = False
+) -> Assessment:
+    """Raises Rejected or Unavailable. A call that `is_new` is also refused if it probes a secret."""
     if len(statements) != 1:
         raise not_in_batches(
             f"It takes one statement. Propose each as a call of its own. To move rows, write {MOVE_FORM}."
         )
     try:
-        return await _assess(database, statements[0], ignored)
+        return await _assess(database, statements[0], ignored, is_new)
     except Underivable as reason:
         advice = "In an INSERT, use one SELECT that lists each value."
         raise not_in_batches(f"Its rows are unknown, because {reason}. {advice}") from None
@@ -109,11 +113,12 @@ async def assess(database: Database, statements: Sequence[Requested], ignored: S
         ) from None
 
 
-async def _assess(database: Database, requested: Requested, ignored: Sequence[str]) -> Assessment:
+async def _assess(database: Database, requested: Requested, ignored: Sequence[str], is_new: bool) -> Assessment:
     catalog = await open_catalog(database)
     finder = finder_of(database)
     async with database.reading(query_timeout_s(database.settings, requested.rows, is_aggregated=True)) as session:
-        await finder.learn(session, requested.sql, catalog.secrets)
+        inspected = Inspected([requested.sql], database.settings.kind, is_write=True) if is_new else None
+        refuse_probes(await finder.learn(session, requested.sql, catalog.secrets, inspected))
         source = RowSource(session, catalog)
         with (
             without_secret_values(finder.masker(catalog.secrets)),

@@ -19,10 +19,11 @@ KEY_KIND: Final = """
 """
 # The limit overrides the one that a read sets for its session.
 _RELATIONS: Final = f"""
-SELECT table_schema, table_name, column_name, {TYPE_NAME}, {KEY_KIND} FROM information_schema.columns
-WHERE {{chosen}} AND privileges LIKE '%select%'
+SELECT table_schema, table_name, column_name, {TYPE_NAME}, {KEY_KIND}, ordinal_position, 't'
+FROM information_schema.columns WHERE {{chosen}} AND privileges LIKE '%select%'
 UNION ALL
-SELECT table_schema, table_name, NULL, NULL, '' FROM information_schema.tables WHERE {{chosen}} AND table_type = 'VIEW'
+SELECT table_schema, table_name, NULL, NULL, '', 0, 't'
+FROM information_schema.tables WHERE {{chosen}} AND table_type = 'VIEW'
 LIMIT {2**32}
 """
 

@@ -15,6 +15,7 @@ from adapters.database.preview.inserts import Derivations
 from adapters.database.preview.screening import StatementChecks
 from adapters.database.preview.write_checks import WriteChecks
 from adapters.database.privacy.masks import Masks
+from adapters.database.privacy.probes.sql import ProbeSql
 from adapters.database.privacy.relations import SecretSources
 from adapters.database.privacy.samples import SampleSql
 from adapters.database.privacy.screening import SecretColumns
@@ -91,6 +92,10 @@ def implementation_of(part: type[Part]) -> type[Part] | None:  # noqa: C901, PLR
         from adapters.database.postgresql.side_effects import PostgresqlMonitor
 
         return PostgresqlMonitor
+    if part is ProbeSql:
+        from adapters.database.postgresql.probe_sql import PostgresqlProbeSql
+
+        return PostgresqlProbeSql
     if part is Reader:
         from adapters.database.postgresql.reads import PostgresqlReader
 

@@ -16,24 +16,25 @@ _TABLES: Final = f"""
 SELECT n.nspname, c.relname, attname,
   (SELECT CASE typtype WHEN 'e' THEN 'enum' WHEN 'd' THEN format_type(typbasetype, NULL) ELSE format_type(oid, NULL) END
     FROM pg_type WHERE oid = atttypid),
-  CASE WHEN attinhcount > 0 THEN 'inherited' ELSE (
+  CASE WHEN c.relkind = 'v' THEN 'view' WHEN attinhcount > 0 THEN 'inherited' ELSE (
     SELECT coalesce(max(CASE WHEN contype = 'p' AND NOT c.relrowsecurity THEN 'primary' ELSE 'foreign' END), '')
-    FROM pg_constraint WHERE conrelid = c.oid AND contype IN ('p', 'f') AND attnum = ANY (conkey)) END
+    FROM pg_constraint WHERE conrelid = c.oid AND contype IN ('p', 'f') AND attnum = ANY (conkey)) END,
+  attnum, pg_table_is_visible(c.oid)
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 JOIN pg_attribute ON attrelid = c.oid AND attnum > 0 AND NOT attisdropped
-WHERE c.relkind IN ('r', 'p', 'm') AND {USER_SCHEMAS}
+WHERE c.relkind IN ('r', 'p', 'm', 'v') AND {USER_SCHEMAS}
   AND has_schema_privilege(n.oid, 'USAGE') AND has_column_privilege(c.oid, attnum, 'SELECT')
 """
 # A partition counts as a view of its parent too, where its columns are judged.
 _NAMED: Final = f"""{_TABLES} AND c.relname = {{names}}
 UNION ALL
 SELECT n.nspname, relname, NULL, coalesce(pg_get_viewdef(c.oid),
-  (SELECT string_agg('TABLE ' || inhparent::regclass, ' ') FROM pg_inherits WHERE inhrelid = c.oid)), ''
+  (SELECT string_agg('TABLE ' || inhparent::regclass, ' ') FROM pg_inherits WHERE inhrelid = c.oid)), '', 0, true
 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
 WHERE (relkind IN ('v', 'm') OR EXISTS (SELECT FROM pg_inherits WHERE inhrelid = c.oid))
   AND {USER_SCHEMAS} AND relname = {{names}}
 UNION ALL
-SELECT n.nspname, proname, NULL, pg_get_functiondef(p.oid), ''
+SELECT n.nspname, proname, NULL, pg_get_functiondef(p.oid), '', 0, true
 FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
 WHERE prokind = 'f' AND {USER_SCHEMAS} AND proname = {{names}}
 """
@@ -49,6 +50,6 @@ class PostgresqlSecretSources(SecretSources):
     def relations(self, settings: Settings, names: Collection[str] | None) -> str:
         """Return the query that describes whatever has one of these names, or else all tables."""
         if names is None:
-            return f"{_TABLES} AND NOT c.relispartition"
+            return f"{_TABLES} AND NOT c.relispartition AND c.relkind <> 'v'"
         # The subquery keeps the planner from scanning a whole catalog when there are many names.
         return _NAMED.format(names=f"ANY (ARRAY(SELECT unnest(ARRAY[{', '.join(map(literal, names))}]::name[])))")

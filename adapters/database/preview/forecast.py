@@ -29,6 +29,8 @@ from adapters.database.preview.time_limit import query_timeout_s
 from adapters.database.preview.trigger_guard import change_guard
 from adapters.database.preview.trigger_scope import TriggerScope, trigger_scope
 from adapters.database.preview.undo_triggers import UndoTriggers, predicted_undo_triggers, untestable
+from adapters.database.privacy.probes.refusals import refuse_probes
+from adapters.database.privacy.probes.search import Inspected
 from adapters.database.privacy.secret_sources import finder_of
 from adapters.database.review.labels import Labels, labels_in
 from adapters.database.review.listing import Part, list_changes
@@ -122,12 +124,16 @@ async def forecast(
     for_page: bool = False,
     for_approver: bool = False,
     pinning: Pinning | None = None,
+    is_new: bool = False,
 ) -> Forecast:
-    """Predict the statements in turn, and add their effects to the overlay. Raises Rejected or Unavailable."""
+    """Predict the statements in turn, and add their effects to the overlay. Raises Rejected or Unavailable.
+
+    A call that `is_new` has not been accepted yet, and is refused if it probes a secret.
+    """
     pinning = pinning or Pinning({}, {})
     predict = partial(_forecast, database, statements, for_page=for_page, for_approver=for_approver, pinning=pinning)
     earlier = overlay.copy()
-    plain = await predict(overlay, {})
+    plain = await predict(overlay, {}, is_new=is_new)
     keyless = {(table.schema, table.name) for tables in plain.obstacles for table in tables if not table.key}
     keys = {name: key for name, key in nullable_keys(plain.effects).items() if name in keyless} if keyless else {}
     if not keys:
@@ -149,6 +155,7 @@ async def _forecast(
     for_page: bool,
     for_approver: bool,
     pinning: Pinning,
+    is_new: bool = False,
 ) -> Forecast:
     catalog = await open_catalog(database)
     catalog.nullable_keys.update(keys)
@@ -157,7 +164,8 @@ async def _forecast(
     timeout_s = query_timeout_s(database.settings, max(each.rows for each in statements))
     async with database.reading(timeout_s) as session:
         catalog.queries.read_ahead(database, session, hash(frozenset(_WORD.findall(sql))))
-        await finder_of(database).learn(session, sql, catalog.secrets)
+        inspected = Inspected([each.sql for each in statements], database.settings.kind, is_write=True)
+        refuse_probes(await finder_of(database).learn(session, sql, catalog.secrets, inspected if is_new else None))
         source = RowSource(session, catalog, overlay, finds_patterns=for_page)
         sequence = StatementSequence(database, source, statements, pinning)
         await sequence.predict()

@@ -164,6 +164,8 @@ class Masker:
         if not (spans and named and text.startswith(("{", "[")) and text.endswith(("}", "]"))):
             return spans
         in_place = {secret.lower() for span in named for secret in extracted(text, span)}
+        if CREDENTIAL_MASK in in_place:  # a shadow has masked it there
+            return self.known.spans(text, finds_weak=False)
         copies = [(start, end) for start, end in spans if text[start:end].lower() not in in_place]
         return copies + self.known.spans(text, finds_weak=False)
 

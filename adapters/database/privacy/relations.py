@@ -41,18 +41,42 @@ class SecretSources(Part):
     def relations(self, settings: Settings, names: Collection[str] | None) -> str:
         """Return the query that describes whatever has one of these names, or else all tables.
 
-        Its rows are like those of `SampleSql.columns`. A row without a column has the code of a view or a function in
-        place of the type, or NULL if that cannot be read.
+        Its rows are like those of `SampleSql.columns`, followed by the column's position, and by `t` if the table needs
+        no schema before its name. A view's column can have `view` as its key. A row without a column has the code of a
+        view or a function in place of the type, or NULL if that cannot be read.
         """
 
 
 @dataclass
 class StoredTable:
-    """The catalog's rows for the readable columns of one table."""
+    """The catalog's rows for the readable columns of one table or view."""
 
     settings: Settings
     name: TableName
     rows: list[Row]
+    is_view: bool = False
+
+    @property
+    def is_visible(self) -> bool:
+        """Whether its name means it without a schema."""
+        return bool(self.rows[0][6] == "t")
+
+    @cached_property
+    def columns(self) -> list[str]:
+        """Its columns in order. The left-out ones that the reader's catalog lacks come last."""
+        prefix = ".".join((*self.name, ""))
+        left_out = [entry.removeprefix(prefix) for entry in self.settings.leave_out if entry.startswith(prefix)]
+        return list(dict.fromkeys([*(row[2] for row in sorted(self.rows, key=lambda row: int(row[5]))), *left_out]))
+
+    @cached_property
+    def lower_names(self) -> frozenset[str]:
+        """The names of its columns in lower case."""
+        return frozenset(map(str.lower, self.columns))
+
+    @cached_property
+    def keys(self) -> dict[str, str]:
+        """The columns of its keys, each with `primary` or `foreign`."""
+        return {row[2]: row[4] for row in self.rows if row[4] in ("primary", "foreign")}
 
     @cached_property
     def types(self) -> dict[str, str]:
@@ -72,7 +96,8 @@ class StoredTable:
     @cached_property
     def undecided(self) -> list[SampledColumn]:
         """The columns whose values decide whether they are secret. An inherited one is judged in its parent."""
-        return undecided_columns(self.settings, [row for row in self.rows if row[4] != "inherited"], is_complete=False)
+        own = [row[:5] for row in self.rows if row[4] != "inherited"]
+        return undecided_columns(self.settings, own, is_complete=False)
 
     def name_columns(self, verdicts: Verdicts) -> dict[str, str]:
         """Return its columns that hold the values of settings, each with the one for the names."""
@@ -85,11 +110,16 @@ class StoredTable:
 
 @dataclass(frozen=True)
 class Reached:
-    """A statement with the code that it uses, the tables that those name, and the others that it may reach."""
+    """A statement with the code that it uses, the tables and views that those name, and the others that it may reach.
+
+    `code` has that of the views and functions, by their names in lower case.
+    """
 
     reach: Reach
     named: list[StoredTable]
     others: list[StoredTable]
+    views: list[StoredTable]
+    code: dict[str, str]
 
 
 class Relations:
@@ -114,18 +144,26 @@ class Relations:
             if rows is None or not self._update(described, reach.names, rows):
                 break
             reach = self._follow(sql, described)
-        named = self._stored(row for name in set(map(str.lower, reach.names)) for row in described.get(name, ()))
+        found = [row for name in set(map(str.lower, reach.names)) for row in described.get(name, ())]
+        stored = self._stored(found)
+        named = [table for table in stored if not table.is_view]
+        views = [table for table in stored if table.is_view]
+        code: defaultdict[str, str] = defaultdict(str)
+        for row in found:
+            if not row[2]:
+                code[row[1].lower()] += f"{row[3] or ''}\n"
         if not reach.is_unknown:
-            return Reached(reach, named, [])
+            return Reached(reach, named, [], views, code)
         if (rows := rounds.rows(self._sources.relations(self._settings, None), is_required=True)) is not None:
             self._all_tables = rows
         names = {table.name for table in named}
-        return Reached(reach, named, self._stored(row for row in self._all_tables if row[:2] not in names))
+        others = self._stored(row for row in self._all_tables if row[:2] not in names)
+        return Reached(reach, named, [table for table in others if not table.is_view], views, code)
 
     def tables(self, rounds: QueryRounds, names: Collection[str]) -> list[StoredTable] | None:
         """Return the tables with these names, or None until the next round."""
         rows = rounds.rows(self._sources.relations(self._settings, sorted(names)), is_required=True)
-        return None if rows is None else self._stored(rows)
+        return None if rows is None else [table for table in self._stored(rows) if not table.is_view]
 
     def _follow(self, sql: str, described: Mapping[str, list[Row]]) -> Reach:
         reach = Reach(self._settings.kind, sql)
@@ -150,10 +188,10 @@ class Relations:
     def _stored(self, rows: Iterable[Row]) -> list[StoredTable]:
         grouped = defaultdict(list)
         listed = list(rows)
-        views = {row[:2] for row in listed if row[3] is None}  # MySQL lists their columns too
-        for row in sorted(row for row in listed if row[2] and row[:2] not in views):
+        views = {row[:2] for row in listed if row[3] is None or row[4] == "view"}
+        for row in sorted(row for row in listed if row[2]):
             grouped[row[0], row[1]].append(row)
         for name, columns in grouped.items():
             if name not in self._tables or self._tables[name].rows != columns:
-                self._tables[name] = StoredTable(self._settings, name, columns)
+                self._tables[name] = StoredTable(self._settings, name, columns, name in views)
         return [self._tables[name] for name in grouped]

@@ -20,6 +20,8 @@ from adapters.database.privacy.credentials import Masker
 from adapters.database.privacy.first_values import FirstValues
 from adapters.database.privacy.known_secrets import KnownSecrets
 from adapters.database.privacy.origins import Origins
+from adapters.database.privacy.probes.refusals import refuse_indirect_probes
+from adapters.database.privacy.probes.search import ROWS_MAX, SETTING_ROWS_MAX, Inspected, Probe, ProbeSearch
 from adapters.database.privacy.query_rounds import QueryRounds
 from adapters.database.privacy.relations import Reached, Relations, SecretSources, StoredTable
 from adapters.database.privacy.settings_tables import SettingsTable, name_columns
@@ -28,8 +30,7 @@ from adapters.database.settings import Settings, quoted
 from adapters.database.verdicts import Verdicts
 from remit import Unavailable
 
-SETTING_ROWS_MAX: Final = 10_000
-DOCUMENT_ROWS_MAX: Final = 2_000
+DOCUMENT_ROWS_MAX: Final = ROWS_MAX
 _TABLE_CHARS_MAX: Final = 1_000_000
 _VALUE_CHARS_MAX: Final = 50_000
 _TABLES_MAX: Final = 50
@@ -50,6 +51,7 @@ class SecretFinder:
         self._sources = SecretSources.of(settings.kind)()
         self._relations = Relations(settings, self._sources)
         self._first_values = FirstValues(settings, verdicts)
+        self._probes = ProbeSearch(settings, verdicts)
         self._settings_names = {entry.rpartition("=")[0].rpartition(".")[0] for entry in settings.settings_tables}
         self._settings_tables: list[StoredTable] = []
         self._described_at = -_REFRESH_S
@@ -62,18 +64,24 @@ class SecretFinder:
         """Return the masker for one statement's secrets, or None if masking is turned off."""
         return Masker(self.settings.unmasked_names, known) if self.settings.mask_credentials else None
 
-    async def learn(self, session: Session, sql: str, known: KnownSecrets) -> None:
+    async def learn(
+        self, session: Session, sql: str, known: KnownSecrets, inspected: Inspected | None = None
+    ) -> list[Probe]:
         """Judge the columns that a statement reaches, and add their secrets to `known`. Call it first in a transaction.
 
         It takes one request, unless the tables are new to this process or what it watches in them has changed.
+        Returns the probes of `inspected`, or raises Rejected for one that Remit cannot judge.
         """
         # Only a setup that judged values saves an outline. An earlier one judged names alone.
         if not (self.settings.mask_credentials or self.settings.schema_outline):
-            return
+            return []
         now = asyncio.get_running_loop().time()
         rounds = QueryRounds(session, self._sources.reset)
         described = self._relations.remembered()
         plain = plain_query(sql, self.settings.kind)
+        holders = frozenset(self._probes.holders)
+        if not self.settings.mask_credentials:
+            inspected = None
         for _ in range(_ROUNDS_MAX):
             reached = self._relations.reached(rounds, sql, described)
             origins = self._origins(reached, self._judge_columns(rounds, reached, now))
@@ -82,10 +90,16 @@ class SecretFinder:
                 if not self._returns_whole_values(plain, reached):
                     secrets = self._search(rounds, reached, origins)
                 self._refresh_settings(rounds, now)
-            if not await rounds.fetch():
-                known.add(secrets)
-                known.origins = origins
-                return
+            probes = self._probes.request(rounds, reached, inspected, holders) if inspected else []
+            if await rounds.fetch():
+                continue
+            known.add(secrets)
+            known.origins = origins
+            if self._probes.judge(probes, known):
+                continue
+            if inspected:
+                refuse_indirect_probes(inspected, reached, self._probes.holders)
+            return probes
         raise Unavailable(message="Too many tables could not be searched for secrets.")
 
     def _judge_columns(self, rounds: QueryRounds, reached: Reached, now: float) -> list[SampledColumn]:
@@ -142,6 +156,7 @@ class SecretFinder:
             for column, secrets in self._secrets_of(rounds, table, reached).items():
                 if secrets:
                     origins.sources.add(column.lower())
+                    self._probes.holders.add((*table.name, column))
                     found += secrets
         return found
 

@@ -1,4 +1,4 @@
-"""Masks the secrets in the result of a read. The query itself runs as the agent wrote it."""
+"""Masks the secrets in the result of a read. `probes` keeps the query itself from looking into them."""
 
 from __future__ import annotations
 

@@ -9,6 +9,8 @@ from adapters.database.connection.client import Database
 from adapters.database.connection.session import Session
 from adapters.database.privacy.known_secrets import KnownSecrets
 from adapters.database.privacy.masks import with_pseudonyms
+from adapters.database.privacy.probes.search import Inspected
+from adapters.database.privacy.probes.shadows import with_shadows
 from adapters.database.privacy.secret_sources import finder_of
 from adapters.database.reads.denials import explain_denial, explain_effects, selects_all_columns
 from adapters.database.reads.diagnostics import Explain, shown_name
@@ -22,7 +24,7 @@ from adapters.database.settings import Settings
 from adapters.database.statement.administration import about_administration
 from adapters.database.statement.text import tokenize
 from adapters.database.tools import Query
-from remit import Call, ErrorCode, Rejected
+from remit import CREDENTIAL_MASK, Call, ErrorCode, Rejected
 
 _QUERY_STARTS: Final = ("select", "values", "table", "(", "with", "show")
 _NO_LEFT_OUT: Final = "Left-out columns cannot be read."
@@ -30,6 +32,11 @@ _MASKED: Final = (
     "Masked: {}. Each value is a text pseudonym. Equal values have equal pseudonyms, so joins and groups work, but a "
     "real value or a pattern matches nothing."
 )
+_SHADOWED: Final = (
+    f"In {{}}, functions and conditions see {CREDENTIAL_MASK} in place of each secret, so a search for one matches "
+    "nothing, and a write cannot contain such a result."
+)
+_AS_SUBQUERY: Final = "Remit replaced a table with a subquery to mask its secrets, so its primary key does not apply."
 
 
 async def run_query(call: Call[Query, Database]) -> dict[str, Any]:
@@ -65,11 +72,16 @@ async def _result(reader: Reader, sql: str, explain: Explain | None, known: Know
     """Run a query as the reader. If it is denied, it may only be asking whether a left-out column is NULL."""
     choice = nullcontext(reader) if on_primary else query_reader(reader)
     async with choice as chosen, chosen.database.reading() as session:
-        await finder_of(reader.database).learn(session, sql, known)
+        query = explain.statement if explain else sql
+        probes = await finder_of(reader.database).learn(session, sql, known, Inspected([query], reader.settings.kind))
+        shadowed = with_shadows(reader.database.settings, query, probes)
+        notes = [_SHADOWED.format(", ".join(shadowed.columns))] if shadowed.columns else []
         try:
-            return with_lag_note(await _read(chosen, session, explain.statement if explain else sql, explain), reader)
+            return with_notes(with_lag_note(await _read(chosen, session, shadowed.sql, explain), reader), notes)
         except Rejected as error:
-            if explain or not _may_use_left_out(error):
+            if shadowed.sql != query and "GROUP BY" in error.message:
+                raise Rejected(error.code, f"{error.message} {_AS_SUBQUERY}") from None
+            if explain or shadowed.columns or not _may_use_left_out(error):  # the writer would see the real values
                 raise
             denial = error
     if result := await read_with_null_tests(reader, sql, known):

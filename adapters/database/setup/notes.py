@@ -50,10 +50,7 @@ def _credentials_note(settings: Settings) -> str:
         )
     columns = name_list(entry.rpartition("=")[0] for entry in settings.settings_tables)
     rows = f", and in the rows of {columns}" if columns else ""
-    return (
-        f"Secrets are masked inside documents and URLs{rows}. A query that "
-        "slices or encodes one can still get it. To prevent that, use --leave-out."
-    )
+    return f"Secrets are masked inside documents and URLs{rows}."
 
 
 def describe_tables(

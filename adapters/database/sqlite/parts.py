@@ -14,6 +14,7 @@ from adapters.database.preview.inserts import Derivations
 from adapters.database.preview.screening import StatementChecks
 from adapters.database.preview.write_checks import WriteChecks
 from adapters.database.privacy.masks import Masks
+from adapters.database.privacy.probes.sql import ProbeSql
 from adapters.database.privacy.relations import SecretSources
 from adapters.database.privacy.samples import SampleSql
 from adapters.database.privacy.screening import SecretColumns
@@ -85,6 +86,10 @@ def implementation_of(part: type[Part]) -> type[Part] | None:  # noqa: C901, PLR
         from adapters.database.sqlite.side_effects import SqliteMonitor
 
         return SqliteMonitor
+    if part is ProbeSql:
+        from adapters.database.sqlite.probe_sql import SqliteProbeSql
+
+        return SqliteProbeSql
     if part is Reader:
         from adapters.database.sqlite.reads import SqliteReader
 

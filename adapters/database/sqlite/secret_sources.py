@@ -9,7 +9,12 @@ from adapters.database.privacy.relations import SecretSources
 from adapters.database.settings import Settings, literal
 from adapters.database.sqlite.column_types import SQLITE_COLUMNS
 
-_VIEWS: Final = "SELECT 'main', m.name, NULL, m.sql, '' FROM sqlite_master m WHERE m.type = 'view'"
+_TABLES: Final = SQLITE_COLUMNS.replace("\nFROM sqlite_master", ", c.cid, 't' FROM sqlite_master")
+_VIEWS: Final = "SELECT 'main', m.name, NULL, m.sql, '', 0, 't' FROM sqlite_master m WHERE m.type = 'view'"
+_VIEW_COLUMNS: Final = """
+SELECT 'main', m.name, c.name, c.type, 'view', c.cid, 't' FROM sqlite_master m, pragma_table_xinfo(m.name) c
+WHERE m.type = 'view'
+"""
 
 
 class SqliteSecretSources(SecretSources):
@@ -18,6 +23,6 @@ class SqliteSecretSources(SecretSources):
     def relations(self, settings: Settings, names: Collection[str] | None) -> str:
         """Return the query that describes whatever has one of these names, or else all tables."""
         if names is None:
-            return SQLITE_COLUMNS
+            return _TABLES
         is_named = f"m.name COLLATE NOCASE IN ({', '.join(map(literal, names))})"
-        return f"{SQLITE_COLUMNS} AND {is_named} UNION ALL {_VIEWS} AND {is_named}"
+        return " UNION ALL ".join(f"{query} AND {is_named}" for query in (_TABLES, _VIEWS, _VIEW_COLUMNS))

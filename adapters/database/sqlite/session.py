@@ -18,6 +18,7 @@ from adapters.database.connection.session import Row, Rows, Session, Statement, 
 from adapters.database.settings import MARKER_TABLE, Settings
 from adapters.database.sqlite.column_types import SQLITE_TABLES, SQLITE_TYPES
 from adapters.database.sqlite.location import SQLITE_SCHEMA
+from adapters.database.sqlite.probe_sql import add_coarse_masks
 from remit import ErrorCode, Rejected, Unavailable
 
 _STEPS_PER_CHECK: Final = 20_000
@@ -80,6 +81,7 @@ class _ReaderConnection(_Connection):
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
         self.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, _READER_VALUE_BYTES_MAX)
+        add_coarse_masks(self)
 
 
 class SqliteSession(Session):

@@ -50,11 +50,13 @@ _IsDivisible = Callable[[Call[Any, Database]], Awaitable[bool]]
 
 
 async def _forecast_after_earlier_calls(
-    call: Call[SqlWrite, Database], pinning: Pinning, *, for_approver: bool = False
+    call: Call[SqlWrite, Database], pinning: Pinning, *, for_approver: bool = False, is_new: bool = False
 ) -> tuple[Forecast, Overlay]:
     """Return a call's forecast and what a plan's earlier calls write. Record its own changes for the later ones."""
     statements = call.args.statements
-    predict = partial(forecast, call.client, statements, for_page=True, for_approver=for_approver, pinning=pinning)
+    predict = partial(
+        forecast, call.client, statements, for_page=True, for_approver=for_approver, pinning=pinning, is_new=is_new
+    )
     with explaining_timeout():
         return await after_earlier_calls(call.planned, statements, predict, compares_ranges=pinning.is_active)
 
@@ -62,7 +64,9 @@ async def _forecast_after_earlier_calls(
 async def _preview(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | None = None) -> Preview:
     pinning = Pinning(call.memo, call.planned)
     for_approver = call.stage in ("proposal", "turn")  # the other stages only compare
-    current, earlier = await _forecast_after_earlier_calls(call, pinning, for_approver=for_approver)
+    current, earlier = await _forecast_after_earlier_calls(
+        call, pinning, for_approver=for_approver, is_new=call.memo is None
+    )
     found = current.rewound(_baseline(call, current))
     async with call.client.reading_markers() as session:
         marker = Marker(session, call.write_key, undo_key=call.undo_key)
@@ -117,7 +121,7 @@ def _with_memo(shown: Preview, found: Forecast, pinning: Pinning) -> Preview:
 
 async def _dry_run(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | None = None) -> Preview:
     """Return the page's content for an agent, which is without the real values of masked columns."""
-    found, earlier = await _forecast_after_earlier_calls(call, Pinning(None, call.planned))
+    found, earlier = await _forecast_after_earlier_calls(call, Pinning(None, call.planned), is_new=True)
     async with call.client.reading_markers() as session:
         ids = explicit_ids(found)
         found, about_ids = await both(session, learned.with_findings(session, found), ids.findings(session))

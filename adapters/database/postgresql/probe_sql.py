@@ -1,0 +1,22 @@
+"""The expressions for the rows that have secrets."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from adapters.database.privacy.probes.sql import ProbeSql
+
+
+class PostgresqlProbeSql(ProbeSql):
+    """Every type can be cast to text and back."""
+
+    matches = "{} ~ {}"
+    system_columns = frozenset({"ctid", "tableoid", "xmin", "xmax"})
+
+    def identity(self, columns: Sequence[str]) -> str:
+        """Return the text of a row value."""
+        return f"CAST(ROW({', '.join(columns)}) AS text)"
+
+    def typed(self, text: str, type_name: str) -> str:
+        """Cast a text. `character` alone would have one character."""
+        return f"CAST({text} AS {'bpchar' if type_name == 'character' else type_name})"

@@ -1,0 +1,93 @@
+"""Finds the conditions that a table's rows must meet to be reached by a statement."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from sqlglot import exp
+
+from adapters.database.privacy.probes.references import Reference
+from adapters.database.privacy.probes.uses import is_assignment
+
+# None of these is true for the NULLs of an outer join, so a row that fails one has no effect on the result.
+_STRICT: Final = (exp.EQ, exp.NEQ, exp.GT, exp.GTE, exp.LT, exp.LTE, exp.In, exp.Between, exp.Like, exp.ILike)
+_CONNECTIVES: Final = (exp.And, exp.Or, exp.Not, exp.Paren)
+_OPERANDS: Final = (exp.Literal, exp.Boolean, exp.Neg, exp.Identifier)
+
+
+def row_condition(trees: Sequence[Any], reference: Reference, usable: Mapping[str, str], dialect: str) -> str:
+    """Return the statement's plain tests of some columns as one condition, which may be empty.
+
+    `usable` has the names of those columns by their lower case.
+    """
+    if reference.node.alias_column_names:
+        return ""
+    assignments = (node for tree in trees[: reference.position] for node in tree.find_all(exp.EQ))
+    assigned = {each.name.lower() for node in filter(is_assignment, assignments) for each in node.this.walk()}
+    usable = {name: usable[name] for name in usable.keys() - assigned}
+    own = {id(node) for node in reference.columns if node.name.lower() in usable}
+
+    def unqualified(node: Any) -> Any:
+        return exp.column(usable[node.name.lower()], quoted=True) if isinstance(node, exp.Column) else node
+
+    if isinstance(reference.scope, exp.Insert):
+        tests = _conflicting_rows(reference.scope, usable)
+    else:
+        tests = [test for test in _conjuncts(reference) if _is_plain(test, own)]
+    return " AND ".join(f"({test.transform(unqualified).sql(dialect, comments=False)})" for test in tests)
+
+
+def _conjuncts(reference: Reference) -> Iterator[Any]:
+    yield from required_tests(reference.scope.args.get("where"))
+    join = reference.node.parent
+    if isinstance(join, exp.Join) and join.side in ("", "LEFT"):
+        yield from required_tests(join.args.get("on"))
+
+
+def required_tests(condition: Any) -> Iterator[Any]:
+    """Yield the tests that AND joins in a condition or a WHERE clause, which may be None."""
+    pending = [condition.this if isinstance(condition, exp.Where) else condition] if condition else []
+    while pending:
+        test = pending.pop()
+        if isinstance(test, exp.And | exp.Paren):
+            pending += test.iter_expressions()
+        else:
+            yield test
+
+
+def _is_plain(test: Any, columns: set[int]) -> bool:
+    """Whether it only compares these columns with constants."""
+    for node in test.walk():
+        if isinstance(node, _CONNECTIVES):
+            is_plain = all(isinstance(each, _STRICT + _CONNECTIVES) for each in node.iter_expressions())
+        elif isinstance(node, _STRICT):
+            is_plain = id(node.this) in columns and (bool(node.expressions) or not isinstance(node, exp.In))
+        else:
+            is_plain = id(node) in columns or _is_constant(node)
+        if not is_plain:
+            return False
+    return isinstance(test, _STRICT + _CONNECTIVES)
+
+
+def _is_constant(node: Any) -> bool:
+    """The parser does not keep the meaning of every backslash."""
+    return isinstance(node, _OPERANDS) and "\\" not in node.name
+
+
+def _conflicting_rows(insert: Any, usable: Mapping[str, str]) -> list[Any]:
+    """An upsert reaches only rows that share the value of a key with a new row."""
+    conflict = insert.args.get("conflict")
+    if not (conflict and isinstance(insert.expression, exp.Values)):
+        return []
+    keys = {each.name.lower() for key in conflict.args.get("conflict_keys") or () for each in key.find_all(exp.Column)}
+    rows = [row.expressions for row in insert.expression.expressions]
+    tests = []
+    for index, column in enumerate(insert.this.expressions):
+        name = column.name.lower()
+        values = [row[index] for row in rows if index < len(row)]
+        if name in usable and (name in keys or not keys):
+            if not all(isinstance(value, exp.Literal) and _is_constant(value) for value in values):
+                return []
+            tests.append(exp.column(name).isin(*values))
+    return [exp.or_(*tests)] if tests else []

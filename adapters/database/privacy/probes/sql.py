@@ -1,0 +1,64 @@
+"""The expressions with which a database finds and masks the rows that have secrets."""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from collections.abc import Sequence
+from typing import ClassVar
+
+from adapters.database.parts import Part
+from adapters.database.privacy.probes.coarse_masks import PARTS, SETTING_NAME, SWITCH
+from adapters.database.settings import literal
+from remit import CREDENTIAL_MASK
+
+
+class ProbeSql(Part):
+    """Columns and values are given as SQL.
+
+    Attributes:
+        matches: Tests a text with a regular expression.
+        system_columns: Those that a query can name, but that `*` lacks.
+    """
+
+    matches: ClassVar[str] = "{} REGEXP {}"
+    system_columns: ClassVar[frozenset[str]] = frozenset()
+
+    def literal(self, text: str) -> str:
+        """Return a string constant."""
+        return literal(text)
+
+    @abstractmethod
+    def identity(self, columns: Sequence[str]) -> str:
+        """Return a text that differs between rows if one of these columns does."""
+
+    def text(self, column: str, type_name: str) -> str:
+        """Return a column's value as text."""
+        return f"CAST({column} AS text)"
+
+    def typed(self, text: str, type_name: str) -> str:
+        """Return a text as a value of a column's type."""
+        return text
+
+    def like_column(self, value: str, type_name: str) -> str:
+        """Make an expression compare as the column does that it replaces."""
+        return value
+
+    def is_secret_setting(self, name: str, text: str) -> str:
+        """Return the test of `coarse_masks.is_secret_setting`."""
+        is_switch = self.matches.format(text, self.literal(SWITCH))
+        return f"({self.matches.format(name, self.literal(SETTING_NAME))} AND NOT ({is_switch}))"
+
+    def has_secret_parts(self, text: str) -> str:
+        """Return a test of whether `without_secret_parts` changes a text."""
+        return f"({' OR '.join(self.matches.format(text, self.literal(pattern)) for pattern in PARTS)})"
+
+    def without_secret_parts(self, text: str) -> str:
+        """Return the value of `coarse_masks.without_secret_parts`."""
+        for pattern in PARTS:
+            text = self.replaced(text, self.literal(pattern), CREDENTIAL_MASK)
+        return text
+
+    def replaced(self, text: str, pattern: str, mask: str) -> str:
+        """Replace each match with its first group and the mask."""
+        replacement = self.literal(rf"\1{mask}")
+        return f"regexp_replace({text}, {pattern}, {replacement}, 'g')"
