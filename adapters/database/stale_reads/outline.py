@@ -20,6 +20,7 @@ from adapters.database.stale_reads.views import View, view_of
 
 _OVER_MANY_ROWS: Final = (exp.AggFunc, exp.Window, exp.Query, exp.Anonymous)
 """An unknown function may be an aggregate."""
+_COUNTS: Final = (exp.Count, exp.Sum, exp.Avg, exp.RowNumber, exp.Rank, exp.DenseRank)
 _FILTERS: Final = ("where", "having", "qualify", "joins", "from", "from_", "laterals")
 
 
@@ -33,6 +34,7 @@ class Output:
         inputs: The table's columns that can change it.
         view: How it shows the one column that it mentions, if it is a cast or a member of a JSON document.
         is_summary: It may be computed from several rows.
+        is_count: It counts or adds them, so it is not one of their keys, as a minimum or a list can be.
     """
 
     column: str = ""
@@ -40,6 +42,7 @@ class Output:
     inputs: frozenset[str] = frozenset()
     view: View | None = None
     is_summary: bool = False
+    is_count: bool = False
 
 
 @dataclass(frozen=True)
@@ -218,7 +221,8 @@ class _Scope:
         is_own = not is_summary and all(map(self._own_column, item.find_all(exp.Column)))
         inputs = self._with_sources(mentioned) | (frozenset() if is_own else shaping)
         view = view_of(item, self._kind, lambda node: bool(self._own_column(node)))
-        return Output(mentioned=mentioned, inputs=inputs, view=view, is_summary=is_summary)
+        is_count = item.find(*_COUNTS) is not None
+        return Output(mentioned=mentioned, inputs=inputs, view=view, is_summary=is_summary, is_count=is_count)
 
     def _plain_output(self, column: str) -> Output:
         own = frozenset([column])

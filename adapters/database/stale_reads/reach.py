@@ -34,6 +34,10 @@ class Reaches:
         await self.load([sql])
         return self._reaches[sql]
 
+    def definitions(self, reach: Reach) -> dict[str, list[str | None]]:
+        """Return the code of the views and functions in a reach, by name. None cannot be read."""
+        return {name: self._code[name] for name in reach.names if self._code.get(name)}
+
     async def load(self, queries: Collection[str]) -> None:
         """Look up the names of several queries together, with one request for each level of views."""
         pending = {sql: self._called_names(sql) for sql in queries if sql not in self._reaches}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
@@ -14,6 +14,7 @@ from sqlglot import exp
 from adapters.database.privacy.statement_reach import Reach
 from adapters.database.stale_reads import spelling
 from adapters.database.stale_reads.documents import Path
+from adapters.database.stale_reads.origins import Origin, Origins
 from adapters.database.stale_reads.outline import Outline, outline_of
 from adapters.database.stale_reads.syntax import Node, parse
 from adapters.database.stale_reads.written import (
@@ -56,13 +57,14 @@ class Matches:
 class Reading:
     """One read that returned rows, as it concerns one written table. `sql` is normalized.
 
-    `reach` needs the catalog, so it is set only once the read is known to matter.
+    `reach` and the `definitions` of its views need the catalog, so they are set only if the read may matter.
     """
 
     read: AgentRead
     sql: str
     table: WrittenTable
     reach: Reach | None = None
+    definitions: Mapping[str, Sequence[str | None]] = field(default_factory=dict)
 
     @cached_property
     def labels(self) -> list[str]:
@@ -129,17 +131,17 @@ class Reading:
         if self.used:
             return bool(unasked)
         # Another table's own ID may be the same number.
-        related = self.table.related_labels
         return any(
-            not spelling.is_numeral(each.words[0])
-            or plain_label(self.labels[found[each]]) in related.get(each.column, ())
+            not spelling.is_numeral(each.words[0]) or self._refers_to(self.labels[found[each]], each.column)
             for each in unasked
         )
 
     def selects(self, column: str) -> bool:
         """Whether a cell is certainly computed from this column of one row."""
-        outputs = self.outline.outputs if self.outline else ()
-        return any(column in each.mentioned and not each.is_summary for each in outputs)
+        if self.outline:
+            return any(column in each.mentioned and not each.is_summary for each in self.outline.outputs)
+        own = Origin(column.lower(), self.table.table.name.lower())
+        return not self._origins.is_unclear and any(own in self._origins.of(label) for label in self.labels)
 
     def cells_of(self, written: WrittenRow, column: str) -> set[str | None]:
         """Return what the result has for a column, beside the row's key."""
@@ -253,6 +255,12 @@ class Reading:
         return parse(self.sql, self.table.dialect.kind)
 
     @cached_property
+    def _origins(self) -> Origins:
+        kind = self.table.dialect.kind
+        trees = [parse(code, kind) if code else None for codes in self.definitions.values() for code in codes]
+        return Origins([self._tree, *trees], self.definitions)
+
+    @cached_property
     def _positions(self) -> dict[str, list[int]]:
         positions = defaultdict(list)
         if self.outline:
@@ -331,24 +339,27 @@ class Reading:
         if not is_small(name.words):
             return True
         if output and name.column in output.mentioned:
-            return not (is_whole and output.is_summary)
+            return not (is_whole and output.is_count)
         if not is_whole:
             beside_column = rf"{re.escape(name.column)}\W{{1,4}}{re.escape(name.words[0])}\b"
             is_joined = output is None and self._is_label_of(self.labels[position], name.column)
             return is_joined or bool(name.column and re.search(beside_column, cell, re.I))
-        label = plain_label(self.labels[position])
-        if label in self.table.related_labels.get(name.column, ()):
-            return True
-        return output is None and self._is_label_of(self.labels[position], name.column)
+        label = self.labels[position]
+        return self._refers_to(label, name.column) or (output is None and self._is_label_of(label, name.column))
+
+    def _refers_to(self, label: str, column: str) -> bool:
+        """Whether a label may be that of another table's column with the same values."""
+        table = self.table.table.name.lower()
+        others = (each.column for each in self._origins.of(label) if each.table != table)
+        return not self.table.related_labels.get(column, set()).isdisjoint(map(plain_label, (label, *others)))
 
     def _is_label_of(self, label: str, column: str) -> bool:
-        """A list of column names after a table's alias can give any column any label."""
-        aliased = (each for each in self._aliases if each.alias.lower() == label.lower() and not each.find(exp.Count))
-        sources = {each.name for alias in aliased for each in alias.find_all(exp.Column)}
-        if any(plain_label(each) == plain_label(column) for each in (label, *sources)):
+        """Whether a label may be that of the table's column."""
+        origins = self._origins.of(label)
+        if origins and self._origins.is_unclear:
             return True
-        renamings = self._tree.find_all(exp.TableAlias) if self._tree else ()
-        return any(renaming.columns for renaming in renamings)
+        own = (each.column for each in origins if each.table in ("", self.table.table.name.lower()))
+        return plain_label(column) in map(plain_label, (label, *own))
 
     def _names_in_sql(self) -> Iterator[Name]:
         if not isinstance(self._tree, exp.Query):
@@ -377,7 +388,7 @@ class Reading:
             is_foreign = bool(self.outline and self.outline.is_only_use) and self._is_foreign(each)
             if not is_foreign and self._is_label_of(each.name, column):
                 return True
-            if plain_label(each.name) in self.table.related_labels.get(column, ()):
+            if self._refers_to(each.name, column):
                 return True
         return False
 

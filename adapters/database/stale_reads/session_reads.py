@@ -40,8 +40,10 @@ class SessionReads:
             if not (self.table.may_be_named_in(read.arguments_json) or self.table.may_be_named_in(read.result_json)):
                 continue
             reading = self._reading(read)
+            if reading and reading.outline is None:  # only its views tell which labels can have a key
+                await self._add_reaches([reading])
             if reading and (reading.matches.keyed or reading.matches.named or reading.named_in_sql):
-                reading.reach = await self.reaches.of(reading.sql)
+                await self._add_reaches([reading])
                 yield reading
 
     async def newest_of_each_query(self) -> list[Reading]:
@@ -69,6 +71,7 @@ class SessionReads:
         await self.reaches.load([each.sql for each in readings])
         for reading in readings:
             reading.reach = await self.reaches.of(reading.sql)
+            reading.definitions = self.reaches.definitions(reading.reach)
 
     async def second_run(self, reading: Reading, *, is_unlimited: bool = False) -> tuple[Reading, Matches] | None:
         """Return the read, restored as far as its second run allows, and that run. None if that cannot be had.

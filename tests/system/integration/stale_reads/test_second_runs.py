@@ -20,6 +20,9 @@ CREATE TABLE part (
     FOREIGN KEY (product_id) REFERENCES product (id) ON DELETE CASCADE
 );
 CREATE VIEW offer AS SELECT id AS product_id, name AS title, price / 100.0 AS euros FROM product;
+CREATE VIEW costs AS SELECT p.id AS entry, m.id AS source, p.price * 2 AS cost
+    FROM product p JOIN maker m ON m.id = p.maker_id;
+CREATE VIEW listing (line, charge) AS SELECT entry, cost FROM costs;
 CREATE VIEW unpaid AS SELECT id, note FROM product WHERE state = 'unpaid';
 INSERT INTO maker VALUES (1, 'Leeds'), (2, 'York');
 INSERT INTO product VALUES {products};
@@ -61,6 +64,10 @@ PRICES = {
     "function in a list": [ROUNDED],
     "view": [read("SELECT * FROM offer WHERE product_id = {n}")],
     "list of a view": [read("SELECT title, euros FROM offer")],
+    "key that a view renames": [read("SELECT * FROM costs")],
+    "key that two views rename": [read("SELECT charge FROM listing WHERE line = {n}")],
+    "key under a union's label": [read("SELECT amount, id FROM part WHERE id < 0 UNION SELECT id, price FROM product")],
+    "key as a maximum": [read("SELECT max(id) FROM product WHERE name = 'Widget {n}'"), REPORT],
     "union": [read("SELECT 'p', price FROM product WHERE id = {n} UNION SELECT 'm', id FROM maker")],
     "group by": [read("SELECT name, max(price) FROM product GROUP BY name")],
     "no key": [read("SELECT price FROM product WHERE name = 'Widget {n}'")],
@@ -105,6 +112,7 @@ STALE = {name: [*reads, RAISED, SET] for name, reads in PRICES.items()} | {
 HARMLESS = {
     "other rows and columns of a list": [ROUNDED, WEIGHED, others("price = 7"), SET],
     "other rows of a view": [read("SELECT title, euros FROM offer"), others("price = 7"), SET],
+    "a total beside a view": [REPORT, read("SELECT * FROM costs"), others("price = 7"), SET],
     "another group": [FIND, REPORT, others("price = 7", "(id + {n}) % 2 = 1"), SET],
     "an ID from outside": [REPORT, others("price = 7"), SET],
     "an ID from outside that was looked up": [
