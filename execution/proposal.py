@@ -600,6 +600,8 @@ class CommandView:
     own_state: str | None = None
     """The state in which the command itself has ended, while `state` is that of its added steps."""
     undoes: str | None = None
+    waiting_undo: str | None = None
+    """The undo that is waiting for approval."""
     undone_by: str | None = None
     is_partly_undone: bool = False
     """That undo has ended without some of its steps."""

@@ -62,6 +62,8 @@ class CommandDiscovery:
             return self.settings.console.link("reviews", view.reviews[0].review_id)
         if view.waiting_step and view.state == "AWAITING_APPROVAL":
             return self.settings.console.link("approvals", view.waiting_step)
+        if view.waiting_undo:
+            return self.settings.console.link("approvals", view.waiting_undo)
         if view.group and view.group.paused_at and view.state == "AWAITING_APPROVAL":
             return self.settings.console.link("approvals", view.group.paused_at)
         pending = view.approval.state == ApprovalState.PENDING and view.ending is None and not view.done

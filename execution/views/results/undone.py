@@ -15,8 +15,8 @@ from execution.core.calls.shown_values import AS_SHOWN
 from execution.core.calls.undo import undoes
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.plans.groups import Reversibility, is_group, link_of, progress_of
-from execution.core.saga_outcome import Extent, StepOutcome, command_outcome
-from execution.core.states import State
+from execution.core.saga_outcome import CommandOutcome, Extent, StepOutcome, command_outcome, is_authors_saga
+from execution.core.states import ApprovalState, State
 from execution.proposal import CommandView
 from execution.store.commands import registry
 from execution.store.commands.saved_values import load_saved_values
@@ -74,17 +74,31 @@ def _with_undo(conn: Connection, view: CommandView, saga: SagaState, catalog: Ca
 
 
 def _with_unfinished_undo(view: CommandView, original: SagaState, undos: Sequence[SagaState]) -> CommandView:
-    """Say so if an undo that is still open, or that has failed, has reversed a part of the command or may have."""
+    """Say so if an open or failed undo has reversed a part of the command or may have, or if one awaits approval."""
     for undo in reversed(undos):
         outcome = command_outcome(undo)
         is_open = outcome.extent is Extent.OPEN
         if undo.root.state is State.SUCCESS or outcome.extent is Extent.WITHOUT_EFFECT:
             continue
-        if outcome.steps_that_are(StepOutcome.STANDING, StepOutcome.RUNNING, StepOutcome.UNKNOWN):
+        if _may_have_reversed(undo, outcome):
             reversal = "is being undone" if is_open else "may have been undone later"
             view = view.with_outcome(f"was carried out, and {reversal}", *_describe_rest(original, [undo]))
             return replace(view, live=False)
-    return view
+    waiting = next((undo.root.command_id for undo in undos if _awaits_approval(undo)), None)
+    if waiting is None:
+        return view
+    return replace(view.with_notes("An undo is waiting for approval."), waiting_undo=waiting)
+
+
+def _may_have_reversed(undo: SagaState, outcome: CommandOutcome) -> bool:
+    """Each step of an author's undo reverses one. Remit's own only prepare, as with a draft, until their pivot."""
+    begun = (StepOutcome.STANDING, StepOutcome.RUNNING, StepOutcome.UNKNOWN)
+    return bool(outcome.steps_that_are(*begun)) if is_authors_saga(undo) else outcome.pivot in begun
+
+
+def _awaits_approval(undo: SagaState) -> bool:
+    is_open = not undo.root.is_terminal and undo.root.ending is None
+    return is_open and any(each.state is ApprovalState.PENDING for each in undo.approvals)
 
 
 def _describe_rest(original: SagaState, undos: Sequence[SagaState]) -> list[str]:

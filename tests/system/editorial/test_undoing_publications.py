@@ -69,6 +69,25 @@ async def test_a_page_promises_an_undo_exactly_when_there_is_one(room, earlier, 
         assert ("Undo the publication" in undo_page) == (status == "publish")
 
 
+async def test_an_edit_is_live_while_its_undo_waits_for_approval(room):
+    site, article = Site(room), new_article()
+    _, post = await publish(room, **article)
+    edited, _ = await publish(room, **article | {"version": 2, "title": "Pears"})
+    undo = await room.propose(undo=edited)
+    status = await room.query(command_id=edited)
+    assert undo["state"] == "AWAITING_APPROVAL"
+    assert "Pears" in str((await site.stored(post))["title"])
+    assert (status["live"], "being undone" in status["say_to_user"]) == (True, False)
+    assert "An undo is waiting for approval" in status["say_to_user"]
+    assert status.get("console_url") == undo.get("console_url")
+    visitor = Visitor(console_app(room.at))
+    await visitor.logs_in()
+    assert f'href="/commands/{undo["command_id"]}">see the undo' in (await visitor.get(f"/commands/{edited}")).text
+    await applied(room, undo)
+    status = await room.query(command_id=edited)
+    assert (status["live"], "waiting" in status["say_to_user"]) == (False, False)
+
+
 async def test_an_operator_undoes_two_versions_in_the_console_and_the_terminal(room):
     site, article = Site(room), new_article(tags=["plums"], excerpt="First")
     first, post = await publish(room, **article)
