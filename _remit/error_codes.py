@@ -180,6 +180,7 @@ class ErrorCode(StrEnum):
     ROLE_MISSING = "role_missing"
     ROW_COUNT_DIFFERS = "row_count_differs"
     RULED_ABSENT = "ruled_absent"
+    RULED_PRESENT = "ruled_present"
     SAME_PERSON = "same_person"
     SCHEDULED = "scheduled"
     SCOPE_NOT_CONFIGURED = "scope_not_configured"

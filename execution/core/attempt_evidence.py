@@ -12,6 +12,22 @@ from execution.core.states import AttemptSettlement, State
 
 REBASED: Final = ErrorCode.REBASED
 """The code of an attempt that was settled by a `rebase` ruling."""
+RULED_PRESENT: Final = ErrorCode.RULED_PRESENT
+"""The code of an attempt that an operator ruled to have taken effect, although nothing confirmed that."""
+RULED_RECEIPT: Final = Receipt(resource_id="ruled", data={"ruled": True})
+
+
+def is_ruled(receipt: Receipt) -> bool:
+    """Whether an operator ruled the step present without a lookup, so that its object's ID is unknown."""
+    return receipt.resource_id == RULED_RECEIPT.resource_id and bool(receipt.data.get("ruled"))
+
+
+def rests_on_ruling(saga: SagaState, row: Command) -> bool:
+    """Whether only an operator's word says that the step took effect."""
+    if not row.receipt or row.verified_at_ms is not None or not is_ruled(parse_receipt(row.receipt)):
+        return False
+    attempts = saga.attempts_of(row.command_id)
+    return not any(each.settlement is AttemptSettlement.LANDED and each.code != BATCH for each in attempts)
 
 
 def landed_receipt(saga: SagaState, row: Command) -> Receipt | None:

@@ -25,7 +25,7 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.core.attempt_evidence import REBASED, landed_receipt
+from execution.core.attempt_evidence import REBASED, RULED_PRESENT, landed_receipt
 from execution.core.calls.attachments import AttachmentKind
 from execution.core.calls.batches import reported_progress, since_last_batch
 from execution.core.calls.late_pivots import LANDED_LATE
@@ -632,7 +632,7 @@ def _attempt_cause(earlier: tuple[Attempt, ...], policy: ResendPolicy) -> Attemp
         return AttemptCause.REPEAT_BY_KEY
     if not since_last_batch(earlier):
         return AttemptCause.FIRST
-    if any(attempt.code in (RULED_ABSENT, REBASED) for attempt in earlier):
+    if any(attempt.code in (RULED_ABSENT, RULED_PRESENT, REBASED) for attempt in earlier):
         return AttemptCause.OPERATOR
     return AttemptCause.RETRY
 

@@ -13,7 +13,13 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.core import nested
-from execution.core.attempt_evidence import REBASED, is_refusal_unconfirmed, landed_receipt
+from execution.core.attempt_evidence import (
+    REBASED,
+    RULED_PRESENT,
+    RULED_RECEIPT,
+    is_refusal_unconfirmed,
+    landed_receipt,
+)
 from execution.core.calls.losses import GONE
 from execution.core.command import Command, Review
 from execution.core.decisions.apply import (
@@ -39,7 +45,7 @@ from execution.core.definition import CheckGate
 from execution.core.events import FactType
 from execution.core.left_unknown import INCONCLUSIVE_READINGS, rules_out_and_rolls_back
 from execution.core.next_action import Next, clear_finished_blockers, journal_ruling, open_review, reject_ruling
-from execution.core.outcomes import Absent, CannotTell, Foreign, LookupResult, Pending, Present, Receipt
+from execution.core.outcomes import Absent, CannotTell, Foreign, LookupResult, Pending, Present
 from execution.core.reviews.abandonment import Abandonment, abandonment_of
 from execution.core.reviews.verdicts import FINDINGS, is_untried_compensation
 from execution.core.states import (
@@ -398,8 +404,8 @@ def _mark_present(draft: UnitOfWork, command_id: str, sighting: LookupResult | N
         settle_found_attempt(draft, command_id, sighting)
         record_receipt(draft, command_id, sighting.receipt, verified=sighting.seen)
     else:
-        record_receipt(draft, command_id, Receipt(resource_id="ruled", data={"ruled": True}), verified=False)
-        _close_attempts(draft, command_id)
+        record_receipt(draft, command_id, RULED_RECEIPT, verified=False)
+        _close_attempts(draft, command_id, RULED_PRESENT)
     draft.move(command_id, Trigger.RULED_PRESENT)
     if draft.row(command_id).effect_class is EffectClass.PIVOT and draft.root.phase is Phase.PRE_PIVOT:
         draft.phase(Phase.POST_PIVOT)

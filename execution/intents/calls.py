@@ -24,6 +24,7 @@ from _remit.error_codes import ErrorCode
 from _remit.progress import filtering_notes
 from execution.catalog import Place
 from execution.core import command
+from execution.core.attempt_evidence import is_ruled
 from execution.core.calls.attachments import SALT, SEALED, seal_receipt
 from execution.core.calls.batches import reported_progress
 from execution.core.calls.check_fields import PreviewData
@@ -226,7 +227,7 @@ class BoundIntent:
         check_names = {self.gate_name(check.name): check.name for check in self.intent.checks}
         results = {}
         for step_name, receipt in context.receipts.items():
-            if _was_only_ruled_present(receipt):
+            if is_ruled(receipt):
                 continue
             public_name = check_names.get(step_name, step_name.lower())
             results[public_name] = Result.of(receipt)
@@ -518,11 +519,6 @@ class BoundIntent:
             ) from None
 
 
-def _was_only_ruled_present(receipt: Receipt) -> bool:
-    """Whether an operator ruled the step present without a lookup, so that its object's ID is unknown."""
-    return receipt.resource_id == "ruled" and bool(receipt.data.get("ruled"))
-
-
 async def _approved_at_ms(ports: Ports, context: command.StepContext) -> int | None:
     if context.approved_at_ms is not None or context.first_attempt_at_ms is None or ports.journal is None:
         return context.approved_at_ms
@@ -532,7 +528,7 @@ async def _approved_at_ms(ports: Ports, context: command.StepContext) -> int | N
 
 
 def _unknown_results(context: command.StepContext) -> frozenset[str]:
-    return frozenset(name.lower() for name, receipt in context.receipts.items() if _was_only_ruled_present(receipt))
+    return frozenset(name.lower() for name, receipt in context.receipts.items() if is_ruled(receipt))
 
 
 def _is_as_approved(finding: tuple[CheckFinding, ...] | Receipt, approved: Receipt | None) -> bool:

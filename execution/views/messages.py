@@ -211,7 +211,7 @@ def _unfinished_message(presenter: Presenter, told: MessageFacts) -> StatusMessa
     if presenter.lacks_steps():
         return _with_activity(_partly_done_message(presenter, told), presenter, told)
     if presenter.is_only_accepted():
-        return _with_activity(_accepted_message(told), presenter, told)
+        return _with_activity(_accepted_message(presenter, told), presenter, told)
     if told.proven:
         message = _with_activity(_success_message(presenter, told), presenter, told)
         return message.with_notes(_verification_time_clause(saga, told))
@@ -245,7 +245,9 @@ def _awaited_approval(saga: SagaState) -> str:
     return "an approver in your team" if person_of(saga.root) else "your approval"
 
 
-def _accepted_message(told: MessageFacts) -> StatusMessage:
+def _accepted_message(presenter: Presenter, told: MessageFacts) -> StatusMessage:
+    if presenter.is_only_ruled():
+        return StatusMessage(f"was {told.past}, according to a person's ruling", ("The system never confirmed it.",))
     limit = f"Remit has no lookup to confirm that it was {told.past}."
     return StatusMessage("was accepted by the external system", (limit,))
 
@@ -285,7 +287,7 @@ def _finished_message(presenter: Presenter, told: MessageFacts, finding: str) ->
     if presenter.lacks_steps():
         return _partly_done_message(presenter, told).with_failures(*notes)
     if presenter.is_only_accepted():
-        return _accepted_message(told).with_failures(*notes)
+        return _accepted_message(presenter, told).with_failures(*notes)
     if told.proven and told.later is None:
         caveat = presenter.caveat()
         verdict = " and verified" if presenter.reaches_readers() else ""

@@ -8,6 +8,7 @@ from functools import cached_property
 from typing import Final
 
 from execution.catalog import StatusWording
+from execution.core.attempt_evidence import rests_on_ruling
 from execution.core.calls.tools import wrapped_tool_name
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.decisions.stale_gates import pivot_done
@@ -100,10 +101,11 @@ class Presenter:
         return "Its preparation was undone."
 
     def accepted_steps(self) -> list[Command]:
-        """Return the successful steps that were approved as having no lookup."""
+        """Return the successful steps that were approved as having no lookup, or that only a ruling confirms."""
         steps = json.loads(self.saga.approvals[-1].subject).get("steps", ()) if self.saga.approvals else ()
         names = {step["name"].upper() for step in steps if not step["verified"]}
-        return [row for row in self.outcome.steps_that_are(StepOutcome.STANDING) if row.command_type in names]
+        standing = self.outcome.steps_that_are(StepOutcome.STANDING)
+        return [row for row in standing if row.command_type in names or rests_on_ruling(self.saga, row)]
 
     def is_only_accepted(self) -> bool:
         """Whether the pivot succeeded but cannot be verified."""
@@ -115,8 +117,19 @@ class Presenter:
 
     def gaps(self) -> tuple[str, ...]:
         """Return clauses about other steps that qualify a verified success."""
-        names = step_names(row.command_type for row in self.accepted_steps())
-        return (phrase("except for {names} (accepted, not verified)", names=names),) if names else ()
+        unverified = self.accepted_steps()
+        ruled = [row for row in unverified if rests_on_ruling(self.saga, row)]
+        groups = {
+            "except for {names} (accepted, not verified)": [row for row in unverified if row not in ruled],
+            "except for {names} (ruled as done, never confirmed)": ruled,
+        }
+        named = {template: step_names(row.command_type for row in rows) for template, rows in groups.items() if rows}
+        return tuple(phrase(template, names=names) for template, names in named.items())
+
+    def is_only_ruled(self) -> bool:
+        """Whether only an operator's ruling says that the pivot took effect."""
+        pivots = (row for row in self.accepted_steps() if row.effect_class is EffectClass.PIVOT)
+        return any(rests_on_ruling(self.saga, row) for row in pivots)
 
     def caveat(self) -> str:
         """Return the clause that replaces "and verified", or an empty string."""

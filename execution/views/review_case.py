@@ -43,6 +43,7 @@ from execution.store.errors import FenceRefusalReason
 from execution.store.writer import Store
 from execution.text.phrases import StepName, join_phrases, phrase, step_names, timestamp
 from execution.text.plurals import list_first
+from execution.views.attempts import shown_attempts
 from execution.views.results.responses import system_messages
 from execution.views.review_checks import CheckResult, check_results
 
@@ -412,7 +413,7 @@ def _step_attempts(
         state=row.state,
         undoes=undoes,
         compensation=row.compensation_state,
-        attempts=saga.attempts_of(row.command_id),
+        attempts=shown_attempts(saga, row),
         again="no: this release of Remit does not have the saga's definition"
         if definition is None
         else _retry_advice(saga, row, resend_policy(action_of(definition, saga, row), saga, row, now_ms)),

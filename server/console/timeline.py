@@ -10,6 +10,7 @@ from execution.core.command import Attempt, Command, Review, SagaState
 from execution.core.events import FactType, JournalEvent
 from execution.core.states import Blocker, CommandKind, State
 from execution.proposal import NestedSagaView
+from execution.views.attempts import shown_attempts
 from execution.views.nested import nested_saga_views
 from execution.views.summary import shown_state
 from server.operations.history.event_text import is_displayed
@@ -84,7 +85,7 @@ def _timeline_entry(saga: SagaState, row: Command) -> TimelineEntry:
         row=row,
         state=shown_state(saga.root, row),
         undoes=saga.member(row.compensates).command_type if row.compensates else None,
-        attempts=saga.attempts_of(row.command_id),
+        attempts=shown_attempts(saga, row),
         reviews=[review for review in saga.reviews if review.command_id == row.command_id],
     )
 

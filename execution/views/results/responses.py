@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
+from execution.core.attempt_evidence import is_ruled
 from execution.core.calls.attachments import SEALED, AttachmentKind, full_receipt
 from execution.core.calls.batches import SHORTFALL, has_stopped_early
 from execution.core.calls.check_fields import DELETED_FIELD
@@ -45,7 +46,7 @@ def step_results(conn: Connection, saga: SagaState) -> dict[str, dict[str, Any]]
 
 def _result_fields(conn: Connection, saga: SagaState, row: Command) -> dict[str, Any]:
     receipt = full_receipt(saga, parse_receipt(row.receipt or ""))
-    if SEALED in receipt.data or (receipt.resource_id == "ruled" and receipt.data.get("ruled")):
+    if SEALED in receipt.data or is_ruled(receipt):
         return {}
     identity = {"id": receipt.resource_id, "url": receipt.reference, "version": receipt.version}
     if receipt.resource_id in (TOOL_ERROR, _step_key(conn, saga, row)):

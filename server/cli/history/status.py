@@ -529,7 +529,7 @@ def _describe_visibility(view: CommandView) -> str | None:
     if not view.reports_live and view.answers.executed == "partly":
         return "partly done"
     if not view.reports_live and view.verified is not None:
-        return "verified" if view.verified else "accepted, not verified"
+        return "verified" if view.verified else "not verified"
     if view.takes_down or not view.reports_live:
         return None
     if not view.live:

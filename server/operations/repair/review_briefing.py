@@ -22,6 +22,7 @@ from execution.proposal import CommandView
 from execution.text.phrases import for_people, join_phrases, phrase, timestamp
 from execution.text.plurals import list_first
 from execution.text.titles import shorten_title
+from execution.views.attempts import shown_attempts
 from execution.views.plans.groups import CallState
 from execution.views.review_case import LastLookup, ReviewCase
 from execution.views.step_titles import reviewed_title
@@ -162,7 +163,7 @@ def _describe_response(case: ReviewCase, view: CommandView) -> str:
         return for_people(join_phrases(view.problems)) or f"Remit stopped here: {cause or 'see the evidence below'}."
     if case.review.kind is ReviewKind.LATE_FACT and cause:
         return f"Remit learned later: {cause}."
-    attempts = case.saga.attempts_of(case.row.command_id)
+    attempts = shown_attempts(case.saga, case.row)
     if not attempts and case.review.kind is ReviewKind.CONFLICT:
         return "Nothing was sent, because the object is not as expected."
     if not attempts:

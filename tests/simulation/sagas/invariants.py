@@ -112,6 +112,21 @@ def check_status(shape, system, view):
         require("what stands is named", lasting | unknown <= named | spoken_for, f"{lasting | unknown}: {said}")
 
 
+def check_timeline(system, attempts, said, promises):
+    """`attempts` has those that the timeline shows for each write, by its name."""
+    denied = {each.write for each in promises if each.text.startswith("It did not happen")}
+    for write, shown in attempts.items():
+        is_denied = shown and all(each.settlement in ("QUIET", "UNSENT", "REFUSED") for each in shown)
+        is_ruled = any(each.code == "ruled_present" for each in shown)
+        if is_denied and write in system.standing and any(each.code == "ruled_absent" for each in shown):
+            require("a ruling is shown as it was made", write in denied, write)
+        if is_ruled and not write.startswith("undo_"):
+            require("a ruling is shown as it was made", write in system.applied, write)
+    if "accepted by the external system" in said:
+        is_answered = any(each.settlement == "LANDED" for shown in attempts.values() for each in shown)
+        require("only a response is an acceptance", is_answered, said)
+
+
 def check_event(shape, system, view, event):
     """`event` is the data that the agent's webhook gets about the ended command."""
     outcome, is_certain = event["outcome"], "unknown" not in step_outcomes(view).values()
@@ -150,6 +165,12 @@ def check_undone(shape, system, view, badge, *, has_begun):
         require("what an undo has left is named", left <= steps_named(said), f"{left}: {said}")
     if has_begun:
         require("an undo that has begun is reported", "undone" in said, said)
+
+
+def check_waiting_undo(view, undo_id):
+    """Nothing is reversed before the approval."""
+    said = view.say_to_user
+    require("a waiting undo is reported as waiting", view.waiting_undo == undo_id and "undone" not in said, said)
 
 
 def check_undo(shape, system, view, original):

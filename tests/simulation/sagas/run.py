@@ -180,6 +180,8 @@ class _Run:
         """Approve the command, answer its reviews, and return its last status."""
         harness, self._promises = self._harness, []
         if (await harness.settle(self._command_id)).state == "AWAITING_APPROVAL":
+            if self._is_undoing:
+                invariants.check_waiting_undo(await harness.status(self._original_id), self._command_id)
             await harness.approve(self._command_id)
         for _ in range(RULINGS_MAX):
             await self._pause()
@@ -228,6 +230,8 @@ class _Run:
         else:
             invariants.check_writes(self.shape, self.system)
             invariants.check_status(self.shape, self.system, view)
+            attempts = await views.load_attempts(self._harness, view)
+            invariants.check_timeline(self.system, attempts, view.say_to_user, self._promises)
             if self._requests_at_stop is not None:
                 later = self.system.requests[self._requests_at_stop :]
                 require("nothing is sent after a stop", not later, later)

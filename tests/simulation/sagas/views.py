@@ -1,4 +1,4 @@
-"""Reads what the webhook, History, the approval log and the inbox say about a command."""
+"""Reads what the webhook, History, the approval log, the timeline and the inbox say about a command."""
 
 from dataclasses import dataclass
 
@@ -7,6 +7,7 @@ from execution.store.approvals.attention import failed_after_approval
 from execution.store.approvals.log import decided_page
 from server.console.history import _result_of
 from server.console.layout.wording import result_badge
+from server.console.timeline import TimelineGroup, timeline_of
 
 
 @dataclass
@@ -35,6 +36,17 @@ async def load_listing(harness, view):
         logged_states={row["command_state"] for row in log if row["root_id"] == view.command_id},
         needs_attention=view.command_id in failures,
     )
+
+
+async def load_attempts(harness, view):
+    saga = await harness.saga(view.command_id)
+    timeline = timeline_of(saga, ())
+
+    def leaves(entries):
+        for entry in entries:
+            yield from leaves(entry.entries) if isinstance(entry, TimelineGroup) else [entry]
+
+    return {each.row.command_type.lower(): each.attempts for each in leaves([*timeline.steps, *timeline.compensations])}
 
 
 def badge_of(view):

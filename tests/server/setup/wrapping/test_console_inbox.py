@@ -201,6 +201,22 @@ async def test_a_review_shows_the_call_and_says_that_nothing_checks_the_ruling(a
     assert re.search("Nothing checks your ruling.* happens twice", text(await operator.get(asked.json()["go"])))
 
 
+@pytest.mark.parametrize("stored_code", ["ruled_present", "ruled_absent"], ids=["today", "up to 0.13.0"])
+async def test_a_call_that_was_ruled_as_happened_is_shown_so(desk, agent, operator, monkeypatch, stored_code):
+    monkeypatch.setattr("execution.engine.rulings.RULED_PRESENT", stored_code)
+    lost = await agent.run("files_move_file", {"source": "a.md", "destination": "b.md", "exit": True})
+    (review,) = (await operator.at.status.view(lost["command_id"])).reviews
+    assert (await desk.asks("review", "rule", review.review_id, "present", "--reason", "I saw it")).code == 0
+    status = await agent.send("query_command_status", {"command_id": lost["command_id"], "until": "done"})
+    assert status["state"] == "SUCCESS"
+    page = text(await operator.get(f"/commands/{lost['command_id']}"))
+    for told in (status["say_to_user"], page):
+        assert ("a person's ruling" in told, "never confirmed" in told, "accepted by" in told) == (True, True, False)
+    assert re.search("Attempt 1 .*: no confirmation received, and a person ruled that it happened", page)
+    for told in (page, text(await operator.get(f"/reviews/{review.review_id}"))):
+        assert not re.search("not applied|ruled.absent|had no effect", told)
+
+
 async def test_the_approver_is_told_of_other_agents_calls_and_of_a_restart(desk, agent, operator):
     await agent.read("files_get_page")
     click = await agent.propose("files_move_file", {"source": "a", "destination": "b"})
