@@ -6,7 +6,8 @@ It is a file in the home. A change of the URL in remit.toml would end the system
 from __future__ import annotations
 
 import hashlib
-import uuid
+import os
+import threading
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -26,7 +27,7 @@ def recall(home: Path, url: str) -> str:
 def remember(home: Path, url: str, protected_url: str) -> None:
     """Make `recall` return the protected URL, which has no login."""
     file = _file(home, url)
-    draft = file.with_name(f".{file.name}.{uuid.uuid4().hex}")
+    draft = file.with_name(f".{file.name}.{os.getpid()}.{threading.get_ident()}")
     try:
         draft.write_text(protected_url)
         draft.chmod(0o644)  # root may be running `remit doctor` in the worker's home

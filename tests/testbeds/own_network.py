@@ -12,8 +12,8 @@ from tests.testbeds.agents.isolation import SYSTEM_PATH, missing_tools
 ADDRESS = "192.0.2.10"
 
 
-def run_in_own_network(file, folder):
-    """Run the tests of a file that pytest does not collect by its name. All of them must pass."""
+def failures_in_own_network(file, folder):
+    """Run the tests of a file that pytest does not collect by its name. Return the output unless all have passed."""
     require_service("network namespaces", not missing_tools())
     as_user = [] if os.geteuid() == 0 else ["--map-current-user", "--keep-caps"]
     script = f'ip link set lo up && ip address add {ADDRESS}/32 dev lo && exec "$@"'
@@ -22,8 +22,10 @@ def run_in_own_network(file, folder):
     variables["PATH"] += f":{SYSTEM_PATH}"
     command = ["unshare", *as_user, "--net", "sh", "-c", script, "sh", *pytest]
     done = subprocess.run(command, cwd=ROOT, env=variables, capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert "SKIPPED" not in done.stdout, done.stdout
+    if done.returncode == 0 and "SKIPPED" not in done.stdout:
+        return ""
+    print(done.stdout + done.stderr)
+    return done.stdout + done.stderr or f"status {done.returncode}"
 
 
 def require_own_network():

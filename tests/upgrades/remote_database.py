@@ -3,7 +3,7 @@
 import tomllib
 
 from tests.adapters.database.beds import PostgresqlBed
-from tests.adapters.database.remote.servers import (
+from tests.adapters.database.connection.remote_servers import (
     NOTES,
     Authority,
     inbox_items,

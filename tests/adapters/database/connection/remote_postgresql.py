@@ -3,7 +3,7 @@
 import pytest
 
 from tests.adapters.database.beds import PostgresqlBed
-from tests.adapters.database.remote.servers import (
+from tests.adapters.database.connection.remote_servers import (
     NOTES,
     POOLER_PORT,
     Authority,

@@ -6,7 +6,7 @@ import re
 import pytest
 
 from tests.adapters.database.beds import MysqlBed
-from tests.adapters.database.remote.servers import (
+from tests.adapters.database.connection.remote_servers import (
     NOTES,
     Authority,
     inbox_items,

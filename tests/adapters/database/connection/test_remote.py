@@ -10,19 +10,19 @@ from server.configuration.loader import load_config
 from server.setup.pending_defaults import pending_defaults
 from tests.support.availability import require_service
 from tests.testbeds import mysql_server, pgbouncer
-from tests.testbeds.own_network import run_in_own_network
+from tests.testbeds.own_network import failures_in_own_network
 
 
 @pytest.mark.services
 def test_postgresql_and_pgbouncer(tmp_path):
     require_service("PgBouncer", pgbouncer.PROGRAM)
-    run_in_own_network(Path(__file__).with_name("postgresql.py"), tmp_path)
+    assert failures_in_own_network(Path(__file__).with_name("remote_postgresql.py"), tmp_path) == ""
 
 
 @pytest.mark.services
 def test_mysql_and_mariadb(tmp_path):
     require_service("MySQL", mysql_server.program("mysql") and mysql_server.program("mariadb"))
-    run_in_own_network(Path(__file__).with_name("mysql.py"), tmp_path)
+    assert failures_in_own_network(Path(__file__).with_name("remote_mysql.py"), tmp_path) == ""
 
 
 @pytest.mark.parametrize(
