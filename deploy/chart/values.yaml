@@ -44,7 +44,7 @@ ingress:
     nginx.org/proxy-read-timeout: 675s
 
 # The volume holds the keys and the journal, a SQLite file. It must be block storage, not NFS.
-# A backup needs free space of 1.25 times the journal's size there, so keep the journal below a third of it.
+# A backup needs free space of 1.25 times the journal's size plus 64 MiB there, so keep the journal below a third of it.
 storage:
   size: 10Gi
   className: ""

@@ -737,7 +737,7 @@ class RetentionSection(ConfigSection):
 def _validate_recipient(text: str) -> str:
     from server.configuration.recipients import parse_recipient  # most homes have none
 
-    with suppress(ImportError):  # only the host that makes backups needs the extra, and they fail without it
+    with suppress(ImportError):  # without pyrage, the `age` program checks the rest during a backup
         parse_recipient(text.strip())
     return text.strip()
 
@@ -746,7 +746,9 @@ class BackupSection(ConfigSection):
     """How backups are encrypted, carried off the machine and scheduled."""
 
     recipients: tuple[Annotated[str, AfterValidator(_validate_recipient)], ...] = Field(default=(), max_length=100)
-    """Public age or SSH keys to encrypt each backup to. Any one private key opens it. Needs the `encryption` extra."""
+    """Public age or SSH keys that each open every backup. `remit backup --new-key` adds one."""
+    allow_unencrypted: bool = False
+    """Let backups leave the home without `recipients`, because your command or disk encrypts them."""
     command: tuple[str, ...] = ()
     """Program and arguments that carry a backup away, with `{file}` for its path. Its failure fails the backup."""
     variables: tuple[Annotated[str, Field(pattern=r"^[A-Za-z_][A-Za-z0-9_]*$")], ...] = ()
@@ -754,7 +756,7 @@ class BackupSection(ConfigSection):
     timeout_s: float = Field(default=1_800.0, gt=0, le=43_200)
     """Time allowed for `command`."""
     daily: bool | None = None
-    """Make a backup each day, and alert when one is late. If unset, only a shared server with a SQLite journal does."""
+    """Make a backup each day, and alert when one is late. If unset, a SQLite home with a real system or a team does."""
     folder: str | None = Field(default=None, min_length=1)
     """Folder for the daily backups, instead of `backup_folder` under `[team]`. `remit backup --daily` sets it."""
     kept: int | None = Field(default=None, ge=0, le=366)

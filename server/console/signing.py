@@ -112,7 +112,8 @@ OFFERED: Final[Mapping[OperatorVerb, ActionWording]] = MappingProxyType(
             does="Erase stored values",
             means="Remit permanently deletes this command's title, arguments, old and new values and results, and "
             "those of its undo. It can then no longer be undone, or found by what it changed. Who proposed and "
-            "approved it remains. Your systems and backups are not changed.",
+            "approved it remains. Your systems are not changed. Daily backups keep a copy until they are replaced, "
+            "by default for seven days, and other backups until you delete them.",
         ),
         OperatorVerb.FREEZE_ON: ActionWording(
             does="Freeze", means="New writes stop immediately. Status checks continue."

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from importlib.util import find_spec
 from typing import Final
 
 from execution.ports import Severity, Symptom
@@ -14,9 +13,11 @@ from execution.text.timestamps import format_timestamp
 from server.configuration.home_role import exported_role
 from server.configuration.loader import Config
 from server.configuration.restored_people import is_unconfirmed
-from server.jobs.backups.status import DAY_MS, LATE_MS, daily_folder, is_daily, latest_backup_ms, load_record
+from server.exits import CommandFailed
+from server.jobs.backups.status import DAY_MS, LATE_MS, daily_folder, latest_backup_ms, load_record
 from server.runtime.connections.journal import check_loaded
 from server.runtime.installation import Installation
+from server.setup.backup import encryption
 
 PERSONAL_RECENT_MS: Final = 30 * DAY_MS
 _ELSEWHERE: Final = "Run `remit backup FOLDER --daily` with a folder on another disk, or set `command` under [backup]."
@@ -35,11 +36,13 @@ def check_backups(config: Config, now_ms: int) -> Iterator[Symptom]:
         return
     if exported_role(config.home) is not None:
         return
-    if config.settings.backup.recipients and find_spec("pyrage") is None:
-        detail = "[backup] has recipients, but pyrage is not installed, so every backup fails"
-        fix = "Install Remit's `encryption` extra."
-        yield Symptom(code="encryption_unavailable", severity=Severity.WARNING, detail=detail, fix=fix)
-    if is_daily(config) or (config.settings.team.is_shared and not config.uses_postgresql):
+    if config.settings.backup.recipients:
+        try:
+            encryption.require_available()
+        except CommandFailed as error:
+            detail = "[backup] has recipients, but neither age nor pyrage is installed, so every backup fails"
+            yield Symptom(code=error.code, severity=Severity.WARNING, detail=detail, fix=error.fix)
+    if config.settings.backup.daily or (config.settings.team.is_shared and not config.uses_postgresql):
         yield from _check_daily_backups(config, now_ms)
     elif config.uses_postgresql:
         detail = "daily backups are off, so Remit neither makes them nor notices a missing one"
@@ -55,6 +58,10 @@ def _check_daily_backups(config: Config, now_ms: int) -> Iterator[Symptom]:
         yield Symptom(code="backup_missing", severity=Severity.WARNING, detail=detail, fix=fix)
         return
     yield Symptom(code="backup_recent", detail=format_timestamp(latest_ms))
+    yield from _check_disk(config)
+
+
+def _check_disk(config: Config) -> Iterator[Symptom]:
     with suppress(OSError):  # there is no daily backup yet
         if not config.settings.backup.command and daily_folder(config).stat().st_dev == config.home.stat().st_dev:
             detail = f"the daily backups in {daily_folder(config)} would be lost with the home's disk"
@@ -76,13 +83,13 @@ async def check_personal_backups(at: Installation) -> list[Symptom]:
     config = at.config
     if config.settings.team.is_shared or config.uses_postgresql or config.settings.sandbox.start:
         return []
-    if is_daily(config) or config.has_journal_copy:
+    if config.settings.backup.daily or config.has_journal_copy:
         return []
     latest_ms = latest_backup_ms(config)
     newest = await at.store.read(lambda conn: registry.recent_roots(conn, at.tenant, principal=None, limit=1))
     has_unsaved = any(root.created_at_ms > latest_ms for root in newest)
     if latest_ms and (not has_unsaved or at.clock.now_ms() - latest_ms <= PERSONAL_RECENT_MS):
-        return [Symptom(code="backup_recent", detail=format_timestamp(latest_ms))]
+        return [Symptom(code="backup_recent", detail=format_timestamp(latest_ms)), *_check_disk(config)]
     detail = f"the last backup is from {format_timestamp(latest_ms)}" if latest_ms else "no backup is on record"
     severity = Severity.WARNING if has_unsaved else Severity.NOTE
     fix = "Run `remit backup FOLDER` with a folder on another disk."

@@ -7,10 +7,12 @@ from typing import Final
 
 from server.configuration.loader import Config
 from server.runtime.conditions.pending_default import PendingDefault
+from server.setup.backup.recovery_key import find_missing_key
 from server.setup.unprotected_databases import find_unprotected_databases
 from server.setup.wrapping.url_reads import find_unguarded_reads
 
 FINDERS: Final[list[Callable[[Config], Iterable[PendingDefault]]]] = [
+    find_missing_key,
     find_unguarded_reads,
     find_unprotected_databases,
 ]

@@ -19,6 +19,7 @@ from capabilities.keys import generate_signing_key, save_private_key
 from execution.store import opening
 from execution.store.drivers.engine import writer_engine
 from server.cli.main import run
+from server.setup.backup.recovery_key import REQUIRED_MARKER
 from tests.support.operators import key_of
 
 OPERATOR = "olivia"
@@ -95,6 +96,7 @@ def furnish(home: Path, *, installation: str, url: str, smtp_port: int, user: st
     """Configuration, keys and an operator for a journal and stand-ins that exist already."""
     for folder in ("keys", "operators", "secrets", "tokens"):
         (home / folder).mkdir(mode=0o700)
+    (home / REQUIRED_MARKER).touch(mode=0o600)
     signing, key = generate_signing_key("acme-cap-2026-11-a"), key_of(OPERATOR)
     save_private_key(signing, home / "keys" / f"{signing.kid}.pem")
     write_key_set(home / "keys" / "jwks.json", KeySet.of([signing.verification_key()]))

@@ -152,7 +152,7 @@ async def test_up_migrates_a_home_keeping_its_rules_and_granting_no_new_reads(re
     assert sorted(row["amount"] for row in shop.refunds) == sorted(amounts.values())
     assert new.remit("verify").code == 0
 
-    (backup,) = (new.path / "backups").iterdir()
+    (backup,) = (new.path / "backups").glob("*.db")
     assert backup.stat().st_mode & 0o777 == 0o600
     for file in new.path.glob("remit.db-*"):
         file.unlink()

@@ -17,7 +17,7 @@ from server.cli.backup.interruption import cleaning_up_on_sigterm
 from server.cli.backup.journal_check import JournalCheck
 from server.cli.backup.restore import restore
 from server.cli.options import HomeOption, JsonOption
-from server.cli.output import Output, text_line
+from server.cli.output import Output, on_terminal, pluralize, text_line
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
@@ -40,12 +40,19 @@ def backup(
     ] = False,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    new_key: Annotated[
+        bool, typer.Option("--new-key", help="First show a new recovery key, and encrypt all backups to it too.")
+    ] = False,
+    allow_unencrypted: Annotated[
+        bool, typer.Option("--allow-unencrypted", help="Need no key, because your script or disk encrypts the file.")
+    ] = False,
 ) -> None:
     """Write the home and journal to one checked file.
 
-    Remit can keep running. The file contains your keys and secrets. It is encrypted if `backup.recipients` is set in
-    remit.toml, and `backup.command` carries it away.
+    Remit can keep running. The first backup that leaves the home shows a recovery key, and from then on all are
+    encrypted. `backup.command` in remit.toml carries each one away.
     """
+    from server.cli.backup.new_key import add_recovery_key
     from server.configuration.loader import load_config
     from server.jobs.backups import status
     from server.jobs.backups.command import send_backup
@@ -53,15 +60,22 @@ def backup(
 
     check = JournalCheck("No backup was written. Run `remit verify` on this home.")
     config = load_config(home)
-    section = config.settings.backup
+    can_ask = not as_json and on_terminal()
+    if new_key and not can_ask:
+        fix = "Run this at a terminal without --json, or list your own `recipients` under [backup]."
+        raise CommandFailed(ErrorCode.USAGE, "A recovery key is shown only to a person.", fix, ExitCode.USAGE)
     with cleaning_up_on_sigterm(), _recording_result(config):
-        file, manifest = back_up(config, _target(config, destination, daily=daily), check)
+        if new_key or (can_ask and not allow_unencrypted and _needs_key(config, destination, daily=daily)):
+            config = add_recovery_key(config)
+        section = config.settings.backup
+        target = _target(config, destination, daily=daily)
+        file, manifest = back_up(config, target, check, allow_unencrypted=allow_unencrypted)
         if section.command and status.is_daily_file(config, file):
             status.note_unsent(config, file)
         asyncio.run(send_backup(config, file))
         status.note_success(config, file)
     if daily:
-        _turn_on_daily_backups(config, file.parent)
+        _turn_on_daily_backups(config, file.parent, allow_unencrypted=allow_unencrypted)
     databases = databases_left_out(config)
     Output(as_json).show(
         {
@@ -86,6 +100,14 @@ def backup(
             for name in check.absent_archives
         ),
     )
+
+
+def _needs_key(config: Config, destination: str | None, *, daily: bool) -> bool:
+    from server.setup.backup.recovery_key import needs_key
+
+    target = _target(config, destination, daily=daily)
+    folder = target if target.is_dir() else target.parent
+    return folder.is_dir() and needs_key(config, folder)
 
 
 def _target(config: Config, destination: str | None, *, daily: bool) -> Path:
@@ -122,7 +144,7 @@ def _first_daily_file(config: Config, destination: str | None) -> Path:
     return folder / daily_name(config, now_ms)
 
 
-def _turn_on_daily_backups(config: Config, folder: Path) -> None:
+def _turn_on_daily_backups(config: Config, folder: Path, *, allow_unencrypted: bool) -> None:
     """cron may run this each day, so the file is written only if it changes."""
     from server.configuration.loader import load_config
     from server.jobs.backups.daily import delete_oldest
@@ -133,16 +155,19 @@ def _turn_on_daily_backups(config: Config, folder: Path) -> None:
     section = config.settings.backup
     is_new_folder = daily_folder(config).resolve() != folder
     is_turned_off = section.kept is None and config.settings.team.backups_kept == 0
+    is_newly_allowed = allow_unencrypted and not (section.allow_unencrypted or section.recipients)
 
     def edit_document(document: Any, settings: Settings) -> None:
         document.setdefault("backup", {})
         document["backup"]["daily"] = True
         if is_new_folder:
             document["backup"]["folder"] = str(folder)
+        if is_newly_allowed:
+            document["backup"]["allow_unencrypted"] = True
         if is_turned_off:
             del document["team"]["backups_kept"]
 
-    if not section.daily or is_new_folder or is_turned_off:
+    if not section.daily or is_new_folder or is_turned_off or is_newly_allowed:
         edit_config(config.home, edit_document)
     delete_oldest(load_config(config.home), SystemClock().now_ms())
 
@@ -150,15 +175,13 @@ def _turn_on_daily_backups(config: Config, folder: Path) -> None:
 def _advice(config: Config, file: Path, *, daily: bool) -> Iterator[str]:
     section = config.settings.backup
     if not section.recipients:
-        yield "It is not encrypted and contains your keys and secrets, so keep it where no agent can read it."
-    elif len(section.recipients) == 1:
-        yield "It is encrypted to one key. Add a second recipient, because a lost key loses every backup."
+        yield "It is not encrypted. `remit backup --new-key` turns that on."
     else:
-        yield f"It is encrypted to {len(section.recipients)} keys."
+        yield f"It is encrypted to {pluralize(len(section.recipients), 'key')}."
     if section.command:
         yield f"`{Path(section.command[0]).name}` has carried it away."
     elif file.is_relative_to(config.home.resolve()):
-        yield "It would be lost with the home, so copy it to another disk."
+        yield "It would be lost with the home, so also run `remit backup FOLDER` with a folder on another disk."
     if daily and section.kept == 0:
         yield "While Remit runs, it alerts when a day passes without a backup."
     elif daily:
@@ -176,7 +199,7 @@ def _recording_result(config: Config) -> Iterator[None]:
         yield
     except expected_errors() as error:
         failure = as_failure(error)
-        if failure.code not in (ErrorCode.USAGE, ErrorCode.INTERRUPTED, "exists"):
+        if failure.code not in (ErrorCode.USAGE, ErrorCode.INTERRUPTED, "exists", "not_confirmed"):
             asyncio.run(_record(config, failed_ms=SystemClock().now_ms(), failure=failure.message))
         raise
     asyncio.run(_record(config, succeeded_ms=began_ms, failed_ms=0, failure=""))

@@ -36,7 +36,7 @@ def restore(
     home: HomeOption = None,
     as_json: JsonOption = False,
     identity: Annotated[
-        Path | None, typer.Option("--identity", help="The private age or SSH key that opens an encrypted backup.")
+        Path | None, typer.Option("--identity", help="A file with the recovery key, or another private age or SSH key.")
     ] = None,
     home_only: Annotated[
         bool, typer.Option("--home-only", help="Keep the journal that has survived, and restore only the other files.")

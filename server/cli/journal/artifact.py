@@ -192,6 +192,7 @@ def erase(
 def _finish_erasure(at: Installation, done: ErasureResult) -> tuple[dict[str, object], str]:
     """Empty the write-ahead log. Return the report's data, and sentences about the copies that remain."""
     from execution.store.maintenance.diagnostics import truncate_wal
+    from server.jobs.backups.status import describe_retention
 
     emptied, absent = not at.config.uses_postgresql and truncate_wal(at.config.database), ", ".join(done.absent)
     data = {"erased": True, "commands": list(done.commands), "log_emptied": emptied}
@@ -199,6 +200,8 @@ def _finish_erasure(at: Installation, done: ErasureResult) -> tuple[dict[str, ob
     if at.config.uses_postgresql:
         rest = " PostgreSQL keeps a copy until it reuses the disk space and the write-ahead log."
     rest += f" These missing archives may contain a copy. Restore them and erase again: {absent}." if absent else ""
+    if retention := describe_retention(at.config):
+        rest += f" {retention}"
     return {**data, "absent_archives": list(done.absent)}, rest
 
 

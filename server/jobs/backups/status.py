@@ -14,8 +14,10 @@ from typing import Any, Final
 from capabilities.errors import KeyFileError
 from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.store.connection import Connection
+from execution.text.plurals import plural
 from execution.text.timestamps import format_timestamp
 from server.configuration.loader import Config
+from server.configuration.sandbox_timings import is_sandbox
 from server.jobs import schedule
 
 DAY_MS: Final = 86_400_000
@@ -60,7 +62,26 @@ def is_daily(config: Config) -> bool:
     """Whether a backup is expected each day, from Remit or from the operator's scheduler."""
     if config.settings.backup.daily is not None:
         return config.settings.backup.daily
-    return config.settings.team.is_shared and not config.uses_postgresql and kept_count(config) > 0
+    has_work = config.settings.team.is_shared or has_real_system(config)
+    return has_work and not config.uses_postgresql and kept_count(config) > 0
+
+
+def has_real_system(config: Config) -> bool:
+    """Whether the home serves anything but the sandbox."""
+    settings = config.settings
+    sections = (*settings.site.values(), *settings.service.values())
+    return bool(settings.intent) or not all(is_sandbox(section, settings.sandbox) for section in sections)
+
+
+def describe_retention(config: Config) -> str:
+    """Say how long backups keep a copy of what is erased now. Returns an empty string if there is no backup."""
+    if not latest_backup_ms(config):
+        return ""
+    kept = kept_count(config)
+    if not (is_daily(config) and kept and daily_backups(config)):
+        return "Earlier backups keep a copy until you delete them."
+    days = f"{kept} more {plural('day', kept)}"
+    return f"Daily backups keep a copy until Remit has run on {days}, and other backups until you delete them."
 
 
 def is_late(config: Config, record: BackupRecord, now_ms: int) -> bool:

@@ -17,7 +17,7 @@ import tarfile
 import tempfile
 import tomllib
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, suppress
 from functools import partial
 from itertools import count
@@ -48,8 +48,9 @@ from server.jobs.backups.status import backup_suffix
 from server.jobs.journal.archive import archive_folder
 from server.machine import SystemClock
 from server.runtime.connections.journal import check_loaded, is_using_postgresql, mark_postgresql
-from server.setup.backup import encryption, kept_journal, workspace
+from server.setup.backup import encryption, kept_journal, recovery_key, workspace
 from server.setup.backup.export_home import _file_settings
+from server.setup.backup.restore_folder import remove_abandoned, restore_folder
 
 MANIFEST_NAME: Final = "remit-backup.json"
 MANIFEST_BYTES_MAX: Final = 64 * 1024 * 1024
@@ -89,13 +90,18 @@ class Manifest(BaseModel, frozen=True):
     to_provide: list[str]
 
 
-def back_up(config: Config, destination: Path, check: Check, *, encrypt: bool = True) -> tuple[Path, Manifest]:
+def back_up(
+    config: Config, destination: Path, check: Check, *, encrypt: bool = True, allow_unencrypted: bool = False
+) -> tuple[Path, Manifest]:
     """Write a backup to a new file, or into an existing folder. The file gets its name once it has been checked.
 
     It is encrypted if the home has recipients. Only a copy that goes straight into another home turns that off.
+    Without recipients, it leaves a new home only if that is allowed.
     """
     _check_complete(config)
-    recipients = encryption.load_recipients(config.settings.backup.recipients if encrypt else ())
+    recipients = config.settings.backup.recipients if encrypt else ()
+    if recipients:
+        encryption.require_available()
     home, now = config.home.resolve(), format_timestamp(SystemClock().now_ms())
     if destination.is_dir():
         suffix = backup_suffix(config) if encrypt else ".tar.gz"
@@ -104,6 +110,9 @@ def back_up(config: Config, destination: Path, check: Check, *, encrypt: bool = 
     _check_unused(target)
     if target.is_relative_to(home) and not target.is_relative_to(home / workspace.FOLDER):
         raise CommandFailed(ErrorCode.USAGE, f"{target} is inside the home.", "Name a file or folder outside it.")
+    if encrypt and not allow_unencrypted and recovery_key.needs_key(config, target.parent):
+        raise recovery_key.key_needed()
+    remove_abandoned(home.parent)
     content_bytes = _content_bytes(config)
     with workspace.open_workspace(home, target.parent, content_bytes, is_encrypted=bool(recipients)) as scratch:
         copy, packed, unpacked = (scratch / name for name in ("copy", "packed", "unpacked"))
@@ -148,7 +157,7 @@ def _content_bytes(config: Config) -> int:
     return total
 
 
-def _deliver(home: Path, packed: Path, target: Path, recipients: list[Any]) -> None:
+def _deliver(home: Path, packed: Path, target: Path, recipients: Sequence[str]) -> None:
     """Write the destination once and in order, which is all that a mounted bucket can do."""
     _check_unused(target)  # another backup may have taken the name meanwhile
     if not recipients:
@@ -186,15 +195,18 @@ def restore(
 ) -> tuple[Manifest, Path | None]:
     """Make a home from a backup. Also returns where the previous home was moved. A failure changes nothing.
 
-    `identity` is the private key for an encrypted backup. With `home_only`, the journal that has survived is kept.
+    `identity` is the private key for an encrypted backup, by default the home's copy of its recovery key. With
+    `home_only`, the journal that has survived is kept.
     """
     home = home.resolve()
     occupied = home.exists() and any(home.iterdir())
     if occupied:
         _check_replaceable(home, replace=replace)
     home.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix=".remit-restore-", dir=home.parent) as scratch:
-        manifest = _open_backup(backup, copy := Path(scratch, "home"), identity)
+    if identity is None and (home / recovery_key.KEY_FILE).is_file():
+        identity = home / recovery_key.KEY_FILE
+    with restore_folder(home.parent) as scratch:
+        manifest = _open_backup(backup, copy := scratch / "home", identity)
         check(copy)
         if occupied:
             _check_stopped(home)
@@ -228,7 +240,7 @@ def _open_backup(backup: Path, copy: Path, identity: Path | None) -> Manifest:
         if not encryption.is_encrypted(source):
             return _unpack(source, copy, shown_as=backup)
         with tempfile.TemporaryFile(dir=copy.parent) as packed:
-            encryption.decrypt(source, packed, identity)
+            encryption.decrypt(source, packed, identity, copy.parent)
             packed.seek(0)
             return _unpack(packed, copy, shown_as=backup)
 
@@ -263,8 +275,10 @@ def _is_same_installation(home: Path, manifest: Manifest) -> bool:
 
 
 def _keep_later_records(home: Path, copy: Path) -> None:
-    """Keep what the newer home knows: which content was erased, and that the backup lacks its latest events."""
-    for name in (name for name in (erased.FILE_NAME, _INCARNATION, high_water.FILE_NAME) if (home / name).exists()):
+    """Keep what the newer home knows: what was erased, that the backup lacks its latest events, and recovery keys."""
+    names = (erased.FILE_NAME, _INCARNATION, high_water.FILE_NAME, recovery_key.KEY_FILE)
+    for name in (name for name in names if (home / name).exists()):
+        (copy / name).parent.mkdir(mode=0o700, exist_ok=True)
         (copy / name).touch(mode=PRIVATE_MODE)
         with (copy / name).open("ab") as file:
             file.write((home / name).read_bytes())

@@ -1,4 +1,7 @@
-"""Encrypts and decrypts backups in the age format, so that the `age` program opens them too."""
+"""Encrypts and decrypts backups in the age format, so that the `age` program opens them too.
+
+That program also does the work where pyrage is missing. pyrage has no wheel for musl, so Remit cannot depend on it.
+"""
 
 from __future__ import annotations
 
@@ -13,24 +16,40 @@ from typing import Any, BinaryIO, Final
 from _remit.error_codes import ErrorCode
 from server.configuration.recipients import parse_recipient
 from server.exits import CommandFailed, ExitCode
+from server.setup.backup import age_program
 
 IDENTITY_BYTES_MAX: Final = 65_536
 _HEADER: Final = b"age-encryption.org/"
 _PRIVATE_KEY: Final = re.compile(r"^AGE-SECRET-KEY-\w+|^-----BEGIN .+?^-----END [^\n]+", re.MULTILINE | re.DOTALL)
-_NO_MATCH: Final = "No matching keys"
+_NO_MATCH: Final = re.compile("No matching keys|no identity matched")
+_BAD_KEY: Final = re.compile(r"reading \"/dev/fd/|passphrase")
+_INSTALL_ADVICE: Final = "Install the `age` program, as with `apt install age`, `apk add age` or `brew install age`."
 
 
-def load_recipients(keys: Sequence[str]) -> list[Any]:
-    """Return the recipients of keys that the configuration has accepted. Raises CommandFailed."""
-    if keys:
-        _pyrage()
-    return [parse_recipient(key) for key in keys]
+def require_available() -> None:
+    """Raise CommandFailed unless this installation can encrypt and decrypt."""
+    _pyrage()
 
 
-def encrypt(source: BinaryIO, target: BinaryIO, recipients: list[Any]) -> None:
-    """Encrypt a stream. Raises the target's errors."""
-    with _Output(target) as output:
-        _pyrage().encrypt_io(source, output, recipients)
+def new_key() -> tuple[str, str]:
+    """Return a new private key and its public key. Raises CommandFailed."""
+    if (pyrage := _pyrage()) is None:
+        return age_program.new_key()
+    identity = pyrage.x25519.Identity.generate()
+    return str(identity), str(identity.to_public())
+
+
+def encrypt(source: BinaryIO, target: BinaryIO, recipients: Sequence[str]) -> None:
+    """Encrypt a file to keys that the configuration has accepted. Raises CommandFailed, and the target's errors."""
+    if (pyrage := _pyrage()) is not None:
+        with _Output(target) as output:
+            pyrage.encrypt_io(source, output, [parse_recipient(key) for key in recipients])
+        return
+    try:
+        age_program.encrypt(source, target, recipients)
+    except age_program.AgeError as error:
+        problem = f"The backup could not be encrypted: {' '.join(str(error).splitlines()[:1])}"
+        raise CommandFailed("encryption_unavailable", problem, "Check `recipients` under [backup].") from None
 
 
 def is_encrypted(source: BufferedReader) -> bool:
@@ -38,51 +57,75 @@ def is_encrypted(source: BufferedReader) -> bool:
     return source.peek(len(_HEADER)).startswith(_HEADER)
 
 
-def decrypt(source: BufferedReader, target: BinaryIO, identity_file: Path | None) -> None:
+def decrypt(source: BufferedReader, target: BinaryIO, identity_file: Path | None, scratch: Path) -> None:
     """Decrypt a backup. After an error, the target may have a part of it. Raises CommandFailed, OSError."""
     file = source.name
     if identity_file is None:
-        fix = "Add --identity FILE, with the private key of one of its recipients."
+        fix = "Add --identity FILE, with its recovery key or the private key of another recipient."
         raise CommandFailed("identity_needed", f"{file} is encrypted.", fix, ExitCode.USAGE)
     pyrage = _pyrage()
-    identities = _load_identities(identity_file)
+    keys = _private_keys(identity_file)
+    if pyrage is None:
+        try:
+            age_program.decrypt(source, target, keys, scratch)
+        except age_program.AgeError as error:
+            if _BAD_KEY.search(str(error)):
+                raise _unusable(identity_file) from None
+            raise _not_decrypted(error, file, identity_file) from None
+        return
+    identities = _identities(pyrage, keys)
+    if not identities:
+        raise _unusable(identity_file)
     with _Output(target) as output:
         try:
             pyrage.decrypt_io(source, output, identities)
         except (pyrage.DecryptError, OSError) as error:
-            if _NO_MATCH in str(error):
-                fix = "Use the private key of a recipient that [backup] listed when the backup was made."
-                raise CommandFailed("wrong_identity", f"No key in {identity_file} opens {file}.", fix) from None
-            message = f"{file} is not an intact Remit backup: it is incomplete or was altered."
-            raise CommandFailed("backup_damaged", message, "Use another file that `remit backup` wrote.") from None
+            raise _not_decrypted(error, file, identity_file) from None
 
 
-def _load_identities(file: Path) -> list[Any]:
-    pyrage = _pyrage()
+def _not_decrypted(error: Exception, file: str, identity_file: Path) -> CommandFailed:
+    if _NO_MATCH.search(str(error)):
+        fix = "Use the private key of a recipient that [backup] listed when the backup was made."
+        return CommandFailed("wrong_identity", f"No key in {identity_file} opens {file}.", fix)
+    message = f"{file} is not an intact Remit backup: it is incomplete or was altered."
+    return CommandFailed("backup_damaged", message, "Use another file that `remit backup` wrote.")
+
+
+def _private_keys(file: Path) -> list[str]:
     with file.open("rb") as stream:  # it may be a pipe from a password manager
         raw = stream.read(IDENTITY_BYTES_MAX)
     lines = raw.decode(json.detect_encoding(raw), errors="replace").splitlines()
+    if keys := _PRIVATE_KEY.findall("\n".join(filter(None, map(str.strip, lines)))):
+        return keys
+    raise _unusable(file)
+
+
+def _identities(pyrage: Any, keys: Sequence[str]) -> list[Any]:
     identities = []
-    for key in _PRIVATE_KEY.findall("\n".join(filter(None, map(str.strip, lines)))):
+    for key in keys:
         with suppress(pyrage.IdentityError):  # another key in the file may be the right one
             if key.startswith("AGE"):
                 identities.append(pyrage.x25519.Identity.from_str(key))
             else:
                 identities.append(pyrage.ssh.Identity.from_buffer(f"{key}\n".encode()))
-    if not identities:
-        problem = f"{file} is neither an age identity nor an SSH private key without a passphrase."
-        fix = "Name the private key. If it has a passphrase, open the backup with `age --decrypt` and restore that."
-        raise CommandFailed(ErrorCode.USAGE, problem, fix, ExitCode.USAGE)
     return identities
 
 
+def _unusable(file: Path) -> CommandFailed:
+    problem = f"{file} is neither an age identity nor an SSH private key without a passphrase."
+    fix = "Name the private key. If it has a passphrase, open the backup with `age --decrypt` and restore that."
+    return CommandFailed(ErrorCode.USAGE, problem, fix, ExitCode.USAGE)
+
+
 def _pyrage() -> Any:
+    """Return the package, or None if the program must do the work."""
     try:
         import pyrage
     except ImportError:
-        problem = "Encrypted backups need the package pyrage, which is not installed."
-        fix = "Install Remit's `encryption` extra, as with `pipx install --force '.[encryption]'`."
-        raise CommandFailed("encryption_unavailable", problem, fix) from None
+        if age_program.is_installed():
+            return None
+        problem = "Encrypted backups need the `age` program or the package pyrage, and neither is installed."
+        raise CommandFailed("encryption_unavailable", problem, _INSTALL_ADVICE) from None
     return pyrage
 
 

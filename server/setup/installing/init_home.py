@@ -39,6 +39,7 @@ from server.configuration.urls import has_password
 from server.intents.sharing import ensure_key
 from server.jobs.journal.checkpoints import make_key
 from server.runtime.connections.database_clock import journal_clock
+from server.setup.backup.recovery_key import REQUIRED_MARKER
 
 UMASK: Final = 0o077
 UNVERSIONED: Final = "*\n"
@@ -202,6 +203,7 @@ def _write_home_files(
     save_private_key(signing, made / "keys" / f"{kid}.pem")
     write_key_set(made / "keys" / "jwks.json", KeySet.of([signing.verification_key()]))
     ensure_key(made)
+    (made / REQUIRED_MARKER).touch()
     key = generate_operator_key(operator)
     save_private_key(key, made / "operators" / f"{operator}.pem")
     if sandbox:

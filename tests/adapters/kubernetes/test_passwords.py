@@ -203,7 +203,7 @@ async def test_after_a_change_and_its_undo_the_old_secret_is_in_no_file_of_the_h
             assert [each["state"] for each in (done, undone)] == ["SUCCESS"] * 2
             assert (shop.data(), {key: shop.container()[key] for key in container}) == (data, container)
             assert secret not in json.dumps([done, page, undone])
-        await desk.asks("backup", str(tmp_path / "all.tar.gz"))
+        await desk.asks("backup", str(tmp_path / "all.tar.gz"), "--allow-unencrypted")
         assert "all.tar.gz" in files_with('"ciphertext"', tmp_path)
         assert files_with(secret, tmp_path) == []
     assert files_with(secret, tmp_path) == []

@@ -222,7 +222,7 @@ async def test_a_restored_backup_works_without_the_kubeconfig_and_unwrap_removes
     assert not any("prod" in each for each in obstacles(load_config(desk.home)))
 
     (tmp_path / "backups").mkdir()
-    assert (await desk.asks("backup", str(tmp_path / "backups"))).code == 0
+    assert (await desk.asks("backup", str(tmp_path / "backups"), "--allow-unencrypted")).code == 0
     shutil.rmtree(desk.home)
     moved = WrapDesk(tmp_path / "moved")
     restored = await moved.asks("restore", str(next((tmp_path / "backups").iterdir())))

@@ -142,7 +142,7 @@ class Administrator:
         self.said = ""
         words = step.split()
         if step == "backup":
-            self.backups.append(self.run("backup", str(self.desk.home.parent)).document["file"])
+            self.backups.append(self.run("backup", str(self.desk.home.parent), "--allow-unencrypted").document["file"])
         elif words[0] == "restore":
             if self.run("restore", self.backups[int(words[1])], "--replace").document["people_unconfirmed"]:
                 self.run("people", "confirm-restore", "--yes")

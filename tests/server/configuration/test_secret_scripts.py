@@ -177,7 +177,7 @@ def test_remit_neither_overwrites_deletes_nor_installs_a_script(desk):
 def test_a_backup_keeps_the_script_and_not_its_value(desk, tmp_path):
     (tmp_path / "vault").write_text("value")
     write_script(desk.home / NAME, f"cat {tmp_path}/vault")
-    file = desk.remit("backup", str(tmp_path)).document["file"]
+    file = desk.remit("backup", str(tmp_path), "--allow-unencrypted").document["file"]
     restored = Desk(tmp_path / "restored")
     assert restored.remit("restore", file).code == 0
     assert (restored.home / NAME).read_text().startswith("#!")

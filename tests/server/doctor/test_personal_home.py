@@ -58,7 +58,7 @@ async def test_a_backup_is_due_only_when_there_is_history_to_lose(desk, tmp_path
     async with connected(desk) as agent:
         await agent.run("shop_sql", change("INSERT INTO item VALUES (1)"))
     assert "backup_missing" in await warnings(desk)
-    assert (await desk.asks("backup", str(tmp_path))).code == 0
+    assert (await desk.asks("backup", str(tmp_path), "--allow-unencrypted")).code == 0
     assert "backup_missing" not in await warnings(desk)
     os.utime(desk.home / "backups/latest", (1, 1))
     assert "1970" in (await warnings(desk))["backup_missing"]

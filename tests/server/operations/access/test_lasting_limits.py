@@ -105,7 +105,7 @@ def test_a_token_with_more_than_the_agents_last_access_says_so(desk):
 
 def test_a_restore_keeps_later_limits_and_names_an_unwrapped_system(desk, tmp_path):
     run(desk, "wrap", "crm", "--database", str(shutil.copy(tmp_path / "shop.db", tmp_path / "crm.db")), "--yes")
-    file = run(desk, "backup", str(tmp_path)).document["file"]
+    file = run(desk, "backup", str(tmp_path), "--allow-unencrypted").document["file"]
     narrow = run(desk, "access", "open", "--agent", "writer", "--system", "shop", "--no-reads").document["decision_id"]
     run(desk, "up", "--access", narrow, "--no-rules")
     run(desk, "unwrap", "crm", "--yes")

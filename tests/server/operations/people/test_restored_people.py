@@ -30,7 +30,9 @@ QUERY = "SELECT name FROM customer"
 
 async def back_up(desk):
     """Use another process, as a backup of a running home must."""
-    return (await asyncio.to_thread(Home(desk.home).remit, "backup", str(desk.home.parent))).document["file"]
+    return (
+        await asyncio.to_thread(Home(desk.home).remit, "backup", str(desk.home.parent), "--allow-unencrypted")
+    ).document["file"]
 
 
 async def restore(desk, file, *, lost=False):

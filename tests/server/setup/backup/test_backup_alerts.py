@@ -49,7 +49,7 @@ async def test_a_home_is_never_late_until_it_asks_and_cron_can_make_its_backups(
     async with open_installation(load_config(desk.home)) as at:
         assert {"backups", "disk"} <= set(_background_jobs(at, None, None))
         assert (await gauges(at))["backup_age_seconds"] == float("inf")
-        assert (await desk.asks("backup", str(tmp_path))).code == 0
+        assert (await desk.asks("backup", str(tmp_path), "--allow-unencrypted")).code == 0
         await pass_hours(at, alerts, 0, 100)
         assert alerts == []
         assert (await gauges(at, 100))["backup_late"] == 0
@@ -75,7 +75,7 @@ async def test_the_first_backup_is_late_a_day_after_it_was_asked_for(desk):
 
 
 async def test_a_failed_backup_from_cron_alerts_until_one_succeeds(desk, tmp_path):
-    set_backup(desk, command=["false", "{file}"])
+    set_backup(desk, command=["false", "{file}"], allow_unencrypted=True)
     assert (await desk.asks("backup")).error == "backup_not_sent"
     alerts = Alerts()
     async with open_installation(load_config(desk.home)) as at:
@@ -117,7 +117,7 @@ async def test_a_failed_daily_command_is_retried_hourly_and_one_unsent_file_is_k
 
 async def test_a_command_that_moves_the_file_does_not_make_the_backup_due_again(desk, tmp_path):
     (remote := tmp_path / "remote").mkdir()
-    set_backup(desk, command=["mv", "{file}", str(remote)])
+    set_backup(desk, command=["mv", "{file}", str(remote)], allow_unencrypted=True)
     assert (await desk.asks("backup", "--daily")).code == 0
     async with open_installation(load_config(desk.home)) as at:
         await pass_hours(at, Alerts(), 2)

@@ -1,18 +1,23 @@
 """`remit backup` and `remit restore`."""
 
 import asyncio
+import gzip
 import io
 import itertools
+import os
 import sqlite3
+import subprocess
 import tarfile
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from server.setup.backup.restore_folder import restore_folder
 from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.support.desk import Desk
-from tests.system.e2e.world import Home
+from tests.support.services import wait_until
+from tests.system.e2e.world import REMIT, Home, environment
 from tests.testbeds.tools_mcp import Upstream, tool
 
 
@@ -20,7 +25,7 @@ from tests.testbeds.tools_mcp import Upstream, tool
 def backed_up(tmp_path):
     desk = Desk(tmp_path / "home")
     assert desk.remit("init", "--operator", "olivia").code == 0
-    return desk, Path(desk.remit("backup", str(tmp_path)).document["file"])
+    return desk, Path(desk.remit("backup", str(tmp_path), "--allow-unencrypted").document["file"])
 
 
 @pytest.mark.slow
@@ -31,7 +36,9 @@ async def test_a_backup_taken_under_load_restores_elsewhere_with_its_waiting_app
     async with desk.serving("--uses", "1000", "--open", "1000") as agent:
         assert (await agent.run("notes_save", {"text": "finished"}))["state"] == "SUCCESS"
         waiting = [await agent.propose("notes_save", {"text": text}) for text in ("a", "b")]
-        backing_up = asyncio.create_task(asyncio.to_thread(Home(desk.home).remit, "backup", str(tmp_path)))
+        backing_up = asyncio.create_task(
+            asyncio.to_thread(Home(desk.home).remit, "backup", str(tmp_path), "--allow-unencrypted")
+        )
         for number in itertools.takewhile(lambda _: not backing_up.done(), range(190)):
             assert (await agent.propose("notes_save", {"text": str(number)}))["state"] == "AWAITING_APPROVAL"
         file = Path((await backing_up).document["file"])
@@ -89,13 +96,35 @@ def test_a_damaged_backup_restores_nothing(backed_up, tmp_path):
         assert list((tmp_path / "new").iterdir()) == []
 
 
+@pytest.mark.slow
+def test_a_killed_restore_leaves_no_key(backed_up, tmp_path):
+    _, file = backed_up
+    os.mkfifo(download := tmp_path / "download")
+    command = [*REMIT, "restore", download, "--home", tmp_path / "new/home"]
+    with subprocess.Popen(command, env=environment()) as process, download.open("wb") as pipe:
+        pipe.write(gzip.decompress(file.read_bytes())[:-30_000])
+        pipe.flush()
+        wait_until(lambda: list(tmp_path.glob("new/.remit-restore-*/home/operators/*.pem")), timeout_s=60)
+        process.kill()
+    wait_until(lambda: not list((tmp_path / "new").iterdir()), timeout_s=60)
+
+
+def test_a_restore_or_backup_removes_what_a_power_cut_has_left_but_no_running_restore(backed_up, tmp_path):
+    desk, file = backed_up
+    with restore_folder(tmp_path) as running:
+        for each, words in ((desk, ["backup"]), (Desk(tmp_path / "drill"), ["restore", str(file)])):
+            (tmp_path / ".remit-restore-old/home").mkdir(parents=True)
+            assert each.remit(*words).code == 0
+            assert list(tmp_path.glob(".remit-restore-*")) == [running]
+
+
 def test_a_backup_overwrites_nothing_and_names_what_is_outside_the_home(backed_up, tmp_path):
     desk, file = backed_up
     assert desk.remit("backup", str(file)).error == "exists"
     assert desk.remit("backup", str(desk.home)).error == "usage"
     (desk.home / "secrets/blog.password").rename(outside := tmp_path / "password")
     (desk.home / "secrets/blog.password").symlink_to(outside)
-    made = desk.remit("backup", str(tmp_path)).document
+    made = desk.remit("backup", str(tmp_path), "--allow-unencrypted").document
     outside.unlink()
     assert made["to_provide"] == Desk(tmp_path / "new").remit("restore", made["file"]).document["to_provide"]
     assert made["to_provide"] == [str(outside)]

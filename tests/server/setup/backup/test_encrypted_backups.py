@@ -17,8 +17,9 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ed25519, rsa
 
 from server.configuration.loader import load_config
+from server.configuration.recipients import parse_recipient
 from server.doctor.support_bundle import redacted_configuration
-from server.setup.backup import backup, workspace
+from server.setup.backup import backup, encryption, workspace
 from tests.support.availability import require_service
 from tests.support.backups import new_identity, set_backup, write_script
 from tests.support.desk import Desk
@@ -50,13 +51,13 @@ def other_disk(tmp_path):
 
 
 def back_up(desk, folder):
-    made = desk.remit("backup", str(folder))
+    made = desk.remit("backup", str(folder), "--allow-unencrypted")
     assert made.code == 0, made.stdout
     return Path(made.document["file"])
 
 
-def ssh_key(file, private, encryption=None):
-    form = serialization.Encoding.PEM, serialization.PrivateFormat.OpenSSH, encryption or serialization.NoEncryption()
+def ssh_key(file, private):
+    form = serialization.Encoding.PEM, serialization.PrivateFormat.OpenSSH, serialization.NoEncryption()
     file.write_bytes(private.private_bytes(*form))
     public = private.public_key().public_bytes(serialization.Encoding.OpenSSH, serialization.PublicFormat.OpenSSH)
     return f"{public.decode()} olivia@laptop"
@@ -96,6 +97,7 @@ def test_the_age_program_opens_it_without_remit(desk, key, tmp_path):
 
 
 def test_a_backup_without_recipients_says_that_it_is_not_encrypted(desk, tmp_path):
+    set_backup(desk, allow_unencrypted=True)
     assert "not encrypted" in desk.remit("backup", str(tmp_path / "out"), as_json=False).stdout
     (file,) = (tmp_path / "out").iterdir()
     assert file.name.endswith(".tar.gz")
@@ -124,8 +126,46 @@ def test_a_bad_recipient_is_refused_when_the_file_is_loaded(desk, recipient):
     assert "1PRIVATE" not in refused.stdout
 
 
-def test_without_the_extra_nothing_is_written_in_plain_text(desk, key, tmp_path, monkeypatch):
+def test_a_key_that_cannot_be_used_is_told_why():
+    def rsa_key(bits):
+        public = rsa.RSAPublicNumbers(65537, 2**bits - 1).public_key()
+        return public.public_bytes(serialization.Encoding.OpenSSH, serialization.PublicFormat.OpenSSH).decode()
+
+    causes = {
+        "age1pq1" + "q" * 1900: "post-quantum",
+        "age1yubikey1" + "q" * 59: "plugin",
+        "age1" + "q" * 50: "incomplete",
+        rsa_key(8192): "8192 bits",
+        rsa_key(1024): "1024 bits",
+    }
+    for recipient, cause in causes.items():
+        with pytest.raises(ValueError, match=cause):
+            parse_recipient(recipient)
+
+
+@pytest.mark.services
+def test_the_age_program_stands_in_for_pyrage(desk, key, tmp_path, monkeypatch):
+    require_service("age", shutil.which("age"))
+    from_pyrage = back_up(desk, tmp_path / "out")
+    with monkeypatch.context() as patch:
+        patch.setitem(sys.modules, "pyrage", None)
+        private, public = encryption.new_key()
+        (own := tmp_path / "own").write_text(private)
+        set_backup(desk, recipients=[public, ssh_key(ssh := tmp_path / "ssh", ed25519.Ed25519PrivateKey.generate())])
+        file, new = back_up(desk, tmp_path / "out"), Desk(tmp_path / "new")
+        (cut := tmp_path / "cut").write_bytes(file.read_bytes()[:-1])
+        (mistyped := tmp_path / "mistyped").write_text(private[:-1])
+        assert new.remit("restore", str(cut), "--identity", str(own)).error == "backup_damaged"
+        assert new.remit("restore", str(file), "--identity", str(key)).error == "wrong_identity"
+        assert new.remit("restore", str(file), "--identity", str(mistyped)).error == "usage"
+        assert new.remit("restore", str(file), "--identity", str(ssh)).code == 0
+        assert Desk(tmp_path / "second").remit("restore", str(from_pyrage), "--identity", str(key)).code == 0
+    assert Desk(tmp_path / "third").remit("restore", str(file), "--identity", str(own)).code == 0
+
+
+def test_without_pyrage_and_age_nothing_is_written_in_plain_text(desk, key, tmp_path, monkeypatch):
     monkeypatch.setitem(sys.modules, "pyrage", None)
+    monkeypatch.setenv("PATH", str(tmp_path))
     assert desk.remit("backup", str(tmp_path / "out")).error == "encryption_unavailable"
     assert list((tmp_path / "out").iterdir()) == []
     assert desk.remit("ls").code == 0
@@ -200,7 +240,7 @@ def test_another_disk_gets_one_file_and_no_database_is_opened_there(desk, other_
 
 def test_a_full_home_is_built_in_the_destination_only_if_nothing_is_encrypted(desk, tmp_path, other_disk, monkeypatch):
     monkeypatch.setattr(shutil, "disk_usage", lambda path: SimpleNamespace(free=workspace.RESERVE_BYTES))
-    assert desk.remit("backup", str(tmp_path / "out")).error == "no_room"
+    assert desk.remit("backup", str(tmp_path / "out"), "--allow-unencrypted").error == "no_room"
     older = back_up(desk, other_disk)
     set_backup(desk, recipients=[new_identity(tmp_path / "key.txt")])
     assert desk.remit("backup", str(other_disk)).error == "no_room"
@@ -282,7 +322,7 @@ def test_no_plain_text_is_written_where_a_linked_backups_folder_leads(desk, key,
     file, manifest = backup.back_up(load_config(desk.home), desk.home / "backups", check)
     assert outside == []
     assert list((tmp_path / "out").iterdir()) == [file]
-    assert [name for name in (*manifest.folders, *manifest.files) if "backup" in name] == []
+    assert [name for name in (*manifest.folders, *manifest.files) if name.startswith(("backup", ".backup"))] == []
 
 
 def test_a_journal_that_is_a_link_is_backed_up_as_a_file(desk, tmp_path):

@@ -136,7 +136,7 @@ def test_a_mistake_in_a_profile_names_the_file_and_the_key(desk, upstream, profi
 
 def test_backups_and_exports_include_the_homes_profiles(desk, profile, tmp_path):
     backup = tmp_path / "backup.tar.gz"
-    assert desk.remit("backup", str(backup)).code == 0
+    assert desk.remit("backup", str(backup), "--allow-unencrypted").code == 0
     with tarfile.open(backup) as archive:
         assert "home/profiles/mine.toml" in archive.getnames()
     assert "profiles/mine.toml" in set(_files_needed_by_role(load_config(desk.home), "worker"))

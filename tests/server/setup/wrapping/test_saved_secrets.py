@@ -142,7 +142,7 @@ async def test_without_a_usable_key_only_a_write_over_a_secret_is_refused(desk, 
 async def test_the_undo_survives_a_restore_and_new_token_keys_and_erasure_removes_the_copy(desk, file, tmp_path):
     async with serving(desk) as agent:
         done = await agent.run(*write(file, NEW))
-    await run(desk, "backup", tmp_path / "all.tar.gz")
+    await run(desk, "backup", tmp_path / "all.tar.gz", "--allow-unencrypted")
     shutil.rmtree(desk.home)
     await run(desk, "restore", tmp_path / "all.tar.gz")
     await run(desk, "freeze", "off", "--all")

@@ -18,6 +18,7 @@ from server.endpoints.connect.stdio_proxy import open_remote_gateway
 from tests.server.console.visitor import forms, text
 from tests.server.setup.wrapping.conftest import WrapDesk
 from tests.server.setup.wrapping.console import operating
+from tests.support.backups import set_backup
 from tests.system.integration.year.clock import DAY, MovableClock
 from tests.system.integration.year.running import RunningRemit
 from tests.testbeds.flags_mcp import DIFF_AND_UNDO, Flags
@@ -56,6 +57,7 @@ class Life:
         await self.run("wrap", "shop", "--database", self.shop.owner_url, "--yes")
         await self.desk.wrapped("flags", command=self.flags.command)
         self.desk.edit("flags", "set_flag", **DIFF_AND_UNDO)
+        set_backup(self.desk, daily=False)  # another process makes them, in which the clock does not move
         await self.remit.start()
         url = load_config(self.desk.home).settings.http.url()
         client = open_remote_gateway(url, self.desk.home / "tokens/writer", "test")
