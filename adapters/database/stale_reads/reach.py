@@ -79,6 +79,6 @@ class Reaches:
         async with self._database.reading() as session:
             found, _ = await both(session, ask(session, query), ask_all(session, session.rollback_statements))
         self._code |= {name.lower(): [] for name in unknown}
-        for _, name, column, code, _ in found.rows:
+        for _, name, column, code, *_ in found.rows:
             if not column:
                 self._code.setdefault(name.lower(), []).append(code)
