@@ -73,10 +73,19 @@ def render_request(work: WorkUndo) -> Iterator[RenderableType]:
         yield text_line(f"\nOn {each.system}, undoing {', '.join(each.command_ids)}:", "bold")
         yield quote_untrusted([f" {each.name}", *each.diff.split("\n")])
     # A terminal shows the end of its output, so the counts are repeated next to the prompt.
-    counts = f"To undo: {_changes(len(work.changes))}. Staying: {len(work.stays):,}. Risks: {len(work.risks):,}."
+    counts = f"To undo: {_changes(len(work.changes))}. Staying: {count_stays(work)}. Risks: {len(work.risks):,}."
     yield text_line(f"\n{counts}", "bold")
     yield text_line(work.outlook)
     yield from render_advice(work)
+
+
+def count_stays(work: WorkUndo) -> str:
+    """Count the changes that stay, including those that the page does not list."""
+    count = len(work.stays) + work.hidden_count
+    if work.rest is None:
+        return f"{count:,}"
+    older = "the older changes that did not fit"
+    return f"{count:,}, and {older}" if count else older
 
 
 def _risk_lines(work: WorkUndo) -> Iterator[str]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 READ_BACK: Final = "remit_read_back"
@@ -37,6 +37,7 @@ PARTIAL: Final = "remit_partial"
 """Marks the result of a write that took effect without a request that must follow it."""
 UNFINISHED: Final = "unfinished"
 """In such a result, a sentence that says what is missing."""
+_RUN_MAX: Final = 100_000
 _FIELDS: Final = (READ_BACK, STORED, NOT_STORED, LOST_VALUES, MERGED)
 
 
@@ -55,3 +56,13 @@ NEW_KEYS: Final = "remit_new_keys"
 
 A key is a text, or the first and last of a run of whole numbers. `more` counts those that did not fit.
 """
+
+
+def expand_keys(keys: Sequence[str | Sequence[int]]) -> Iterator[str]:
+    """Yield each of a table's keys under `NEW_KEYS`."""
+    for key in keys:
+        if isinstance(key, str):
+            yield key
+        else:
+            first, last = key
+            yield from map(str, range(first, min(last + 1, first + _RUN_MAX)))

@@ -52,9 +52,9 @@ class Selection:
 class StayReason(StrEnum):
     """Why a command is not undone, in the order in which pages list them.
 
-    BLOCKED: a later command that wrote the same field stays. WITH_PLAN: another call of its plan stays. OWN_UNDO: it
-    ran in batches, cannot be checked for later changes, or its plan reaches beyond the chosen systems. NOT_ALLOWED: its
-    undo takes a post down, which needs the `repair` role. HARMLESS: there is nothing to put back.
+    BLOCKED: a later command that wrote the same field, or may have, stays. WITH_PLAN: another call of its plan stays.
+    OWN_UNDO: it ran in batches, cannot be checked for later changes, or its plan reaches beyond the chosen systems.
+    NOT_ALLOWED: its undo takes a post down, which needs the `repair` role. HARMLESS: there is nothing to put back.
     """
 
     EDITED = "edited"
@@ -156,7 +156,8 @@ class Sorting:
 
     requests: by command, what its undo sends, if that undo has a note.
     later, others: the arguments of `list_stays`, with which the report follows a refusal during the run.
-    doubtful: the commands whose undo runs although a later one that stays may have written the same fields.
+    doubtful: in a plan of a release up to 0.13.0, the commands whose undo runs although a later one that stays may
+    have written the same fields.
     """
 
     stays: tuple[Stay, ...] = ()

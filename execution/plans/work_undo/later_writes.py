@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from execution.core.calls.all_changes import unpack
 from execution.core.calls.attachments import full_receipt
 from execution.core.calls.changes import ChangeAction
 from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.footprint import OBJECTS_MAX, stored_footprint
 from execution.core.calls.losses import is_lost
+from execution.core.calls.read_back import NEW_KEYS, expand_keys
 from execution.core.calls.readings import from_document
 from execution.core.calls.signed_changes import signed_changes
 from execution.core.calls.undo import undoes
@@ -31,20 +33,28 @@ from execution.store.objects.undone import undone_by
 
 OTHERS_MAX: Final = 2_000
 """How many commands outside the selection are read. The check of each undo still finds the values of the rest."""
+_UNNAMED: Final = " (new)"
+"""Ends the name of a row whose key only the write will tell."""
 _Field = tuple[str, ...]
 
 
 @dataclass
 class _Written:
-    """`facts` are those of a connector's preview. They are all that is known of a change too large for a footprint.
+    """`facts` are those of a connector's preview. With `keys`, they describe a change too large for a footprint.
 
+    keys: of all the objects that it has changed, or None if its page only counted some.
     new_count: how many objects it has created, if it has done nothing else.
     """
 
     system: tuple[str, str]
     fields: set[_Field]
     facts: Mapping[str, Any]
+    keys: Set[str] | None
     new_count: int
+
+    def is_listed_with(self, other: _Written) -> bool:
+        """Whether the objects of both are known."""
+        return self.keys is not None and other.keys is not None
 
     def may_overlap(self, earlier: _Written) -> bool:
         """Whether it may have written the same fields as an earlier change, if one of them does not list its own."""
@@ -56,6 +66,8 @@ class _Written:
         # generated keys, and those that are listed stop the undo of the deletion by themselves.
         may_take_keys = self.new_count > OBJECTS_MAX and "delete" in _names(earlier.facts, "statements")
         if self.new_count and not may_take_keys:
+            return False
+        if self.keys is not None and earlier.keys is not None and self.keys.isdisjoint(earlier.keys):
             return False
         are_updates = _names(self.facts, "statements") | _names(earlier.facts, "statements") == {"update"}
         return self.system == earlier.system and share("columns" if are_updates else "tables")
@@ -110,8 +122,12 @@ class WrittenFields:
     def overlap(self, first: AgentWrite, second: AgentWrite) -> bool:
         return not self._written[first].fields.isdisjoint(self._written[second].fields)
 
-    def later_writes(self) -> dict[str, list[str]]:
-        """Return the next write to each of a candidate's fields, newest first."""
+    def later_writes(self, refused: Collection[AgentWrite]) -> dict[str, list[str]]:
+        """Return the next write to each of a candidate's fields, newest first.
+
+        A write whose objects are not known counts if it may have written one. Its undo would otherwise take a person's
+        later value for its own. That adds nothing for a candidate that its own check has `refused`.
+        """
         turns = {write: index for index, write in enumerate(self.candidates)}
         ordered = sorted(self._written, key=lambda each: (-each.written_at_ms, turns.get(each, -1)))
         last: dict[_Field, int] = {}
@@ -119,7 +135,9 @@ class WrittenFields:
         for rank, write in enumerate(ordered):
             fields = self._written[write].fields
             if write in turns:
-                for other in sorted({last[each] for each in fields if each in last}):
+                ranks = {last[each] for each in fields if each in last}
+                ranks.update(self._overlaps_without_footprint(write, ordered[:rank], is_refused=write in refused))
+                for other in sorted(ranks):
                     later[write.command_id].append(ordered[other].command_id)
             last |= dict.fromkeys(fields, rank)
         return dict(later)
@@ -135,14 +153,17 @@ class WrittenFields:
         staying = sorted((each for each in suspects if each not in undone), key=lambda each: each.written_at_ms)
         return staying[0].command_id if staying else ""
 
-    def may_be_blocked(self, write: AgentWrite, undone: Collection[AgentWrite]) -> bool:
-        """Whether a later command that stays wrote the same columns, and one of the two does not list its rows."""
+    def _overlaps_without_footprint(
+        self, write: AgentWrite, later: Sequence[AgentWrite], *, is_refused: bool
+    ) -> Iterator[int]:
+        """Yield the indexes of the later writes that may overlap it, where one of the two has no footprint."""
         own = self._written[write]
-        return any(
-            other.written_at_ms > write.written_at_ms and other not in undone and written.may_overlap(own)
-            for other, written in self._written.items()
-            if not (own.fields and written.fields)
-        )
+        for index, other in enumerate(later):
+            written = self._written[other]
+            if (own.fields and written.fields) or (is_refused and not written.is_listed_with(own)):
+                continue
+            if written.may_overlap(own):
+                yield index
 
 
 def _stands(conn: Connection, saga: SagaState) -> bool:
@@ -168,7 +189,24 @@ def _written_by(conn: Connection, saga: SagaState, *, only_changed: bool = False
     for receipt in receipts:
         with suppress(ValueError):  # a mask may have cut through the JSON
             facts |= json.loads(PreviewData.of(receipt.data).facts_json or "{}")
-    return _Written((root.object_kind, root.site), fields, facts, _new_count(receipts))
+    return _Written((root.object_kind, root.site), fields, facts, _keys(receipts), _new_count(receipts))
+
+
+def _keys(receipts: Iterable[Receipt]) -> set[str] | None:
+    results = [receipt.data for receipt in receipts]
+    if any(PreviewData.of(data).is_in_batches for data in results):  # its rows are chosen after the approval
+        return None
+    shown = signed_changes(results).changes
+    listed = unpack(results) or shown
+    is_counted = any(change.count > 1 or change.action is ChangeAction.UNKNOWN for change in listed)
+    if is_counted or len(listed) < sum(change.count for change in shown):
+        return None
+    keys = [change.key for change in listed if change.key and not change.key.endswith(_UNNAMED)]
+    assigned = [(table, each) for data in results for table, each in data.get(NEW_KEYS, {}).items()]
+    new_keys = {f"{table} {key}" for table, each in assigned for key in expand_keys(each["keys"])}
+    if len(keys) + len(new_keys) < len(listed):
+        return None
+    return new_keys.union(keys)
 
 
 def _new_count(receipts: Iterable[Receipt]) -> int:

@@ -89,7 +89,7 @@ class _Sorter:
         """Return None if a preview may have built on an undo that will not run."""
         previews: dict[int, Preview] = {}
         notes: dict[str, UndoNotes] = {}
-        later = self.written.later_writes()
+        later = self._later_writes()
         stays = self._stays(later)
         refusal_count = len(self.refusals)
         with projecting("proposal", is_work_undo=True) as projection:
@@ -109,7 +109,7 @@ class _Sorter:
                 else:
                     self.refusals.append(_refused(write, found, own_notes))
                     stays = self._stays(later)
-        later = self.written.later_writes()
+        later = self._later_writes()
         stays = self._stays(later)
         if len(self.refusals) > refusal_count or any(self.writes[index] in stays for index in previews):
             return None
@@ -117,9 +117,11 @@ class _Sorter:
         undone = {self.writes[index] for index in previews}
         listed = tuple(self._with_suspect(stay, undone) for stay in stays.values())
         others = sorted(self.written.others.intersection(each for ids in later.values() for each in ids))
-        doubtful = sorted(each.command_id for each in undone if self.written.may_be_blocked(each, undone))
-        sorting = Sorting(listed, merge_diffs(notes), requests, later, others, doubtful)
+        sorting = Sorting(listed, merge_diffs(notes), requests, later, others)
         return SortedUndos(list(previews.values()), self._step_fields(list(previews), later), sorting)
+
+    def _later_writes(self) -> dict[str, list[str]]:
+        return self.written.later_writes({stay.write for stay in self.refusals})
 
     def _stays(self, later: Mapping[str, Sequence[str]]) -> dict[AgentWrite, Stay]:
         return {stay.write: stay for stay in list_stays(self.writes, later, self.refusals, self.written.others)}

@@ -15,7 +15,7 @@ from execution.core.calls.all_changes import unpack
 from execution.core.calls.attachments import full_receipt
 from execution.core.calls.changes import Change, ChangeAction, ChangeValue, field_json
 from execution.core.calls.check_fields import PreviewData
-from execution.core.calls.read_back import NEW_KEYS
+from execution.core.calls.read_back import NEW_KEYS, expand_keys
 from execution.core.calls.signed_changes import signed_changes
 from execution.core.command import SagaState, parse_receipt
 from execution.core.plans.groups import is_group
@@ -28,7 +28,6 @@ _PATH_PARTS_MAX: Final = 4
 _DOTTED_I: Final = fold_text("\N{LATIN CAPITAL LETTER I WITH DOT ABOVE}")
 _SPELLINGS_MAX: Final = 4
 _INITIAL_I: Final = re.compile(r"\bi")
-_RUN_MAX: Final = 100_000
 _PUNCTUATION: Final = re.compile(r"""[(),"'`]""")
 _BINARY: Final = re.compile(r"""(?<![^\s("'])(?:0x|\\+x|x')([0-9a-f]+)(?![^\s),"'])""", re.IGNORECASE)
 """A binary value, as each database writes it."""
@@ -83,7 +82,7 @@ def changed_objects(saga: SagaState) -> list[ChangedObject]:
 
 def _add_new_keys(objects: list[ChangedObject], table: str, assigned: Mapping[str, Any]) -> None:
     """Add the keys of a table's new rows. Only with a single row is it certain which values belong to the key."""
-    names = [f"{table} {key}" for key in _expanded(assigned["keys"])]
+    names = [f"{table} {key}" for key in expand_keys(assigned["keys"])]
     unnamed = f"{table} (new)"
     listed = [index for index, each in enumerate(objects) if each.change.name.startswith(unnamed)]
     if len(names) == len(listed) == 1 and not assigned["more"]:
@@ -95,15 +94,6 @@ def _add_new_keys(objects: list[ChangedObject], table: str, assigned: Mapping[st
     if more := assigned["more"]:
         changes.append(Change(kind=_ROW, name=f"{table}: {more} more rows", action=ChangeAction.CREATE, count=more))
     objects += [ChangedObject(change, is_key_only=True) for change in changes]
-
-
-def _expanded(keys: Sequence[str | Sequence[int]]) -> Iterator[str]:
-    for key in keys:
-        if isinstance(key, str):
-            yield key
-        else:
-            first, last = key
-            yield from map(str, range(first, min(last + 1, first + _RUN_MAX)))
 
 
 def _objects_of_result(data: Mapping[str, Any]) -> list[ChangedObject]:

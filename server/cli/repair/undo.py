@@ -112,7 +112,14 @@ def _require_one_subject(command: str | None, agent: str | None, *, has_selectio
 
 async def _undo_work(at: Installation, selection: Selection, operator: OperatorOption, output: Output) -> int:
     from execution.views.plans.work_undo import Stage
-    from server.cli.work_undo import find_work_undo, render_advice, render_result, render_stays, work_document
+    from server.cli.work_undo import (
+        count_stays,
+        find_work_undo,
+        render_advice,
+        render_result,
+        render_stays,
+        work_document,
+    )
     from server.operations.repair.agent_work import NothingToUndo, fields_to_sign, find_work, start_work_undo
 
     person = acting_operator(at, operator, OperatorVerb.UNDO)
@@ -135,7 +142,7 @@ async def _undo_work(at: Installation, selection: Selection, operator: OperatorO
     opening = "Already proposed as" if proposed.deduplicated else "Proposed"
     summary = "A worker must first check what has to stay."
     if work is not None and work.changes:
-        summary = f"Changes to undo: {len(work.changes):,}. Staying: {len(work.stays):,}."
+        summary = f"Changes to undo: {len(work.changes):,}. Staying: {count_stays(work)}."
     text = f"{opening} {own}. {summary} {await _how_to_approve(at, own, act.by)}"
     data = {"command_id": own, "deduplicated": proposed.deduplicated, **work_document(work)}
     output.show(data, text_line(advice_with_home(text)), *(render_advice(work) if work else ()))

@@ -264,7 +264,7 @@ def undoes_what_a_refused_undo_blocks(patch):
 
 
 def undoes_below_a_change_that_stays(patch):
-    patch.setattr(WrittenFields, "later_writes", lambda written: {})
+    patch.setattr(WrittenFields, "later_writes", lambda written, refused: {})
 
 
 def undoes_another_agents_work(patch):

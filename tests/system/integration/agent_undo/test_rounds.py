@@ -140,7 +140,7 @@ async def test_rounds_of_three_leave_the_same_data_and_list_as_one_round(tmp_pat
 
 
 @pytest.mark.behaviour("undo.keeps-changes")
-async def test_the_page_warns_if_a_large_change_that_stays_may_hide_an_edit(desk, lite):
+async def test_a_large_change_that_stays_hides_no_edit(desk, lite):
     create_invoices(lite, count=600)
     await wrapped(desk, lite)
     async with working(desk) as bot:
@@ -149,5 +149,4 @@ async def test_the_page_warns_if_a_large_change_that_stays_may_hide_an_edit(desk
         late = await bot.sql("UPDATE invoice SET status = 'closed' WHERE id > 0", rows=600)
         lite.sql(update(1, status="review"))
         work = await bot.operator.proposes()
-    assert causes(work) == {late: ("edited", "")}
-    assert [each["command_ids"] for each in work["risks"] if "overwrites that edit" in each["text"]] == [[early]]
+    assert causes(work) == {late: ("edited", ""), early: ("blocked", late)}

@@ -15,6 +15,7 @@ from server.operations.repair.agent_work import parse_selection, summarize_work
 from tests.adapters.database.batches.running import in_batches
 from tests.adapters.database.wrapping import wrapped
 from tests.support.agent_work import changed_lines, reasons, sql_call, values, working
+from tests.system.integration.agent_undo.invoices import causes
 
 ITEMS = """
 CREATE TABLE item (id integer PRIMARY KEY, price integer, note text);
@@ -277,3 +278,39 @@ async def test_a_second_undo_is_refused_while_the_first_runs(bot, lite):
     refused = await bot.operator.asks()
     assert refused.error == "undo_under_way"
     assert work["command_id"] in refused.stdout
+
+
+def add_items(lite):
+    lite.sql("INSERT INTO item VALUES " + ", ".join(f"({item}, 1, '')" for item in range(5, 603)))
+
+
+@pytest.mark.parametrize("is_batched", [False, True])
+async def test_a_large_change_that_stays_blocks_an_earlier_change_of_its_rows(bot, lite, is_batched):
+    add_items(lite)
+    await bot.sql(set_price(1, 11))
+    earlier = await bot.sql(set_price(2, 21))
+    await bot.sql("UPDATE item SET note = 'wrong' WHERE id = 2")
+    statement = "UPDATE item SET price = 0 WHERE id > 1"
+    large = await (bot.does("shop_sql", in_batches(statement, 601)) if is_batched else bot.sql(statement, 601))
+    lite.sql(set_price(2, 21))
+    result = await bot.operator.approves(await bot.operator.proposes())
+    assert causes(result)[earlier] == ("blocked", large)
+    # A change in batches does not list its rows, so it may have changed the first one too.
+    assert lite.sql("SELECT price, note FROM item WHERE id < 3") == [(11 if is_batched else 10, ""), (21, "")]
+
+
+async def test_a_change_that_stays_blocks_an_earlier_large_change_of_its_row(bot, lite):
+    add_items(lite)
+    large = await bot.sql("UPDATE item SET price = 0 WHERE id > 1", 601)
+    later = await bot.sql(set_price(2, 21))
+    lite.sql(set_price(2, 0))
+    assert causes(await bot.operator.proposes()) == {later: ("edited", ""), large: ("blocked", later)}
+
+
+async def test_the_count_of_what_stays_mentions_older_changes_that_did_not_fit(bot, monkeypatch):
+    monkeypatch.setattr(selection, "CALLS_MAX", 1)
+    await bot.sql(set_price(1, 11))
+    await bot.sql(set_price(2, 21))
+    page = " ".join((await bot.operator.reads("approve", await bot.operator.proposes(), "--show")).split())
+    assert "Staying: 0" not in page
+    assert "Staying: the older changes that did not fit." in page

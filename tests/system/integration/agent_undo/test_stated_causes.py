@@ -10,10 +10,6 @@ INSERT INTO item (price) VALUES (10), (20);
 """
 
 
-def is_doubtful(work):
-    return any("wrote the same columns" in risk["text"] for risk in work["risks"])
-
-
 async def test_a_new_row_with_a_generated_id_is_not_in_the_way_of_other_rows(desk, lite):
     lite.sql(ITEMS)
     await wrapped(desk, lite)
@@ -24,7 +20,7 @@ async def test_a_new_row_with_a_generated_id_is_not_in_the_way_of_other_rows(des
         inserted = await bot.sql("INSERT INTO item (price) VALUES (40)")
         lite.sql("UPDATE item SET price = 777 WHERE id IN (1, 4)")
         work = await bot.operator.proposes()
-        assert (causes(work), is_doubtful(work)) == ({edited: ("edited", ""), inserted: ("edited", "")}, False)
+        assert causes(work) == {edited: ("edited", ""), inserted: ("edited", "")}
         await bot.operator.approves(work)
     assert lite.sql("SELECT price FROM item ORDER BY id") == [(777,), (20,), (777,)]
 
@@ -37,7 +33,7 @@ async def test_a_change_that_stays_is_not_in_the_way_of_an_earlier_new_row(desk,
         edited = await bot.sql("UPDATE item SET price = 11 WHERE id = 1")
         lite.sql("UPDATE item SET price = 777 WHERE id = 1")
         work = await bot.operator.proposes()
-        assert (causes(work), is_doubtful(work)) == ({edited: ("edited", "")}, False)
+        assert causes(work) == {edited: ("edited", "")}
 
 
 async def test_a_changed_table_is_not_reported_as_an_edit(desk, lite):
@@ -68,3 +64,14 @@ async def test_a_new_column_with_a_computed_default_is_no_edit_of_a_new_row(desk
         work = await bot.operator.proposes()
     assert causes(work) == {untouched: ("refused", ""), edited: ("edited", "")}
     assert pg.sql("SELECT count(*) FROM item") == [(2,)]
+
+
+async def test_a_large_change_blocks_only_the_new_rows_that_it_wrote(desk, lite):
+    lite.sql(ITEMS + "INSERT INTO item (price) VALUES " + ", ".join(["(1)"] * 600))
+    await wrapped(desk, lite)
+    async with working(desk) as bot:
+        inside = await bot.sql("INSERT INTO item (price) VALUES (30)")
+        await bot.sql("INSERT INTO item (price) VALUES (40)")
+        large = await bot.sql("UPDATE item SET price = 0 WHERE price < 40", 603)
+        lite.sql("UPDATE item SET price = 30 WHERE id = 603")
+        assert causes(await bot.operator.proposes()) == {large: ("edited", ""), inside: ("blocked", large)}
