@@ -337,6 +337,8 @@ class CatalogEntry:
     ) = None
     """`written_values(ports, saga, installation, is_undone)` reads what has become of a command's values, for an audit.
     It returns None if the command has no such read."""
+    is_independent: Callable[[SagaState, SagaState], bool] = lambda original, later: False
+    """Whether a later command on the same object has left alone everything that the original's undo depends on."""
     learned_warnings: Callable[[Connection, str, Sequence[Mapping[str, Any]]], list[str]] | None = None
     """`learned_warnings(conn, tenant, plans)` warns of these frozen plans from what other commands have recorded."""
     draft_state: Callable[[Ports, StepContext], Awaitable[DraftLookup | CannotTell | None]] | None = None
@@ -561,6 +563,11 @@ class Catalog:
         """Return which other commands the command's writes wait for. Only those of wrapped servers wait."""
         server = self.servers.get(root.object_kind)
         return WriteOrder.PARALLEL if server is None else server.write_order
+
+    def is_independent(self, original: SagaState, later: SagaState) -> bool:
+        """See `CatalogEntry.is_independent`."""
+        intent = self._intent_of_command(original.root)
+        return intent is not None and intent.is_independent(original, later)
 
     def is_exclusive(self, root: Command) -> bool:
         """Whether the command locks its target. The intent's newest version decides that for all of its commands."""

@@ -50,6 +50,7 @@ from execution.articles.publishing.steps.monitoring import REGISTER_MONITORING
 from execution.articles.publishing.steps.records import RECORD_PUBLICATION, STAGE_PUBLICATION_RECORD
 from execution.articles.publishing.steps.terms import CHECK_TERMS, TAG_STEPS
 from execution.articles.publishing.steps.webhook import SEND_WEBHOOK_WITH_CORRECTIONS
+from execution.articles.publishing.undo.later_edits import is_independent_edit
 from execution.articles.publishing.undo.proposals import ArticleUndo
 from execution.articles.publishing.undo.written_values import read_article_values
 from execution.articles.settings import PublishSettings
@@ -133,6 +134,7 @@ def publish_intent(settings: PublishSettings) -> CatalogEntry:
         least=partial(risk_minimum, settings),
         unchecked=_checked_by_site,
         undo=ArticleUndo(),
+        is_independent=is_independent_edit,
         learned_warnings=warnings_for_plans,
         written_values=read_article_values,
         draft_state=read_draft_state,

@@ -7,6 +7,7 @@ from functools import partial
 from itertools import islice
 from typing import Final, TypeAlias
 
+from execution.catalog import Catalog
 from execution.core.calls.changes import ChangeAction
 from execution.core.calls.undo import undoes
 from execution.core.command import Command, SagaState
@@ -26,29 +27,32 @@ _ObjectsByName: TypeAlias = Mapping[str, ChangedObject]
 
 async def later_changes(at: Installation, originals: Sequence[SagaState]) -> list[Command]:
     """Return those commands, newest first. Of a large change, only the first objects are looked up."""
-    written = [(each.root, _objects_by_name(each)) for each in originals]
+    written = [(each, _objects_by_name(each)) for each in originals]
     all_names = (normalize(name) for _, objects in written for name in objects)
     names = set(islice(all_names, _OBJECTS_MAX))
     writer_ids = await recent_writers(at, names, limit=_WRITES_PER_OBJECT_MAX)
-    return await at.store.read(partial(_standing_changes, written, writer_ids))
+    return await at.store.read(partial(_standing_changes, at.catalog, written, writer_ids))
 
 
 def _standing_changes(
-    written: Sequence[tuple[Command, _ObjectsByName]], writer_ids: Collection[str], conn: Connection
+    catalog: Catalog, written: Sequence[tuple[SagaState, _ObjectsByName]], writer_ids: Collection[str], conn: Connection
 ) -> list[Command]:
     found: list[Command] = []
     # Articles, files and the targets of intents are known from a command's arguments.
     for original, _ in written:
-        found += islice(later_successes(conn, original), _WRITES_PER_OBJECT_MAX)
-        found += later_on_same_object(conn, original)
+        later = [*islice(later_successes(conn, original.root), _WRITES_PER_OBJECT_MAX)]
+        later += later_on_same_object(conn, original.root)
+        sagas = (registry.load_saga(conn, each.command_id) for each in later)
+        found += [each.root for each in sagas if not catalog.is_independent(original, each)]
     # Rows are known only from its preview.
     for writer_id in writer_ids:
         writer = registry.load_saga(conn, writer_id)
         theirs = _objects_by_name(writer)
-        if any(_follows(writer.root, original) and _overlap(ours, theirs) for original, ours in written):
+        overlapped = (each for each, ours in written if _follows(writer.root, each.root) and _overlap(ours, theirs))
+        if not all(catalog.is_independent(each, writer) for each in overlapped):
             found.append(writer.root)
 
-    own_ids = {original.command_id for original, _ in written}
+    own_ids = {original.root.command_id for original, _ in written}
     others = {each.command_id: each for each in found if each.command_id not in own_ids}
     standing = [each for each in others.values() if not undoes(each) and not undone_by(conn, each)]
     return sorted(standing, key=lambda each: each.completed_at_ms or 0, reverse=True)
