@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from execution.core.calls.batches import has_left_some_for_later, has_stopped_early, shortfall_of
+from execution.core.calls.losses import is_lost
 from execution.core.calls.undo import undone_id
 from execution.core.command import Command, SagaState
 from execution.core.plans.groups import Outcome, is_group, link_of, listed_calls, outcome_of, progress_of
@@ -29,7 +30,7 @@ def has_left_work(conn: Connection, root: Command) -> bool:
         return True
     if has_stopped_early(root) or shortfall_of(saga) is not None or has_left_some_for_later(saga):
         return True
-    return _is_stuck_or_reverted(conn, saga)
+    return _is_lost(conn, saga) or _is_stuck_or_reverted(conn, saga)
 
 
 def undoes_more_of_job(conn: Connection, known: Command, proposal: Proposal) -> bool:
@@ -40,6 +41,12 @@ def undoes_more_of_job(conn: Connection, known: Command, proposal: Proposal) -> 
     if job is None:
         return False
     return job == _undone_job(conn, listed_calls(known)[0]["object_id"] if is_group(known) else known.object_id)
+
+
+def _is_lost(conn: Connection, saga: SagaState) -> bool:
+    if not is_group(saga.root):
+        return is_lost(saga)
+    return any(is_lost(registry.load_saga(conn, each)) for each in progress_of(saga).commands)
 
 
 def _is_stuck_or_reverted(conn: Connection, saga: SagaState) -> bool:

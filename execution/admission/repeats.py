@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from execution.admission.expired import has_expired
@@ -23,7 +24,7 @@ from execution.store.commands import deliveries, outcome_queue, registry
 from execution.store.connection import Connection
 from execution.store.objects.same_object import overwritten_among
 from execution.store.objects.targets import replaced_by
-from execution.store.objects.undone import undone_by
+from execution.store.objects.undone import undone_by, undos_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,6 +33,7 @@ class EarlierWrite:
 
     is_undone: an undo has removed it, its system has lost it, or it skipped everything.
     is_overwritten: Remit has changed its object since. is_intermediate: a later call of its own plan did that.
+    is_recorded: its system keeps a record of it, which shows whether a restore has lost it.
     """
 
     command_id: str
@@ -39,6 +41,7 @@ class EarlierWrite:
     is_undone: bool
     is_overwritten: bool
     is_intermediate: bool = False
+    is_recorded: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -101,6 +104,13 @@ def earlier_command(
     )
 
 
+def has_lost_write(conn: Connection, command_ids: Iterable[str]) -> bool:
+    """Whether the system is known to have lost one of these calls, or its latest undo."""
+    calls = [registry.load_saga(conn, each) for each in command_ids]
+    undos = [registry.load_saga(conn, each.command_id) for call in calls for each in undos_of(conn, call.root)[-1:]]
+    return any(map(is_lost, (*calls, *undos)))
+
+
 def _is_known_refusal(conn: Connection, catalog: Catalog, root: Command) -> bool:
     """Whether the system refused the call, and the agent was told. A person's rejection is not such a refusal."""
     definition = catalog.find_or_newest(root.command_type, root.definition_version)
@@ -137,7 +147,10 @@ def _writes(conn: Connection, catalog: Catalog, calls: list[SagaState]) -> tuple
     for call in reversed(calls):
         root = call.root
         definition = catalog.find_or_newest(root.command_type, root.definition_version)
-        support = catalog.intents[definition.intent].repeats if definition else None
+        if definition is None:
+            return ()
+        intent = catalog.intents[definition.intent]
+        support = intent.repeats
         # Of a change in batches, the earlier ones may have survived.
         is_undone = undone_by(conn, root) is not None or (is_lost(call) and not runs_in_batches(call))
         if shortfall := shortfall_of(call):
@@ -153,6 +166,7 @@ def _writes(conn: Connection, catalog: Catalog, calls: list[SagaState]) -> tuple
                 is_undone=is_undone,
                 is_overwritten=root.command_id in overwritten or successor not in (None, *own),
                 is_intermediate=successor in own or not objects.isdisjoint(written_later),
+                is_recorded=intent.is_recorded_by_system,
             )
         )
         written_later |= objects

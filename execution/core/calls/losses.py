@@ -26,5 +26,5 @@ def is_gone_step(row: Command) -> bool:
 
 
 def is_lost(saga: SagaState) -> bool:
-    """Whether the latest audit found the command's write missing."""
+    """Whether the latest audit, or the lookup for a retry, found the command's write missing."""
     return any(map(is_lost_step, saga.members))

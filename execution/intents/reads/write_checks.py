@@ -4,20 +4,23 @@ from __future__ import annotations
 
 from functools import partial
 
+from execution.audit.losses import record_presence
 from execution.core.calls.attachments import is_erased
-from execution.core.command import Command, parse_params
+from execution.core.calls.batches import runs_in_batches
+from execution.core.command import Command, SagaState, parse_params
 from execution.core.decisions.apply import throttle_name
-from execution.core.outcomes import CannotTell
+from execution.core.outcomes import Absent, CannotTell
 from execution.core.states import CommandKind
 from execution.engine.leased_saga import WorkerContext
-from execution.engine.observer import step_context
+from execution.engine.observer import Observer, step_context
 from execution.engine.scheduling.throttle import SystemPaused
 from execution.policy.fence import restriction_scopes
 from execution.store.access import authority
 from execution.store.commands import registry
 from execution.store.connection import Connection
+from execution.store.objects.undone import undone_by
 from execution.store.reads.reads import ReadRecord
-from execution.store.reads.write_checks import commands_to_check, write_check_result
+from execution.store.reads.write_checks import asks_only_for_losses, commands_to_check, write_check_result
 
 
 async def run_write_check(env: WorkerContext, request: ReadRecord) -> dict[str, str]:
@@ -31,12 +34,15 @@ async def _shows_write(env: WorkerContext, request: ReadRecord, command_id: str)
     definition = env.catalog.find(saga.root.command_type, saga.root.definition_version)
     if definition is None or is_erased(saga):
         return None
-    support = env.catalog.intents[definition.intent].repeats
-    step = next(row for row in saga.members if row.kind is CommandKind.STEP)
+    intent = env.catalog.intents[definition.intent]
+    support = intent.repeats
+    step = _write_step(saga)
     system = throttle_name(definition, saga, step)
-    if support is None or support.shows_write is None or system is None:
+    if system is None or await env.store.read(partial(_is_restricted, request, step)):
         return None
-    if await env.store.read(partial(_is_restricted, request, step)):
+    if intent.is_recorded_by_system and await _is_lost(env, saga):
+        return None if runs_in_batches(saga) else False  # its earlier batches may have survived
+    if support is None or support.shows_write is None or asks_only_for_losses(request):
         return None
     plan = parse_params(saga.root.params)["plan"]
     context = step_context(saga, definition, step.command_id, installation=env.installation, plan=plan)
@@ -49,6 +55,32 @@ async def _shows_write(env: WorkerContext, request: ReadRecord, command_id: str)
     finally:
         env.pace.release(system)
     return None if isinstance(found, CannotTell) else found
+
+
+def _write_step(saga: SagaState) -> Command:
+    return next(row for row in saga.members if row.kind is CommandKind.STEP)
+
+
+async def _is_lost(env: WorkerContext, saga: SagaState) -> bool:
+    """Look up the system's own records of the write and its undo, and journal a loss as an audit does."""
+    undo_id = await env.store.read(partial(undone_by, root=saga.root))
+    if undo_id is not None:
+        await _look_up_record(env, await env.store.read(partial(registry.load_saga, root_id=undo_id)))
+    return await _look_up_record(env, saga)
+
+
+async def _look_up_record(env: WorkerContext, saga: SagaState) -> bool:
+    """Return whether the record is missing."""
+    definition = env.catalog.find(saga.root.command_type, saga.root.definition_version)
+    if definition is None or is_erased(saga):
+        return False
+    observer = Observer(performer=env.performer, clock=env.clock, pace=env.pace, installation=env.installation)
+    plan = parse_params(saga.root.params)["plan"]
+    lookup = await observer.look(saga, definition, _write_step(saga).command_id, plan)
+    if lookup is None:
+        return False
+    await record_presence(env.store, env.clock, saga, lookup)
+    return isinstance(lookup.sighting, Absent)
 
 
 def _is_restricted(request: ReadRecord, step: Command, conn: Connection) -> bool:

@@ -15,11 +15,14 @@ from execution.store.reads.reads import RECHECK, ReadRecord
 
 TIMEOUT_MS: Final = 10_000
 _COMMANDS: Final = "writes"
+_ONLY_LOSSES: Final = "only_losses"
 
 
-def new_write_check(request_id: str, command_ids: Sequence[str], proposer: Proposer, now_ms: int) -> ReadRecord:
-    """Return the request to add to the reads."""
-    arguments = json.dumps({_COMMANDS: list(command_ids)})
+def new_write_check(
+    request_id: str, command_ids: Sequence[str], proposer: Proposer, now_ms: int, *, only_losses: bool = False
+) -> ReadRecord:
+    """Return the request to add to the reads. With `only_losses`, it asks only whether the system has lost a write."""
+    arguments = json.dumps({_COMMANDS: list(command_ids), _ONLY_LOSSES: only_losses})
     return ReadRecord(
         command_id=request_id,
         tenant=proposer.tenant,
@@ -43,6 +46,11 @@ def new_write_check(request_id: str, command_ids: Sequence[str], proposer: Propo
 def commands_to_check(request: ReadRecord) -> list[str]:
     """Return the commands that a request is about. The recheck of a diff has none."""
     return list(json.loads(request.arguments or "{}").get(_COMMANDS, ()))
+
+
+def asks_only_for_losses(request: ReadRecord) -> bool:
+    """Whether later changes of the objects are of no interest."""
+    return bool(json.loads(request.arguments or "{}").get(_ONLY_LOSSES))
 
 
 def write_check_result(shown: Mapping[str, bool | None]) -> str:

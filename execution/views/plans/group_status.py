@@ -73,8 +73,8 @@ _STOPPED_BY: Final = {
 _SHORTFALLS: Final = {
     Verification.ALREADY_THERE: ("found what was already there, and Remit did not write that",) * 2,
     Verification.LOST: (
-        "was lost since, as an audit found, probably in a restore or a failover",
-        "were lost since, as an audit found, probably in a restore or a failover",
+        "was lost since, probably in a restore or a failover",
+        "were lost since, probably in a restore or a failover",
     ),
     Verification.STORED_DIFFERENTLY: ("ran, but the system does not show everything as it was approved",) * 2,
     Verification.PARTLY_DONE: ("ran without some of its steps", "ran without some of their steps"),

@@ -16,14 +16,14 @@ _CAUSE: Final = "probably in a restore or a failover"
 
 
 def with_loss(conn: Connection, view: CommandView, saga: SagaState) -> CommandView:
-    """Say what an audit has found, in place of the success."""
+    """Say what a lookup has found, in place of the success."""
     if is_lost(saga):
         part = "all or some of its batches" if runs_in_batches(saga) else "it"
-        view = view.with_outcome(f"ran, but an audit found that {view.object_kind} has lost {part}, {_CAUSE}")
+        view = view.with_outcome(f"ran, but Remit found that {view.object_kind} has lost {part}, {_CAUSE}")
         if not (view.undoes or view.undone_by or runs_in_batches(saga)):
             view = view.with_notes("It can be proposed again.")
     elif view.undone_by and is_lost(registry.load_saga(conn, view.undone_by)):
-        view = view.with_outcome(f"ran, and an audit found that {view.object_kind} has lost its undo, {_CAUSE}")
+        view = view.with_outcome(f"ran, and Remit found that {view.object_kind} has lost its undo, {_CAUSE}")
     else:
         return view
     answers = replace(view.answers, diverged=True)

@@ -17,9 +17,13 @@ from execution.store.reads.write_checks import TIMEOUT_MS, new_write_check, show
 from server.gateway.queries.reads import WORKER_START_S, ReadService
 
 
-async def read_writes(reads: ReadService, command_ids: Sequence[str], proposer: Proposer) -> dict[str, bool | None]:
+async def read_writes(
+    reads: ReadService, command_ids: Sequence[str], proposer: Proposer, *, only_losses: bool = False
+) -> dict[str, bool | None]:
     """Return whether each command's object shows its write. The result is empty if no worker answers in time."""
-    request = new_write_check(reads.ids.new("cmd"), command_ids, proposer, reads.clock.now_ms())
+    request = new_write_check(
+        reads.ids.new("cmd"), command_ids, proposer, reads.clock.now_ms(), only_losses=only_losses
+    )
     mark = reads.signals.mark()
     if not await reads.store.transact(partial(_add_within_quota, request, reads.quotas), locks=_reads.LOCKS):
         return {}

@@ -62,7 +62,7 @@ def as_duplicate(
     elif view.done and view.ending == "failed" and view.answers.executed == "no":
         changes |= _earlier_failure(answer, view, opening)
     if known is not None and known.earlier.command_id == view.command_id:
-        changes |= _after_reading(known, view, opening)
+        changes |= _after_reading(known, answer, view, opening)
     changes["say_to_user"] = keep_failures(changes["say_to_user"], answer.failures)
     if accepted.is_reordered:
         changes["say_to_user"] += f" {_OTHER_ORDER}"
@@ -95,12 +95,14 @@ def _how_to_repeat(answer: CommandStatus, view: CommandView, accepted: AcceptedP
     return answer.to_repeat
 
 
-def _after_reading(known: Duplicate, view: CommandView, opening: str) -> dict[str, Any]:
+def _after_reading(known: Duplicate, answer: CommandStatus, view: CommandView, opening: str) -> dict[str, Any]:
     """Unless the write still shows or this looks like a plain retry, the agent must not take it for a success."""
     earlier = known.earlier
     if known.is_shown:
         said = f"{opening} {_EARLIER_RESULT} Remit has checked that it is in effect."
         return {"say_to_user": said, "live": True}
+    if known.has_loss and known.is_shown is None:  # the status says which part is gone
+        return {"say_to_user": f"{opening} {answer.say_to_user}", "live": False, "next_action": "tell_user"}
     # With no other proposal in between, there is no sign that the agent wants to return to an earlier value.
     if known.is_shown is None and not earlier.has_moved_on:
         return {}
@@ -108,6 +110,8 @@ def _after_reading(known: Duplicate, view: CommandView, opening: str) -> dict[st
         problem = "Nothing was done now, and Remit cannot read whether the earlier call is still in effect."
         return {"next_action": "fix_input", "problems": [problem], "fix": "Follow `to_repeat`."}
     gone = f"was {view.undone_label} later" if view.undone_by else "is no longer in effect"
+    if known.has_loss and not view.undone_by:
+        gone += ": the system has lost it, probably in a restore or a failover"
     changes = {
         "say_to_user": f"{opening} That request ran, but {gone}.",
         "live": False,

@@ -3,7 +3,8 @@
 The call is a new proposal if the agent has had the first result and the object no longer shows that write, or if the
 first was withdrawn or has expired. It then becomes a repeat, as if it had named the earlier command in `repeat_of`. Its
 own retries find that repeat, which is unfinished or undelivered, and are duplicates. With a request ID, the object is
-never read: a request that has run stays done.
+never read: a request that has run stays done. Only the system's record of the write is looked up, in case a restore has
+lost it.
 
 A plan whose calls all run each time is a repeat too, once it has succeeded and the agent has had its result.
 """
@@ -15,7 +16,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from execution.admission.expired import expired_to_repeat, is_unrunnable_plan
-from execution.admission.repeats import EarlierCommand, EarlierWrite, earlier_command, newest_with_key
+from execution.admission.repeats import EarlierCommand, EarlierWrite, earlier_command, has_lost_write, newest_with_key
 from execution.catalog import Catalog
 from execution.core.calls.objects import is_title_hash
 from execution.core.calls.refusals import needs_new_read
@@ -33,11 +34,15 @@ from server.gateway.repeats.recurring_calls import is_plan_that_runs_each_time
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Duplicate:
-    """What is known about the command that a proposal duplicates. `is_shown` is None if Remit cannot tell."""
+    """What is known about the command that a proposal duplicates. `is_shown` is None if Remit cannot tell.
+
+    has_loss: its system has lost all or a part of it, or its undo.
+    """
 
     earlier: EarlierCommand
     is_shown: bool | None
     may_repeat: bool
+    has_loss: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,8 +61,11 @@ class RepeatedCalls:
             if earlier.writes and proposal.request is None:
                 may_repeat = all(each.may_repeat for each in (proposer, *(call.proposer for call in proposal.calls)))
                 is_shown = await self._is_shown(earlier.writes, proposer)
-                duplicate = Duplicate(earlier=earlier, is_shown=is_shown, may_repeat=may_repeat)
+                has_loss = await self._has_loss(earlier.writes)
+                duplicate = Duplicate(earlier=earlier, is_shown=is_shown, may_repeat=may_repeat, has_loss=has_loss)
                 is_gone = is_shown is False and earlier.is_delivered and may_repeat
+            else:
+                duplicate = await self._as_lost(earlier, proposer)
             if is_gone or (earlier.is_withdrawn and proposer.may_repeat):
                 proposal = replace(proposal, repeat_of=newest.command_id)
         if proposal.calls and proposal.request is None and (newest is None or proposal.repeat_of == newest.command_id):
@@ -98,6 +106,20 @@ class RepeatedCalls:
         catalog = self.reads.catalog
         newest = newest_with_key(conn, catalog, proposal, proposer)
         return newest, earlier_command(conn, catalog, newest, proposal, proposer) if newest else None
+
+    async def _as_lost(self, earlier: EarlierCommand, proposer: Proposer) -> Duplicate | None:
+        """Return None unless the system has lost something of the command."""
+        recorded = [each.command_id for each in earlier.writes if each.is_recorded]
+        shown = await read_writes(self.reads, recorded, proposer, only_losses=True) if recorded else {}
+        if not await self._has_loss(earlier.writes):
+            return None
+        is_gone = all(shown.get(each.command_id) is False for each in earlier.writes)
+        return Duplicate(earlier=earlier, is_shown=False if is_gone else None, may_repeat=False, has_loss=True)
+
+    async def _has_loss(self, writes: Sequence[EarlierWrite]) -> bool:
+        """A worker that reads a write has journaled any loss before it answers."""
+        recorded = [each.command_id for each in writes if each.is_recorded]
+        return bool(recorded) and await self.reads.store.read(partial(has_lost_write, command_ids=recorded))
 
     async def _is_shown(self, writes: Sequence[EarlierWrite], proposer: Proposer) -> bool | None:
         """A plan is gone if one of its writes is, unless another cannot be read and so might be made twice."""
@@ -144,7 +166,8 @@ class RepeatedCalls:
 
     async def _read(self, writes: Sequence[EarlierWrite], proposer: Proposer) -> dict[str, bool | None]:
         """Return whether each write still shows. Where nothing can be read, the journal may know that it does not."""
-        readable = [each.command_id for each in writes if each.support.shows_write and not each.is_undone]
+        standing = (each for each in writes if not each.is_undone)
+        readable = [each.command_id for each in standing if each.support.shows_write or each.is_recorded]
         read = await read_writes(self.reads, readable, proposer) if readable else {}
         shown = {each.command_id: read.get(each.command_id) for each in writes}
         for each in writes:

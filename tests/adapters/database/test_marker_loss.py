@@ -76,3 +76,28 @@ async def test_a_write_whose_marker_was_dropped_is_not_sent_again(lite, desk, mo
     assert status["state"] == "NEEDS_REVIEW", status
     assert len((await desk.asks("review", "ls")).document["reviews"]) == 1
     assert lite.sql("SELECT count(*) FROM note WHERE body = 'once'") == [(1,)]
+
+
+@pytest.mark.parametrize("named", [{"request_id": "T-1"}, {}], ids=["with an ID", "without"])
+async def test_a_retry_learns_that_a_restore_lost_its_change(lite, desk, named):
+    lite.sql(NOTES)
+    await wrapped(desk, lite)
+    append = change("UPDATE note SET body = body || '!' WHERE id = 1", 1)
+    async with running(desk) as agent:
+        backup = lite.path.read_bytes()
+        first = await agent.approve(await agent.propose("shop_sql", append, **named))
+        lite.sql("UPDATE note SET body = 'edited later'")
+        assert (await agent.propose("shop_sql", append, **named))["next_action"] != "fix_input"
+        lite.path.write_bytes(backup)
+        retry = await agent.propose("shop_sql", append, **named)
+        if named:
+            assert "no longer in effect" in retry["say_to_user"]
+            assert retry["next_action"] == "fix_input"
+            assert first["command_id"] in retry["to_repeat"]
+            retry = await agent.propose("shop_sql", append, repeat_of=first["command_id"], **named)
+        assert (
+            "has lost it"
+            in (await agent.send("query_command_status", {"command_id": first["command_id"]}))["say_to_user"]
+        )
+        await agent.approve(retry)
+    assert lite.sql("SELECT body FROM note WHERE id = 1") == [("a!",)]
