@@ -73,6 +73,7 @@ from execution.core.states import AttemptCause, AttemptSettlement, Blocker, Effe
 from execution.core.stop_here import awaits_ruling_on_withdrawal
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import Authorization, Fence, UnitOfWork
+from execution.engine.approval.cumulative_effects import with_recorded_effects
 from execution.engine.approval.own_changes import preview_after_own_change
 from execution.engine.approval.reauthorization import overriding_authorization
 from execution.engine.approval.renewals import renewed_until_ms, should_ask_again
@@ -512,6 +513,7 @@ async def _commit_attempt_before_sending(
     derived_approval_id, guard = await check_derived_approval()
     receipts = leased.receipts(attempt.command_id).values()
     limit_problem = await command_limit_problem(leased.env, leased.saga.root, receipts)
+    guard = with_recorded_effects(leased.saga, receipts, guard)
     renewal_end_ms = await renewed_until_ms(leased.env, leased.saga)
     is_persons_undo = await has_persons_authority(leased)
 

@@ -13,6 +13,7 @@ from adapters.database.connection.client import Database
 from adapters.database.connection.rounds import ask_all, both
 from adapters.database.markers import Marker, Record
 from adapters.database.preview.baseline import Baseline
+from adapters.database.preview.cumulative import cumulative_effects
 from adapters.database.preview.earlier_calls import after_earlier_calls
 from adapters.database.preview.findings import with_finding
 from adapters.database.preview.footprint import footprint_of
@@ -83,6 +84,7 @@ async def _preview(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | 
     shown = _with_memo(shown, found, pinning)
     if call.stage != "write":
         shown = replace(shown, footprint=footprint_of(found), replacements=partial(replacements_of, call.client, found))
+        shown = replace(shown, cumulative_effects=cumulative_effects(found))
     former = await former_forecast(call.client, call.args.statements, earlier, call.planned["written"])
     if former := former or found.without_nullable_keys:
         shown = replace(shown, former_state=former.state)

@@ -85,6 +85,8 @@ MEMO_FIELD: Final = "remit_memo"
 """The memo of a connector's preview, compressed."""
 FOOTPRINT_FIELD: Final = "remit_footprint"
 """The footprint of a connector's preview, as compressed digests."""
+CUMULATIVE_FIELD: Final = "remit_cumulative"
+"""The digests of the effects that add up if a connector's write is made again, joined by spaces."""
 TIMEOUT_FIELD: Final = "remit_timeout_s"
 """The seconds that a connector's preview asked for its write, if they exceed the write's own timeout."""
 DIFFERENCE_FIELD: Final = "remit_difference"
@@ -186,6 +188,7 @@ class PreviewData:
     startup_json: str | None = _stored_as(STARTUP_FIELD)
     packed_memo: str | None = _stored_as(MEMO_FIELD)
     packed_footprint: str | None = _stored_as(FOOTPRINT_FIELD)
+    cumulative_digests: str | None = _stored_as(CUMULATIVE_FIELD)
     timeout_s: int | None = _stored_as(TIMEOUT_FIELD)
     is_in_batches: bool | None = _stored_as(BATCHES_FIELD)
 

@@ -6,7 +6,7 @@ import base64
 import hashlib
 import json
 import zlib
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final, Literal
 
@@ -63,6 +63,12 @@ def pack_footprint(footprint: Footprint, system: str, place: str) -> str | None:
         objects[_digest(canonical([system, place, name]))] = uses
     document = canonical({"objects": objects, "rest": _digest(footprint.rest)})
     return base64.b64encode(zlib.compress(document.encode())).decode()
+
+
+def pack_cumulative_effects(effects: Iterable[str], system: str, place: str) -> str:
+    """Return the text that is stored in the check's result."""
+    digests = {_digest(canonical([system, place, each])) for each in effects}
+    return " ".join(sorted(digests)[:OBJECTS_MAX])
 
 
 def _stored_use(use: FieldUse) -> list[str | None]:

@@ -43,6 +43,7 @@ from execution.core.person import person_of
 from execution.core.plans.groups import Outcome, is_call_under_rules, is_group, link_of, outcome_of
 from execution.core.states import ApprovalState, Blocker, CommandKind, State
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
+from execution.engine.approval.cumulative_effects import same_effect_needs_person
 from execution.engine.approval.proposed_state import ask_person
 from execution.engine.hooks import Guard
 from execution.engine.leased_saga import LeasedSaga, WorkerContext
@@ -288,6 +289,7 @@ def _matching_rules(
         or _continuation_needs_person(leased.saga.root)
         or _correction_needs_person(conn, leased.saga.root)
         or _same_values_need_person(conn, leased.saga.root, began_ms())
+        or same_effect_needs_person(conn, leased.saga, request, began_ms())
     )
     if reason_for_person:
         return [], [reason_for_person]
@@ -566,6 +568,11 @@ def _recheck_rule_before_sending(
         mismatch = _token_mismatch(leased, details, rule)
         if mismatch:
             raise FenceRefused(FenceRefusalReason.APPROVAL_INVALID, (_decline_message(rule, mismatch),))
+
+    # A retry can be approved before the call that it repeats has passed its fence.
+    same_effect = same_effect_needs_person(conn, leased.saga, approval, now_ms)
+    if same_effect:
+        raise FenceRefused(FenceRefusalReason.APPROVAL_INVALID, (same_effect,))
 
 
 def _lapse_reason(conn: Connection, rule: ApprovalRule, now_ms: int) -> str | None:

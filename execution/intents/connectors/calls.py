@@ -308,6 +308,7 @@ class ConnectorBinding(BoundIntent):
             state_json=canonical(preview.state),
             facts_json=mask_secrets(canonical(dict(preview.facts)), secrets),
             packed_footprint=self._packed_footprint(call, preview),
+            cumulative_digests=self._cumulative_digests(call, preview),
         )
         if preview.former_state not in (None, preview.state):
             data = replace(data, former_state_json=canonical(preview.former_state))
@@ -343,6 +344,13 @@ class ConnectorBinding(BoundIntent):
         from execution.core.calls.footprint import pack_footprint  # only workers get here
 
         return pack_footprint(preview.footprint, self.intent.name, call.place)
+
+    def _cumulative_digests(self, call: Call[Any, Any], preview: Preview) -> str | None:
+        if not preview.cumulative_effects:
+            return None
+        from execution.core.calls.footprint import pack_cumulative_effects  # only workers get here
+
+        return pack_cumulative_effects(preview.cumulative_effects, self.intent.name, call.place)
 
     def _with_warnings(self, data: PreviewData, call: Call[Any, Any], preview: Preview) -> PreviewData:
         secrets = secrets_of(call.settings)

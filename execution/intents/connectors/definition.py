@@ -118,6 +118,9 @@ class Preview:
         has_lasting_harm: A `caution` of its changes names harm that an undo does not repair, such as access that
             someone can use in the meantime. No rule approves.
         findings: Warnings with a kind and a count, which pages rank and plans add up. Their texts join `warning`.
+        cumulative_effects: A text for each effect that adds up if the write is made again, such as "add 5 to the
+            credit of customer 1". No rule approves a call without a request ID that shares one with a write that the
+            same agent made within a day. Remit stores only digests. They are not needed at the stage "write".
     """
 
     changes: ChangeList
@@ -138,6 +141,7 @@ class Preview:
     replacements: Callable[[], Replacements] | None = field(default=None, repr=False, compare=False)
     has_lasting_harm: bool = False
     findings: Sequence[Finding] = ()
+    cumulative_effects: Sequence[str] = field(default=(), repr=False)
 
     def __post_init__(self) -> None:
         added = [each.text for each in self.findings if each.is_warning and each.text not in self.warning]
