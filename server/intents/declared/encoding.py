@@ -17,6 +17,7 @@ from server.intents.declared.expressions import (
     decode_slashes,
     nested_strings,
     render_templates,
+    root_names,
     split_template,
     template_references,
 )
@@ -162,7 +163,24 @@ def _render_target(template: str, system: SystemTable, scope: Scope, call: CallT
             text = as_text(part.value(scope), part.source)
             is_free = "?" in target or names_top_folder(call, part, text)
             target += quote(text, safe="") if is_free else path_segment(text, part.source, system)
+    _require_own_path(target, call)
     return target
+
+
+def check_own_path(call: CallTable, system: SystemTable, scope: Scope) -> None:
+    """Raise BadValue if the arguments alone make the request spell one of its `other_paths`."""
+    template = (call.request or "").partition(" ")[2]
+    if call.other_paths and root_names(template) == {"args"}:
+        _render_target(template, system, scope, call)
+
+
+def _require_own_path(target: str, call: CallTable) -> None:
+    """Some routers ignore case, and some ignore what follows a `;`."""
+    segments = [unquote(each).partition(";")[0] for each in target.partition("?")[0].rstrip("/").split("/")]
+    for other in call.other_paths:
+        pattern = "[^/]+".join(map(re.escape, other.rstrip("/").split("*")))
+        if re.fullmatch(pattern, "/".join(segments), re.IGNORECASE):
+            raise BadValue("unsafe_value", f"the values would spell {other}, which is another operation of the API")
 
 
 def _urlencode(fields: Mapping[str, Any]) -> str:

@@ -26,6 +26,7 @@ from _remit.urls import LOOPBACK
 from execution.intents.model import RESERVED_ARGUMENTS, Secret
 from server.intents.declared.encoding import (
     check_nothing_vanishes,
+    check_own_path,
     check_url_length,
     names_top_folder,
     path_segment,
@@ -149,6 +150,7 @@ def _try_arguments(call: CallTable, system: SystemTable, scope: Scope) -> None:
     if call.tool and call.arguments == "${args}":
         return  # they are passed on unchanged
     check_url_length(call, scope)
+    check_own_path(call, system, scope)
     check_body(call, scope)
     render_headers({name: text for name, text in call.headers.items() if root_names(text) in _PROPOSED}, scope)
     for key, template in nested_strings(call.templates()):

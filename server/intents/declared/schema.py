@@ -310,6 +310,9 @@ class CallTable(DeclarationTable):
     """The system to call, if there are several."""
     request: str | None = None
     """`METHOD /path`, below the system's `url`."""
+    other_paths: list[str] = Field(default_factory=list)
+    """Paths of other operations, such as `/users/search`, that no value may make the request spell. `*` stands for any
+    text within a segment."""
     query: Values = Field(default_factory=dict)
     """A table of query parameters, encoded like `form`."""
     headers: dict[str, str] = Field(default_factory=dict)

@@ -21,7 +21,7 @@ from server.setup.wrapping.openapi.files import file_keys
 from server.setup.wrapping.openapi.inverses import guess_inverse, is_shown_by_parent, list_in_owner
 from server.setup.wrapping.openapi.operations import FORM, JSON, MULTIPART, PLACEHOLDER, ApiOperation
 from server.setup.wrapping.openapi.schemas import fields_of, json_schema, with_typed_choices
-from server.setup.wrapping.openapi.slashes import reserved_beginnings
+from server.setup.wrapping.openapi.slashes import other_paths, reserved_beginnings
 from server.setup.wrapping.source import SourceTool, literal_template
 from server.setup.wrapping.suggestions import suggests_change
 
@@ -128,6 +128,7 @@ class _ToolBuilder:
         self.body_type = self.body_doubt = ""
         self._in_path: dict[str, str] = {}
         self._with_encoded_slashes: dict[str, str] = {}
+        self._free_texts: set[str] = set()
         self._body = operation.request_body()
         for parameter in operation.parameters("path", "query", "header", "cookie"):
             reserved = parameter["in"] == "header" and _is_reserved_header(parameter["name"])
@@ -142,6 +143,8 @@ class _ToolBuilder:
             raise UnsupportedOperation("its path has a placeholder without braces")
         self.call["request"] = f"{operation.method} {self.path}"
         self.refinements["request"] = f"{operation.method} {self._sent_path}"
+        if reachable := other_paths(operation, self._free_texts):
+            self.refinements["other_paths"] = reachable
         if self._body.get("content"):
             self._add_body()
         if (types := operation.response_types()) and JSON not in map(_bare_media_type, types):
@@ -204,6 +207,8 @@ class _ToolBuilder:
             self._in_path[name] = _as_template_placeholder(f"with_slashes({value})" if has_slashes else value)
             self.path_arguments.append(argument)
             is_text = self._schema_has(schema, "type", "string") and "enum" not in self._document.resolve(schema)
+            if is_text:
+                self._free_texts.add(name)
             if is_text and not has_slashes and (reserved := reserved_beginnings(self._operation, name)) is not None:
                 quoted = (f", '{each}'" for each in reserved if re.fullmatch(r"[^'\\]+", each))
                 self._with_encoded_slashes[name] = _as_template_placeholder(f"encode_slashes({value}{''.join(quoted)})")

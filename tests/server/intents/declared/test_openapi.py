@@ -204,3 +204,25 @@ async def test_no_rule_approves_a_call_that_may_be_a_reworded_retry(api, desk):
         assert (lost["approval"]["rule"], lost["answers"]["executed"]) == ("notes", "unknown")
         assert "unknown outcome" in (await create("e"))["approval"]["why_manual"]
     assert len(api.sent("POST /v1/notes")) == 2
+
+
+async def test_a_path_value_cannot_spell_another_operation(api, empty):
+    paths = ["/users/{name}", "/users/inactive", "/repos/{owner}/{repo}", "/repos/stale/{kind}.all", "/{any}/ann"]
+    operations = {path: {"delete": {"operationId": f"drop{number}"}} for number, path in enumerate(paths)}
+    operations["/users/ben"] = {"get": {}}
+    file = empty.home / "api.json"
+    file.write_text(json.dumps({"openapi": "3.0.0", "info": {}, "paths": operations}))
+    modes(wrap(empty, file, "--url", api.url))
+    api.routes |= {f"DELETE {path}": (204, "") for path in ("/users/ann", "/users/ben", "/repos/stale/forks")}
+    async with session(empty) as s:
+        for tool, arguments in [
+            ("drop0", {"name": "inactive"}),
+            ("drop0", {"name": "Inactive;x"}),
+            ("drop2", {"owner": "stale", "repo": "forks.all"}),
+        ]:
+            refused = await s.call(f"propose_notes_{tool}", arguments=arguments)
+            assert (refused.get("code"), "another operation" in str(refused)) == ("invalid_argument", True), refused
+        for name in ("ann", "ben"):
+            await s.run("propose_notes_drop0", arguments={"name": name})
+        await s.run("propose_notes_drop2", arguments={"owner": "stale", "repo": "forks"})
+    assert [each.line.split()[1] for each in api.requests] == ["/users/ann", "/users/ben", "/repos/stale/forks"]
