@@ -36,7 +36,8 @@ async def require_same_part(state: ObjectState, now: Readings, ctx: DeclaredCont
 
     saga = await ports.journal.read(lambda conn: registry.load_saga(conn, ctx.command_id))
     is_by_person = bool(saga.approvals) and not rule_name(saga.approvals[-1])
-    if not (is_by_person or state.call.deletes_something):  # nobody chose the part by looking at a page
+    # Under a rule, nobody chose the part by looking at a page. But the agent counted before its earlier call had run.
+    if not (is_by_person or state.call.deletes_something or state.may_give_position):
         return
     earlier_id = await ports.journal.read(partial(_writer_since_page, saga, gate, now[NAME].object))
     can_ask_again = bool(saga.approvals) and is_untouched(saga)

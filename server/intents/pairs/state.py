@@ -116,6 +116,11 @@ class ObjectState:
         return self.is_part or any(type(value) is int or self.call.is_required(path) for path, value in values.items())
 
     @property
+    def may_give_position(self) -> bool:
+        """Whether the call sends a whole number that is no field of the object."""
+        return any(type(value) is int and not self.call.is_option(path, value) for path, value in self.unread.items())
+
+    @property
     def needs_whole_guard(self) -> bool:
         """A flag such as `notify` is no content. Any other value without a field may be stored anywhere."""
         if self.item is None:

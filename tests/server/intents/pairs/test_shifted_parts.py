@@ -75,18 +75,19 @@ async def test_a_plan_runs_and_warns_where_positions_count_from(desk, office):
 
 
 @pytest.mark.slow
-async def test_under_a_rule_only_a_deletion_goes_to_a_person(desk, office, monkeypatch):
+async def test_under_a_rule_a_call_with_a_position_goes_to_a_person(desk, office, monkeypatch):
     for tool in ("delete_paragraph", "replace_paragraph"):
         assert (await add(desk, "--intent", f"office.{tool}", name=tool.partition("_")[0])).code == 0
     previewed = hold_writes_until_previews(monkeypatch, count=3)
     async with serving(desk, "--allow-rules") as agent:
         proposed = []
-        for tool, arguments in (delete(2), reword(0), delete(4)):
+        for tool, arguments in (delete(2), reword(3), delete(4)):
             proposed.append(await agent.send(f"propose_{tool}", {"arguments": arguments, "wait_seconds": 0}))
         await previewed.wait()
         statuses = [await agent.settled(each) for each in proposed]
-        assert [each["state"] for each in statuses] == ["SUCCESS", "SUCCESS", "AWAITING_APPROVAL"]
-        assert "another part" in await terminal_page(desk, statuses[-1])
+        assert [each["state"] for each in statuses] == ["SUCCESS", "AWAITING_APPROVAL", "AWAITING_APPROVAL"]
+        assert "another part" in await terminal_page(desk, statuses[1])
+        assert (await agent.propose(*reword(0)))["state"] == "SUCCESS"
     assert document(office) == "New P1 P3 P4 P5 P6"
 
 
