@@ -10,6 +10,7 @@ from adapters.database.batches import page, undo_page
 from adapters.database.batches.advice import is_divisible, with_checked_advice
 from adapters.database.batches.undo import UndoJob
 from adapters.database.batches.write import WriteJob
+from adapters.database.batches.written_values import written_values as written_in_batches
 from adapters.database.connection.client import Database
 from adapters.database.following.follower import with_current_schema
 from adapters.database.tools import SqlArguments
@@ -43,7 +44,7 @@ def _with_batches(write: Write) -> Write:
         preview=_in_slot(_either(write.undo.preview, undo_page.preview)),
         apply=_either(write.undo.apply, lambda call: UndoJob(call).apply()),
         lookup=_either(write.undo.lookup, lambda call: UndoJob(call).lookup()),
-        written_values=written_values,
+        written_values=_either(written_values, written_in_batches),
     )
     return replace(
         write,

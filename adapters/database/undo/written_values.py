@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Literal
 
 from adapters.database.connection.client import Database
+from adapters.database.markers import Marker
 from adapters.database.rows import display
 from adapters.database.rows.changes import Row, RowChange, pick
 from adapters.database.rows.hidden_errors import without_hidden_values
@@ -17,12 +18,12 @@ from adapters.database.undo.transaction import original_marker
 from remit import Call, Rejected, WrittenValue
 
 _State = Literal["same", "earlier", "gone", "changed", "ignored"]
+_Steps = Sequence[Sequence[RowChange]]
+_Bookkeeping = Mapping[str, Sequence[str]]
 
 
 async def written_values(call: Call[Any, Database]) -> list[WrittenValue]:
     """Return what has become of each row and column. Raises Rejected if that cannot be told."""
-    if call.args.in_batches:
-        raise Rejected("rows_not_kept", "The rows of a change in batches are not compared.")
     catalog = await open_catalog(call.client)
     async with call.client.reading_hidden() as session:
         marker = original_marker(session, call)
@@ -31,24 +32,39 @@ async def written_values(call: Call[Any, Database]) -> list[WrittenValue]:
             raise Rejected("rows_not_kept", "The database has no copy of the rows that it wrote.")
         source = RowSource(session, catalog, sees_hidden=True)
         saved = await load(source, document)
-        with without_hidden_values({change.table for change in saved.left}, session.settings.kind):
-            stored = await source.current(saved.left)
-        comparison = _Comparison(source, saved, Attribution(marker))
-        values = list(_written_by_triggers(saved))
-        for left in saved.left:
-            row = stored[left.table].get(pick(left.row, left.table.key))
-            values += await comparison.of_row(left, row)
+        compared = await compare_rows(source, marker, saved.steps, saved.left, saved.bookkeeping)
+    return [*_written_by_triggers(saved), *compared]
+
+
+async def compare_rows(
+    source: RowSource, marker: Marker, steps: _Steps, left: Sequence[RowChange], bookkeeping: _Bookkeeping
+) -> list[WrittenValue]:
+    """Compare rows of the write that has this marker with the database. The other arguments are as in `Saved`."""
+    with without_hidden_values({change.table for change in left}, source.session.settings.kind):
+        stored = await source.current(left)
+    comparison = _Comparison(source, steps, left, bookkeeping, Attribution(marker))
+    values = []
+    for change in left:
+        row = stored[change.table].get(pick(change.row, change.table.key))
+        values += await comparison.of_row(change, row)
     return values
 
 
 class _Comparison:
-    def __init__(self, source: RowSource, saved: Saved, attribution: Attribution) -> None:
+    def __init__(
+        self,
+        source: RowSource,
+        steps: _Steps,
+        left: Sequence[RowChange],
+        bookkeeping: _Bookkeeping,
+        attribution: Attribution,
+    ) -> None:
         self._dialect = source.dialect
         self._attribution = attribution
-        self._newer = NewerTimes(source.dialect, saved.bookkeeping)
-        self._bookkeeping = saved.bookkeeping
-        self._earlier = _earlier_rows(saved)
-        self._remaining = {_row_id(left, left.after) for left in saved.left if left.after}
+        self._newer = NewerTimes(source.dialect, bookkeeping)
+        self._bookkeeping = bookkeeping
+        self._earlier = _earlier_rows(steps)
+        self._remaining = {_row_id(each, each.after) for each in left if each.after}
 
     async def of_row(self, left: RowChange, row: Row | None) -> list[WrittenValue]:
         """Compare a row as the write left it with the present one, which is None if there is none."""
@@ -105,11 +121,11 @@ def _row_id(change: RowChange, row: Row) -> str:
     return ascii((change.table.root, key))
 
 
-def _earlier_rows(saved: Saved) -> dict[str, Row]:
+def _earlier_rows(steps: _Steps) -> dict[str, Row]:
     """Return the known values of the rows that existed before the write's first statement."""
     rows: dict[str, Row] = {}
     created: set[str] = set()
-    for step in saved.steps:
+    for step in steps:
         for change in step:
             if change.before is not None and (row_id := _row_id(change, change.before)) not in created:
                 rows[row_id] = {**change.before, **rows.get(row_id, {})}

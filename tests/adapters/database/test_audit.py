@@ -2,6 +2,8 @@
 
 import pytest
 
+from adapters.database.batches import written_values
+from tests.adapters.database.batches.running import in_batches
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.wrapping import change, wrapped
 from tests.server.setup.wrapping.conftest import WrapDesk
@@ -63,16 +65,40 @@ async def test_a_later_command_explains_only_the_columns_that_it_wrote(lite, tmp
     assert await audited(desk, inserted, second, undo) == ["changed_since", "still_there", "gone"]
 
 
-async def test_a_plan_is_audited_by_its_calls_and_batches_are_not_checked(lite, tmp_path):
+async def test_a_plan_is_audited_by_its_calls(lite, tmp_path):
     desk = await shop_desk(lite, tmp_path)
     calls = [call("shop_sql", **change(f"UPDATE item SET price = 9 WHERE id = {number}")) for number in (1, 2)]
     async with connected(desk) as agent:
         plan = await agent.approve(await agent.plan(*calls))
-        batches = await agent.run("shop_sql", change("DELETE FROM item WHERE id > 3", 2) | {"in_batches": True})
     lite.sql("UPDATE item SET price = 1 WHERE id = 1")
     totals = (await desk.asks("audit", "--pace", "0", "--command", plan["command_id"])).document["totals"]
     assert (totals["still_there"], totals["gone"]) == (1, 1)
-    assert await audited(desk, batches) == ["not_checked"]
+
+
+@on_all_databases
+async def test_the_rows_of_changes_in_batches_are_compared(db, tmp_path):
+    desk = await shop_desk(db, tmp_path)
+    statements = (
+        "UPDATE item SET price = price + 10, updated_at = CURRENT_TIMESTAMP WHERE id < 3",
+        "DELETE FROM item WHERE id > 3",
+        "INSERT INTO item (id, name, price) SELECT id + 10, name, price FROM item WHERE id < 3",
+    )
+    async with connected(desk) as agent:
+        done = [await agent.run("shop_sql", in_batches(sql, 2)) for sql in statements]
+        await agent.run("shop_sql", change("UPDATE item SET price = 0 WHERE id = 1"))
+    db.sql("UPDATE item SET name = 'x', updated_at = '2037-01-01 00:00:00' WHERE id = 2")
+    assert await audited(desk, *done) == ["still_there"] * 3
+    db.sql("UPDATE item SET price = 7 WHERE id = 2; DELETE FROM item WHERE id > 10")
+    db.sql("INSERT INTO item (id, name, price) VALUES (5, 'e', 5)")
+    assert await audited(desk, *done) == ["changed_since", "changed_since", "gone"]
+
+
+async def test_a_change_whose_rows_are_not_all_compared_is_not_called_intact(lite, tmp_path, monkeypatch):
+    desk = await shop_desk(lite, tmp_path)
+    async with connected(desk) as agent:
+        done = await agent.run("shop_sql", in_batches("UPDATE item SET price = 0 WHERE id > 0", 5))
+    monkeypatch.setattr(written_values, "COMPARED_ROWS_MAX", 0)
+    assert await audited(desk, done) == ["not_checked"]
 
 
 async def test_an_erased_command_is_no_finding(db, tmp_path):
