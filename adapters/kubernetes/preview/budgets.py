@@ -22,6 +22,7 @@ BREAKS_BUDGET: Final = "breaks_budget"
 """The key in the state of a pod's deletion whose approver was warned."""
 NAMED_BUDGETS_MAX: Final = 2
 _BUDGETS_PATH: Final = "/apis/policy/v1/namespaces/{}/poddisruptionbudgets"
+_ALL_BUDGETS_PATH: Final = "/apis/policy/v1/poddisruptionbudgets"
 _PODS_PATH: Final = "/api/v1/namespaces/{}/pods"
 
 
@@ -41,7 +42,9 @@ class Disruption:
 async def disruption_of(call: KubeCall, draft: Draft) -> Disruption:
     """Count the pods that are ready now, less those that this call and the plan's earlier calls stop."""
     labels = pod_labels(draft, draft.old)
-    if labels is None or call.original is not None or not _stops_pods(draft):
+    if draft.address.kind.label == "Node" and draft.old is not None and draft.new is None:
+        return await _disruption_of_node(call, draft)
+    if labels is None or not _stops_pods(draft):
         return Disruption()
     namespace = draft.address.namespace
     earlier = [each for each in earlier_drafts(call) if each.address.namespace == namespace]
@@ -49,13 +52,28 @@ async def disruption_of(call: KubeCall, draft: Draft) -> Disruption:
     if stored is None:
         return _doubt("poddisruptionbudgets")
     budgets = [each for each in _as_planned(stored, earlier) if _covers(each, labels)]
+    return await _count_pods(call, draft, [(namespace, each) for each in budgets])
+
+
+async def _disruption_of_node(call: KubeCall, draft: Draft) -> Disruption:
+    """The cluster deletes the pods of a deleted node, in every namespace."""
+    stored = await _list(call.client, _ALL_BUDGETS_PATH)
+    if stored is None:
+        return _doubt("poddisruptionbudgets")
+    selecting = (each for each in stored if dig(each, "spec", "selector") is not None)
+    return await _count_pods(call, draft, [(each["metadata"]["namespace"], each) for each in selecting])
+
+
+async def _count_pods(call: KubeCall, draft: Draft, budgets: list[tuple[str, Object]]) -> Disruption:
+    """Each budget is given with its namespace."""
     breaches = []
-    for budget in budgets:
+    for namespace, budget in budgets:
         pods = await _list(call.client, _PODS_PATH.format(namespace), label_selector(budget["spec"]["selector"]))
         if pods is None:
             return _doubt("pods")
+        earlier = [each for each in earlier_drafts(call) if each.address.namespace == namespace]
         breaches.append(_breach(budget, pods, earlier, draft))
-    return Disruption(tuple(budgets), tuple(filter(None, breaches)))
+    return Disruption(tuple(budget for _, budget in budgets), tuple(filter(None, breaches)))
 
 
 async def within_budgets(call: KubeCall, draft: Draft) -> Draft:
@@ -63,7 +81,7 @@ async def within_budgets(call: KubeCall, draft: Draft) -> Draft:
 
     An eviction lets the cluster count, so that two deletions at the same moment cannot both take the last spare pod.
     """
-    if not draft.deletes_pod or call.approved.get(BREAKS_BUDGET):
+    if not draft.deletes_pod or call.original is not None or call.approved.get(BREAKS_BUDGET):
         return draft
     disruption = await disruption_of(call, draft)
     if disruption.breaches:

@@ -151,6 +151,8 @@ def runs(draft: Draft, pod: Object) -> bool:
     metadata = pod["metadata"]
     if draft.address.kind.label == "Pod":
         return bool(metadata["name"] == draft.address.name)
+    if draft.address.kind.label == "Node":
+        return bool(dig(pod, "spec", "nodeName") == draft.address.name)
     labels = metadata.get("labels") or {}
     suffix = labels.get("pod-template-hash") or labels.get("rollouts-pod-template-hash")
     names = (draft.address.name, f"{draft.address.name}-{suffix}")

@@ -147,6 +147,17 @@ async def test_which_writes_break_which_budgets(tools, shop, kubelet):
     assert tools.previews[1].warning == ""
 
 
+async def test_an_undo_and_the_deletion_of_a_node_can_break_a_budget(tools, admin_tools, shop, kubelet):
+    ready_pods(shop, workload(), 1)
+    scaled = await tools.run("patch", **scale(3))
+    wait_until(lambda: len(ready_images(shop)) == 3, timeout_s=60)
+    guard(shop, minAvailable=2)
+    breach = "breaks the disruption budget quorum, which requires 2 ready pods"
+    assert breach in (await admin_tools.preview("delete", kind="node", name=NODE)).warning
+    await tools.undo(scaled)
+    assert breach in tools.previews[0].warning
+
+
 async def test_a_pod_that_is_not_ready_takes_nothing_from_a_budget(tools, shop, kubelet):
     shop.create(workload(image="web:crash"))
     shop.wait_for_pods(1)
