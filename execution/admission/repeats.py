@@ -104,6 +104,18 @@ def earlier_command(
     )
 
 
+def undone_recorded_calls(conn: Connection, catalog: Catalog, root_id: str) -> list[str]:
+    """Return the command, or a plan's calls, if they count as undone and their system keeps a record of that."""
+    saga = registry.load_saga(conn, root_id)
+    command_ids = progress_of(saga).commands if is_group(saga.root) else [root_id]
+    found = []
+    for call in filter(None, (registry.find(conn, each) for each in command_ids)):
+        definition = catalog.find_or_newest(call.command_type, call.definition_version)
+        if definition and catalog.intents[definition.intent].is_recorded_by_system and undone_by(conn, call):
+            found.append(call.command_id)
+    return found
+
+
 def has_lost_write(conn: Connection, command_ids: Iterable[str]) -> bool:
     """Whether the system is known to have lost one of these calls, or its latest undo."""
     calls = [registry.load_saga(conn, each) for each in command_ids]

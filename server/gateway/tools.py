@@ -424,9 +424,21 @@ class GatewayTools:
             case UndoCall():
                 if self._undos is None:
                     raise refusal_error("intent_not_granted")
-                return await self._undos.withdraw_or_authorize(request, call.caller, self._clock.now_ms())
+                return await self._authorize_undo(self._undos, request, call)
             case _:
                 assert_never(request)
+
+    async def _authorize_undo(
+        self, undos: UndoAuthorizer, request: UndoCall, call: IncomingToolCall
+    ) -> AuthorizedProposal | Withdrawn:
+        """An earlier undo makes this one a duplicate only while its system still has it."""
+        authorize = partial(undos.withdraw_or_authorize, request, call.caller, self._clock.now_ms())
+        authorized = await authorize()
+        if isinstance(authorized, Withdrawn) or self._repeated is None:
+            return authorized
+        if await self._repeated.finds_lost_undo(request.command_id, authorized.proposer):
+            return await authorize()
+        return authorized
 
     async def _report_withdrawal(
         self, withdrawn: Withdrawn, request: ToolRequest, call: IncomingToolCall

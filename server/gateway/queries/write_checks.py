@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from functools import partial
 
 from execution.admission.reads import OPEN_READS_MAX, QUOTA_PERIOD_MS, ReadQuotas
-from execution.bus.signals import NEW_READ
+from execution.bus.signals import NEW_READ, Signals
 from execution.core.states import State
+from execution.ports import Clock
 from execution.proposal import Proposer
 from execution.store.connection import Connection
 from execution.store.fleet.absence import is_worker_running
 from execution.store.reads import reads as _reads
 from execution.store.reads.reads import ReadRecord
 from execution.store.reads.write_checks import TIMEOUT_MS, new_write_check, shown_writes
+from execution.store.writer import Store
 from server.gateway.queries.reads import WORKER_START_S, ReadService
 
 
@@ -24,21 +27,29 @@ async def read_writes(
     request = new_write_check(
         reads.ids.new("cmd"), command_ids, proposer, reads.clock.now_ms(), only_losses=only_losses
     )
-    mark = reads.signals.mark()
-    if not await reads.store.transact(partial(_add_within_quota, request, reads.quotas), locks=_reads.LOCKS):
+    add = partial(_add_within_quota, request, reads.quotas)
+    if not await reads.store.transact(add, locks=_reads.LOCKS):
         return {}
-    reads.signals.send(NEW_READ)
-    began_s = reads.clock.awake_s()
-    while (waited_s := reads.clock.awake_s() - began_s) * 1000 < TIMEOUT_MS:
-        if reads.stop is not None and reads.stop.is_set():
+    return await wait_for_write_check(request, reads.store, reads.clock, reads.signals, reads.stop)
+
+
+async def wait_for_write_check(
+    request: ReadRecord, store: Store, clock: Clock, signals: Signals, stop: asyncio.Event | None = None
+) -> dict[str, bool | None]:
+    """Announce a request that was just added to the reads, and return its result as `read_writes` does."""
+    mark = signals.mark()
+    signals.send(NEW_READ)
+    began_s = clock.awake_s()
+    while (waited_s := clock.awake_s() - began_s) * 1000 < TIMEOUT_MS:
+        if stop is not None and stop.is_set():
             break
-        await reads.signals.wait(request.command_id, mark, reads.signals.pause_s(waited_s), reads.stop)
-        mark = reads.signals.mark()
-        found = await reads.store.read(lambda conn: _reads.find(conn, request.command_id, reads.clock.now_ms()))
+        await signals.wait(request.command_id, mark, signals.pause_s(waited_s), stop)
+        mark = signals.mark()
+        found = await store.read(lambda conn: _reads.find(conn, request.command_id, clock.now_ms()))
         if found is None or not found.is_open:
             return shown_writes(found) if found else {}
         is_unclaimed = found.state == State.QUEUED and waited_s > WORKER_START_S
-        if is_unclaimed and not await reads.store.read(partial(is_worker_running, now_ms=reads.clock.now_ms())):
+        if is_unclaimed and not await store.read(partial(is_worker_running, now_ms=clock.now_ms())):
             break
     return {}
 

@@ -16,7 +16,14 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from execution.admission.expired import expired_to_repeat, is_unrunnable_plan
-from execution.admission.repeats import EarlierCommand, EarlierWrite, earlier_command, has_lost_write, newest_with_key
+from execution.admission.repeats import (
+    EarlierCommand,
+    EarlierWrite,
+    earlier_command,
+    has_lost_write,
+    newest_with_key,
+    undone_recorded_calls,
+)
 from execution.catalog import Catalog
 from execution.core.calls.objects import is_title_hash
 from execution.core.calls.refusals import needs_new_read
@@ -55,6 +62,9 @@ class RepeatedCalls:
         """Return the proposal to admit, and what to tell the agent if it remains a duplicate."""
         find_earlier = PrefetchingWork(partial(self._after_expiry, proposal, proposer))
         proposal, newest, earlier = await self.reads.store.read(find_earlier)
+        seems_undone = earlier is not None and proposal.request is None and any(w.is_undone for w in earlier.writes)
+        if seems_undone and newest is not None and await self.finds_lost_undo(newest.command_id, proposer):
+            proposal, newest, earlier = await self.reads.store.read(find_earlier)
         duplicate = None
         is_gone = False
         if newest is not None and earlier is not None and proposal.repeat_of is None:
@@ -72,6 +82,15 @@ class RepeatedCalls:
             calls = await self._with_repeated_calls(proposal.calls, proposer, is_repeated_plan=is_gone)
             proposal = replace(proposal, calls=calls)
         return proposal, duplicate
+
+    async def finds_lost_undo(self, command_id: str, proposer: Proposer) -> bool:
+        """Return whether the command counted as undone, and a restore of its system has lost that undo."""
+        find = partial(undone_recorded_calls, catalog=self.reads.catalog, root_id=command_id)
+        undone = await self.reads.store.read(find)
+        if not undone:
+            return False
+        await read_writes(self.reads, undone, proposer, only_losses=True)
+        return await self.reads.store.read(find) != undone
 
     def waiting_unrunnable_plan(self, proposal: Proposal, proposer: Proposer, conn: Connection) -> str | None:
         """Return the agent's unfinished plan that the proposal would duplicate, if this release cannot run it."""

@@ -10,6 +10,7 @@ from typing import Final
 from capabilities.resources import AGENT_PREFIX
 from execution.admission.history import load_object_state
 from execution.admission.repeat import operator_proposer
+from execution.admission.repeats import undone_recorded_calls
 from execution.core.calls.batches import has_left_some_for_later
 from execution.core.calls.undo import ALREADY_UNDONE, NOT_YET, UNDER_WAY, undoes
 from execution.core.command import Command, SagaState, parse_params
@@ -25,9 +26,12 @@ from execution.store.commands.acts import OperatorAct
 from execution.store.commands.registry import find, load_saga
 from execution.store.connection import Connection
 from execution.store.objects.undone import is_whole_undo, undone_by, undos_of
+from execution.store.reads import reads
+from execution.store.reads.write_checks import new_write_check
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 from server.gateway.articles.unpublish import takes_post_down
+from server.gateway.queries.write_checks import wait_for_write_check
 from server.operations.access.signing import recording_act
 from server.operations.history.lookup import saga_of
 from server.operations.repair.obstacles import obstacle_to_change
@@ -118,6 +122,7 @@ async def _propose_undo(at: Installation, act: OperatorAct) -> ProposedUndo:
     root_id = saga.root.command_id
     require(at.config.settings, operator, Action.UNDO, saga.root)
     await require_other_approver(at, saga, operator)
+    await _look_for_lost_undos(at, root_id, operator)
     try:
         found = await at.store.read(lambda conn: undo_request(conn, at.catalog, root_id, at.clock.now_ms()))
     except IntakeRefused as error:
@@ -135,6 +140,18 @@ async def _propose_undo(at: Installation, act: OperatorAct) -> ProposedUndo:
     return ProposedUndo(
         command_id=accepted.command_id, undoes=root_id, deduplicated=accepted.deduplicated, left=found.left
     )
+
+
+async def _look_for_lost_undos(at: Installation, root_id: str, operator: str) -> None:
+    """Have a worker journal the loss of any earlier undo, so that this request is not taken for its duplicate."""
+    undone = await at.store.read(partial(undone_recorded_calls, catalog=at.catalog, root_id=root_id))
+    if not undone:
+        return
+    now_ms = at.clock.now_ms()
+    asker = operator_proposer(operator, tenant=at.tenant, principal=operator, decision_id="", now_ms=now_ms)
+    request = new_write_check(at.ids.new("cmd"), undone, asker, now_ms, only_losses=True)
+    await at.store.transact(lambda conn: reads.add(conn, request), locks=reads.LOCKS)
+    await wait_for_write_check(request, at.store, at.clock, at.signals)
 
 
 def _advice_to_reinstate(saga: SagaState, conn: Connection) -> str:

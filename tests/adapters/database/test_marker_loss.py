@@ -101,3 +101,31 @@ async def test_a_retry_learns_that_a_restore_lost_its_change(lite, desk, named):
         )
         await agent.approve(retry)
     assert lite.sql("SELECT body FROM note WHERE id = 1") == [("a!",)]
+
+
+async def test_an_agent_can_ask_again_for_an_undo_that_a_restore_lost(lite, desk):
+    lite.sql(NOTES)
+    await wrapped(desk, lite)
+    async with running(desk) as agent:
+        changed = await agent.change("UPDATE note SET body = 'wrong' WHERE id = 1")
+        backup = lite.path.read_bytes()
+        undo = await agent.take_back(changed)
+        retry = await agent.send("propose_undo", {"command_id": changed["command_id"]})
+        assert retry["command_id"] == undo["command_id"]
+        lite.path.write_bytes(backup)
+        assert (await agent.take_back(changed))["command_id"] != undo["command_id"]
+    assert lite.sql("SELECT body FROM note WHERE id = 1") == [("a",)]
+
+
+async def test_a_retry_does_not_repeat_a_change_whose_undo_was_lost(lite, desk):
+    lite.sql(NOTES)
+    await wrapped(desk, lite)
+    append = "UPDATE note SET body = body || '!' WHERE id = 1"
+    async with running(desk) as agent:
+        changed = await agent.change(append)
+        backup = lite.path.read_bytes()
+        await agent.take_back(changed)
+        lite.path.write_bytes(backup)
+        retry = await agent.propose("shop_sql", change(append, 1))
+    assert (retry["command_id"], retry.get("undone_by")) == (changed["command_id"], None), retry
+    assert "was undone" not in retry["say_to_user"]

@@ -29,9 +29,7 @@ async def audit(bot):
     return {each["command_id"]: each["result"] for each in results}
 
 
-async def test_an_undo_that_a_restore_has_lost_can_be_asked_for_again_once_an_audit_has_recorded_that(
-    bot, lite, tmp_path
-):
+async def test_an_undo_that_a_restore_has_lost_can_be_asked_for_again(bot, lite, tmp_path):
     alone, edited, _ = [await bot.sql(f"UPDATE invoice SET total = total + 5 WHERE id = {each}") for each in (1, 2, 3)]
     copy_database(lite.path, tmp_path / "backup.db")
     await bot.operator.approves(await bot.operator.proposes())
@@ -40,11 +38,10 @@ async def test_an_undo_that_a_restore_has_lost_can_be_asked_for_again_once_an_au
 
     copy_database(tmp_path / "backup.db", lite.path)
     lite.sql(update(2, total=777))
-    assert (await bot.desk.asks("undo", alone)).document["deduplicated"]
-    await audit(bot)
     again = await bot.settled((await bot.desk.asks("undo", alone)).document)
     assert (again["state"], column(lite, "total")[0]) == ("AWAITING_APPROVAL", 15)
     assert (await bot.approve(again))["state"] == "SUCCESS"
+    await audit(bot)
     assert reasons(await bot.operator.approves(await bot.operator.proposes())) == {edited: "edited"}
     assert column(lite, "total") == [10, 777, 30, 40]
 
