@@ -29,7 +29,7 @@ async def test_a_respelled_statement_waits_for_a_person_and_another_amount_does_
     async with connected(shop, "--allow-rules") as agent:
         first = await agent.propose("shop_sql", CREDIT, request_id="T-1")
         without_id = await agent.propose("shop_sql", RESPACED)
-        assert waits_because_of(without_id, "--request-ids")
+        assert waits_because_of(without_id, "same effect")
         page = await agent.page(without_id)
         assert all(each in page for each in ("T-1", first["command_id"], "spelling"))
         for number, arguments in enumerate(spellings):
