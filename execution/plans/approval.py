@@ -47,6 +47,7 @@ from execution.engine.approval.renewals import offer_renewal, with_renewal
 from execution.engine.context_switches import has_lost_planned_switch
 from execution.engine.hooks import Guard
 from execution.engine.leased_saga import LeasedSaga
+from execution.plans.late_writes import late_write_before
 from execution.plans.preview import CHANGED, NOTHING_READ, Preview
 from execution.policy.approvers import approval_problem, approvers_needed, is_withdrawn, matches_shown_text
 from execution.policy.people import is_proposer
@@ -88,17 +89,20 @@ async def approve_by_group(
 ) -> Next:
     """Approve the command if its group's approval covers it. Otherwise ask a person, and record why."""
 
-    def read_journal(conn: Connection) -> tuple[CallEvidence | None, str | None]:
+    def read_journal(conn: Connection) -> tuple[CallEvidence | None, str | None, str | None]:
         found = load_evidence(conn, drive.env.catalog, drive.saga)
-        return found, _lapse_reason(conn, found, drive.env.clock.now_ms()) if found else DIFFERS
+        if found is None:
+            return None, DIFFERS, None
+        lapse = _lapse_reason(conn, found, drive.env.clock.now_ms())
+        return found, lapse, late_write_before(conn, found.group, found.link, drive.saga)
 
-    evidence, why = await drive.env.store.hot(read_journal)
+    evidence, why, late_write = await drive.env.store.hot(read_journal)
     if why == PLAN_STOPPED:
         return await drive.commit(partial(end_call, "cancelled", None))
     if evidence is not None and has_lost_switch(drive, evidence):
         return await drive.commit(partial(end_call, "failed", CONTEXT_SWITCHED))
     if evidence is not None and why is None:
-        why = _why_asked_again(drive.saga) or _coverage_problem(drive, evidence, request)
+        why = _why_asked_again(drive.saga) or _coverage_problem(drive, evidence, request) or late_write
         if why is None:
             return await drive.commit(partial(_approve, evidence, request, record))
         if why == CHANGED and await follows_own_change(drive, evidence):

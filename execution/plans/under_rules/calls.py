@@ -34,6 +34,7 @@ from execution.plans.approval import (
     load_evidence,
     start_lapse_reason,
 )
+from execution.plans.late_writes import late_write_before
 from execution.plans.preview import CHANGED
 from execution.store.commands import registry
 from execution.store.connection import Connection
@@ -68,7 +69,10 @@ async def approve_call_under_rules(drive: LeasedSaga, request: Approval, record:
 
     def read_journal(conn: Connection) -> tuple[CallEvidence | None, str | None]:
         evidence = load_evidence(conn, drive.env.catalog, drive.saga)
-        return evidence, _plan_problem(conn, drive.saga, drive.env.clock.now_ms())
+        problem = _plan_problem(conn, drive.saga, drive.env.clock.now_ms())
+        if problem is None and evidence is not None:
+            problem = late_write_before(conn, evidence.group, evidence.link, drive.saga)
+        return evidence, problem
 
     evidence, why = await drive.env.store.hot(read_journal)
     if why == PLAN_STOPPED:

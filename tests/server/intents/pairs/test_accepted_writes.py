@@ -6,6 +6,7 @@ import pytest
 
 from execution.core.calls.undo import NOT_YET
 from execution.intents.objects import watched_calls
+from server.intents.wrapped.toml_text import toml_lines
 from tests.server.intents.declared.conftest import api as api
 from tests.server.setup.wrapping.conftest import desk as desk
 from tests.server.setup.wrapping.profiled import approved, plan, serving, undo
@@ -147,3 +148,19 @@ async def test_a_plan_is_not_called_undone_while_its_late_write_stands(desk, api
         assert (await undo(agent, done["untrusted"]["results"]["call_2"]))["verified"]
         status = await agent.send("query_command_status", {"command_id": done["command_id"]})
     assert (zone.stored["ttl"], status.get("undone_by")) == (30, None), status
+
+
+@pytest.mark.parametrize(("stale_reads", "deletions"), [(NEVER_IN_TIME, 0), (1, 1)])
+async def test_a_plan_asks_before_a_deletion_that_follows_a_late_write(desk, api, no_pauses, stale_reads, deletions):
+    Zone(api, {"id": 1, "ttl": 60}, stale_reads=stale_reads)
+    api.routes["GET /zones/2"] = lambda _: (404, {}) if api.sent("DELETE /zones/2") else (200, {"id": 2, "ttl": 30})
+    api.routes["DELETE /zones/2"] = 204, ""
+    await wrap_zone(desk, api, pair=PAIR)
+    schema = json.dumps({"type": "object", "properties": {"id": {}}})
+    drop = {"mode": "ask", "description": "", "input_schema": schema, "request": f"DELETE {PATH}"}
+    with (desk.home / "intents/dns.toml").open("a") as file:
+        file.write("\n".join(["", "[tools.drop]", *toml_lines(drop | {"pair": PAIR | {"action": "delete"}})]))
+    async with serving(desk) as agent:
+        status = await plan(agent, "Move", [edit(ttl=30), ("dns_drop", {"id": 2})])
+    assert (status["state"] == "SUCCESS", len(api.sent("DELETE /zones/2"))) == (bool(deletions), deletions), status
+    assert ("call 1 was accepted" in json.dumps(status)) == (not deletions), status
