@@ -89,7 +89,7 @@ def test_the_seo_plugins_description_wins_also_beside_the_released_plugin(wordpr
         assert head_of(post.url).descriptions == [VARIABLES[seo]]
         with with_plugins(wordpress, seo, public=False):
             about = wordpress.rest("GET", "/remit/v1/plugin", role="editor").body
-            assert (about["revision"], about["seo_plugin"], about["public"]) == (5, seo, False)
+            assert (about["revision"], about["seo_plugin"], about["public"]) == (6, seo, False)
             set_search_fields(wordpress, post.id, description="The plugin's")
             assert head_of(post.url).descriptions == ["The plugin's"]
             post.write(remit_seo={"description": VARIABLES[seo]})
