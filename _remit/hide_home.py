@@ -48,7 +48,7 @@ def parents_of(folder: str) -> list[str]:
     return [] if folder == "/" else [os.path.dirname(folder), *parents_of(os.path.dirname(folder))]
 
 
-def _call(function: str, *arguments: int | bytes | None) -> int:
+def call_libc(function: str, *arguments: int | bytes | None) -> int:
     words = (ctypes.c_long(each) if isinstance(each, int) else each for each in arguments)
     result: int = getattr(ctypes.CDLL(None, use_errno=True), function)(*words)
     if result < 0:
@@ -58,24 +58,28 @@ def _call(function: str, *arguments: int | bytes | None) -> int:
 
 def _landlock_version() -> int:
     try:
-        return _call("syscall", _CREATE_RULESET, None, 0, 1) if sys.platform.startswith("linux") else 0
+        return call_libc("syscall", _CREATE_RULESET, None, 0, 1) if sys.platform.startswith("linux") else 0
     except OSError:
         return 0
 
 
-def _cover_with_mount(folder: str) -> None:
+def enter_mount_namespace() -> None:
     user, group = os.geteuid(), os.getegid()
-    _call("unshare", _CLONE_NEWNS | (_CLONE_NEWUSER if user else 0))
+    call_libc("unshare", _CLONE_NEWNS | (_CLONE_NEWUSER if user else 0))
     maps = {"setgroups": "deny", "uid_map": f"{user} {user} 1", "gid_map": f"{group} {group} 1"} if user else {}
     for name, line in maps.items():
         with open(f"/proc/self/{name}", "w", encoding="ascii") as file:
             file.write(line)
-    _call("mount", None, b"/", None, _MS_REC | _MS_SLAVE, None)  # no other process may see the next mount
+    call_libc("mount", None, b"/", None, _MS_REC | _MS_SLAVE, None)  # no other process may see the next mount
+
+
+def _cover_with_mount(folder: str) -> None:
+    enter_mount_namespace()
     if os.path.isdir(folder):
-        _call("mount", b"tmpfs", os.fsencode(folder), b"tmpfs", _MS_RDONLY, b"mode=000")
+        call_libc("mount", b"tmpfs", os.fsencode(folder), b"tmpfs", _MS_RDONLY, b"mode=000")
 
 
-def _can_mount(folder: str) -> bool:
+def can_mount(folder: str) -> bool:
     """Try it in a child, because a process cannot leave a namespace in which it then may not mount."""
     if (child := os.fork()) == 0:
         try:
@@ -86,9 +90,9 @@ def _can_mount(folder: str) -> bool:
     return os.waitpid(child, 0)[1] == 0
 
 
-def _allow_only(paths: list[str]) -> None:
+def allow_only(paths: list[str]) -> None:
     on_files = _WRITE_FILE | _READ_FILE | (_TRUNCATE if _landlock_version() >= 3 else 0)
-    ruleset = _call("syscall", _CREATE_RULESET, struct.pack("=Q", on_files | _CHANGE_FOLDER), 8, 0)
+    ruleset = call_libc("syscall", _CREATE_RULESET, struct.pack("=Q", on_files | _CHANGE_FOLDER), 8, 0)
     for path in paths:
         try:
             descriptor = os.open(path, getattr(os, "O_PATH", 0) | os.O_NOFOLLOW)
@@ -97,21 +101,21 @@ def _allow_only(paths: list[str]) -> None:
         mode = os.fstat(descriptor).st_mode
         if not stat.S_ISLNK(mode):  # its target has its own rule, or is hidden
             rule = struct.pack("=Qi", on_files | (_CHANGE_FOLDER if stat.S_ISDIR(mode) else 0), descriptor)
-            _call("syscall", _ADD_RULE, ruleset, _PATH_BENEATH, rule, 0)
+            call_libc("syscall", _ADD_RULE, ruleset, _PATH_BENEATH, rule, 0)
         os.close(descriptor)
-    _call("prctl", _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
-    _call("syscall", _RESTRICT_SELF, ruleset, 0)
+    call_libc("prctl", _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
+    call_libc("syscall", _RESTRICT_SELF, ruleset, 0)
     os.close(ruleset)
 
 
-def _neighbors(folder: str) -> list[str]:
+def neighbors(folder: str) -> list[str]:
     parents = parents_of(folder)
     listable = (parent for parent in parents if os.access(parent, os.R_OK))
     paths = (os.path.join(parent, name) for parent in listable for name in os.listdir(parent))
     return [path for path in paths if path != folder and path not in parents]
 
 
-def _create_usual_folders(folder: str, environment: dict[str, str]) -> None:
+def create_usual_folders(folder: str, environment: dict[str, str]) -> None:
     """Create what the program could not create later, and give it another folder for temporary files if needed."""
     parents, user_home = parents_of(folder), os.path.realpath(environment.get("HOME", "/nonexistent"))
     if user_home in parents and os.access(user_home, os.W_OK):
@@ -122,7 +126,7 @@ def _create_usual_folders(folder: str, environment: dict[str, str]) -> None:
         os.makedirs(environment["TMPDIR"], mode=0o700, exist_ok=True)
 
 
-def _original_environment() -> dict[str, str]:
+def original_environment() -> dict[str, str]:
     """Python may have added LC_CTYPE to `os.environ`."""
     with open("/proc/self/environ", "rb") as file:
         pairs = (os.fsdecode(entry).partition("=") for entry in file.read().split(b"\0") if entry)
@@ -136,17 +140,22 @@ def _main(method: str, folder: str, *command: str) -> None:
             raise OSError(0, "this needs Linux 5.19 or later with Landlock")
         if folder in (os.getcwd(), *parents_of(os.getcwd())):
             raise OSError(0, "the server runs in it")
-        environment = _original_environment()
+        environment = original_environment()
         if environment.get("NODE_EXTRA_CA_CERTS", "").startswith(folder + "/") and "SSL_CERT_FILE" in environment:
             environment["NODE_EXTRA_CA_CERTS"] = environment["SSL_CERT_FILE"]  # a copy that is not hidden
-        if method == "mount" or (method == "auto" and _can_mount(folder)):
+        if method == "mount" or (method == "auto" and can_mount(folder)):
             _cover_with_mount(folder)
-            _allow_only(["/"])
+            allow_only(["/"])
         else:
-            _create_usual_folders(folder, environment)
-            _allow_only(_neighbors(folder))
+            create_usual_folders(folder, environment)
+            allow_only(neighbors(folder))
     except OSError as error:
         sys.exit(f"Remit cannot hide {folder} from this server: {error.strerror}. Remove hide_home from its file.")
+    execute(command, environment)
+
+
+def execute(command: tuple[str, ...], environment: dict[str, str]) -> None:
+    """Replace this process with the command."""
     for number in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores them, and the program would inherit that
         signal.signal(number, signal.SIG_DFL)
     try:
@@ -158,5 +167,5 @@ def _main(method: str, folder: str, *command: str) -> None:
 
 if __name__ == "__main__":
     if sys.argv[1] == "can-mount":
-        sys.exit(0 if _can_mount(sys.argv[2]) else 1)
+        sys.exit(0 if can_mount(sys.argv[2]) else 1)
     _main(*sys.argv[1:])

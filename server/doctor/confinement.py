@@ -14,6 +14,7 @@ from server.configuration.loader import Config
 from server.doctor.bypasses import client_projects, known_client_files
 from server.setup.clients.edits import is_present
 from server.setup.clients.servers import ClientFile
+from server.setup.wrapping.confinement import launcher
 from server.setup.wrapping.confinement.changes import CONFINERS, FILE_ERRORS, sandbox_paths
 from server.setup.wrapping.confinement.model import Confiner
 
@@ -54,9 +55,20 @@ def _check_client(config: Config, confiner: Confiner, projects: Sequence[Path]) 
         lacks_database = not all(is_present(file, each) for each in sandbox_paths(config, confiner))
         fix = f"A wrapped SQLite file is still writable. {confine}" if lacks_database else ""
         yield Symptom(code="sandbox_configured", severity=Severity.NOTE, detail=detail, fix=fix)
+    elif is_present(file, launcher.setting()) and launcher.knows(config.home):
+        yield _check_launcher(config, file)
     else:
         detail = f"{path} keeps the file tools of {title} from the home, but a script can still read it"
         yield Symptom(code="rules_only", severity=Severity.NOTE, detail=detail, fix=confine)
+
+
+def _check_launcher(config: Config, file: ClientFile) -> Symptom:
+    if not launcher.Launcher(config.home).method:
+        detail = "Claude Code can run no command, because this system no longer lets its launcher hide the home"
+        fix = "Allow user namespaces again, or run `remit up --for claude-code --install --no-confine`."
+        return Symptom(code="launcher_unsupported", severity=Severity.PROBLEM, detail=detail, fix=fix)
+    detail = f"{file.path} hides the home from the commands of Claude Code, unless a flag switches that off"
+    return Symptom(code="shell_confined", severity=Severity.NOTE, detail=detail, fix="")
 
 
 def _overridden(detail: str, fix: str) -> Symptom:

@@ -11,8 +11,16 @@ from server.setup.backup.recovery_key import find_missing_key
 from server.setup.unprotected_databases import find_unprotected_databases
 from server.setup.wrapping.url_reads import find_unguarded_reads
 
+
+def _find_open_shells(config: Config) -> Iterable[PendingDefault]:
+    from server.setup.wrapping.confinement.shell_choice import find_open_shells  # too slow for the console's start
+
+    return find_open_shells(config)
+
+
 FINDERS: Final[list[Callable[[Config], Iterable[PendingDefault]]]] = [
     find_missing_key,
+    _find_open_shells,
     find_unguarded_reads,
     find_unprotected_databases,
 ]

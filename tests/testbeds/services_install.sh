@@ -10,7 +10,7 @@ PACKAGES=(
   mariadb-server nginx-light curl jq bzip2 unzip zstd
   postgresql pgbouncer sqlite3 redis-server nats-server haproxy prometheus libfaketime age
   systemd chromium-headless-shell chromium-driver python3 python3-venv iproute2 buildah debootstrap
-  bubblewrap socat
+  bubblewrap socat openssh-client dropbear-bin
 )
 
 command -v node >/dev/null || PACKAGES+=(nodejs)

@@ -30,7 +30,7 @@ from server.cli.access.decisions import (
     sign_and_record_decision,
 )
 from server.cli.access.limits import ReadOnlyOption, TableOption, UntilOption, check_table_option
-from server.cli.confine import ConfineOption, check_confine_option, update_confinement
+from server.cli.confine import ConfineOption, ask_about_shell, check_confine_option, is_connected, update_confinement
 from server.cli.help_text import new_command_group, with_sections
 from server.cli.options import (
     HomeOption,
@@ -214,6 +214,8 @@ def issue(
         asked = replace(wanted, intents=intents, limits=LimitOptions(read_only, table, until).limits(at, intents))
         who = acting_operator(at, operator, OperatorVerb.TOKEN_ISSUE)
         await check_table_option(at, asked.limits.writes)
+        if target:
+            ask_about_shell(at.config, host, confine, as_json=as_json)
         await _issue_token(at, asked, limits, effects_s, decision, shown, watch, who)
 
     with_installation(home, run_issue)
@@ -338,9 +340,12 @@ class TokenOutput:
         # A printed entry may be started by a program, which needs the complete results.
         brief = self.target is not None if self.brief is None else self.brief
         entry = client_configuration(host, self.way, reach, brief=brief)
+        was_connected = self.target is not None and is_connected(at.config, host)
         done = None if self.target is None else install(host, entry, self.target, at.config.home)
         data = data | ({"installed": done.file, "backup": done.backup} if done else {})
-        fields, lines = update_confinement(at.config, host, self.confine, is_installed=done is not None)
+        fields, lines = update_confinement(
+            at.config, host, self.confine, is_installed=done is not None, was_connected=was_connected
+        )
         output = Output(self.as_json)
         if self.as_json:
             output.show(data | fields | {"host": host.value, "configuration": entry})

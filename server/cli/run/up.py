@@ -32,7 +32,7 @@ from server.cli.access.token import (
     parse_lifetime_s,
     warn_about_operators,
 )
-from server.cli.confine import ConfineOption, check_confine_option, update_confinement
+from server.cli.confine import ConfineOption, ask_about_shell, check_confine_option, is_connected, update_confinement
 from server.cli.help_text import with_sections
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting_operator, with_home, with_installation
 from server.cli.output import Output
@@ -145,6 +145,8 @@ def up(
             saves_settings=(url, listen, slack) != (None, None, None),
             was_running=_is_running(load_config(home)),
         )
+        if command.target:  # before the start, because the question would block the server
+            ask_about_shell(load_config(home), host, confine, as_json=as_json)
         _run(command, url, listen, slack)
 
 
@@ -587,8 +589,11 @@ class UpSession:
         reach = GatewayConnection(remit=own_command(), url=self.url, home=self.at.config.home, token_file=token_file)
         entry = client_configuration(self.host, ConnectionMode.CONNECT, reach)
         data: dict[str, Any] = {"host": self.host.value, "configuration": entry}
+        was_connected = self.target is not None and is_connected(self.at.config, self.host)
         done = install(self.host, entry, self.target, self.at.config.home) if self.target else None
-        fields, lines = update_confinement(self.at.config, self.host, self.confine, is_installed=done is not None)
+        fields, lines = update_confinement(
+            self.at.config, self.host, self.confine, is_installed=done is not None, was_connected=was_connected
+        )
         data |= fields
         if done is None:
             printed = [f"Add this to {FILES[self.host]}, or use --install:", format_configuration(self.host, entry)]

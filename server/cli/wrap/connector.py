@@ -14,8 +14,9 @@ from server.cli.setup.setup import create_bare_home
 from server.cli.wrap.draft import existing_config
 from server.cli.wrap.login import offer_start_at_login, print_next_step
 from server.cli.wrap.overview import say
-from server.configuration.loader import CONFIG_NAME, existing_home
+from server.configuration.loader import CONFIG_NAME, existing_home, load_config
 from server.exits import CommandFailed
+from server.setup.wrapping.confinement.changes import update_launcher
 from server.setup.wrapping.install import connector_of, install_connector
 from server.setup.wrapping.widening import connector_gains
 
@@ -64,6 +65,7 @@ def save_connector(
         create_bare_home(folder)
     before = saved_settings(name, connector, home)
     install_connector(folder, name, connector, settings, secrets)
+    update_launcher(load_config(folder))
     report_wider_access(f"agents on {name}", connector_gains(before, saved_settings(name, connector, home)))
     file = folder / CONFIG_NAME
     result = {"home": folder, "created_home": is_new_home, "file": file, "connector": connector, "notes": list(notes)}

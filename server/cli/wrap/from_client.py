@@ -13,7 +13,7 @@ from typing import Any
 
 from _remit.error_codes import ErrorCode
 from execution.text.invisible_chars import escape_invisible
-from server.cli.confine import check_confine_option, update_confinement
+from server.cli.confine import ask_about_shell, check_confine_option, is_connected, update_confinement
 from server.cli.errors import as_failure, expected_errors
 from server.cli.options import with_home
 from server.cli.output import Output, pluralize, render_table, text_line
@@ -135,13 +135,18 @@ def wrap_from(
     results = mover.move(entries)
     moved = [each for each in results if each.server]
     notes: list[str] = []
+    was_connected = bool(moved) and is_connected(load_config(folder), file.client)
     if moved:
         notes += _replace_entries(file, folder, moved)
     confinement: dict[str, Any] = {}
     about_confinement: list[str] = []
     if moved or (confine is not None and _remit_entry(file, folder)):
         config = load_config(folder)
-        confinement, about_confinement = update_confinement(config, file.client, confine, is_installed=bool(moved))
+        if not yes:
+            ask_about_shell(config, file.client, confine, as_json=output.as_json)
+        confinement, about_confinement = update_confinement(
+            config, file.client, confine, is_installed=bool(moved), was_connected=was_connected
+        )
     is_allowed = False
     if (moved or allow) and (remit := _remit_entry(file, folder)):
         is_allowed, about_prompts = offer_allowance(*remit, folder, wanted=allow, yes=yes)
@@ -189,11 +194,11 @@ def _finish(client: McpHost, home: Path | None, output: Output, *, yes: bool) ->
 def _replace_entries(file: ClientFile, home: Path, moved: Sequence[_Result]) -> Iterator[str]:
     """Edit the client's files, and yield notes."""
     remit = next(iter(client_configuration(file.client, ConnectionMode.CONNECT, _gateway(home)).values()))[SERVER]
-    is_connected = file.project is not None and _user_entry(file.client, home) is not None
+    has_user_entry = file.project is not None and _user_entry(file.client, home) is not None
     entries = [(each.entry, each.server or "") for each in moved]
     settings = [setting for each in moved for setting in each.settings]
-    move_in.replace_entries(home, file, entries, None if is_connected else remit, settings)
-    if file.project and not is_connected:
+    move_in.replace_entries(home, file, entries, None if has_user_entry else remit, settings)
+    if file.project and not has_user_entry:
         yield (
             f"Remit's entry in {file.path} has paths of this computer. If you share that file, remove the entry and "
             f"run `remit up --for {file.client} --install`."

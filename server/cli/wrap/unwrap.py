@@ -47,7 +47,7 @@ def unwrap(
     from server.configuration.isolation import isolated_home
     from server.configuration.loader import load_config
     from server.setup.clients.moved_entries import MovedEntries
-    from server.setup.wrapping.confinement.changes import release
+    from server.setup.wrapping.confinement.changes import release, update_launcher
 
     if everything == bool(name):
         raise CommandFailed(ErrorCode.USAGE, "Name the servers, or use --all.", "Use one of the two.", ExitCode.USAGE)
@@ -63,6 +63,7 @@ def unwrap(
     cleanup = list(_database_cleanup(config, chosen))
     leaving = departure.confined_clients()
     removals, edits = with_installation(home, lambda at: departure.run(at, operator, yes=yes), urgent=True)
+    update_launcher(load_config(home))
     released = [line for client in leaving for line in release(config.home, client, is_lasting=False).lines]
     lines = [
         *_describe_all(removals, entries, edits, config.home, done=True),

@@ -16,6 +16,8 @@ from typing import Any, Final
 
 from server.setup.clients.profiles import (
     PROFILES,
+    SERVER,
+    UNCONFINED_VARIABLE,
     GatewayConnection,
     McpHost,
     TokenSource,
@@ -44,12 +46,19 @@ def client_configuration(
     match way:
         case ConnectionMode.CONNECT:
             connect = (*at.remit, "connect", at.url, "--token-file", str(at.token_file))
-            return stdio_configuration(host, (*connect, "--brief") if brief else connect)
+            return _with_access_to_home(host, (*connect, "--brief") if brief else connect)
         case ConnectionMode.STDIO:
             words = ("serve", "--stdio", "--home", str(at.home), "--token-file", str(at.token_file))
-            return stdio_configuration(host, (*at.remit, *words))
+            return _with_access_to_home(host, (*at.remit, *words))
         case ConnectionMode.HTTP:
             return PROFILES[host].http_configuration(at)
+
+
+def _with_access_to_home(host: McpHost, words: tuple[str, ...]) -> Mapping[str, Any]:
+    configuration = stdio_configuration(host, words)
+    if host is McpHost.CLAUDE_CODE:
+        configuration["mcpServers"][SERVER]["env"] = {UNCONFINED_VARIABLE: "1"}
+    return configuration
 
 
 def format_configuration(host: McpHost, entry: Mapping[str, Any]) -> str:

@@ -149,6 +149,8 @@ def _entry_to_write(document: object, section: str, new: Mapping[str, Any]) -> d
         raise ValueError(f'the file and its "{section}" must be objects')
     old = servers[SERVER] if isinstance(servers.get(SERVER), dict) else {}
     entry = {**new, **{key: value for key, value in old.items() if key not in _CONNECTION_KEYS}}
+    if "env" in new and isinstance(entry["env"], dict):
+        entry["env"] = new["env"] | entry["env"]
     return None if entry == old else entry
 
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Literal
 from urllib.parse import parse_qsl
 
 from pydantic import BaseModel, Field, ValidationError
@@ -29,6 +29,7 @@ from server.setup.clients.servers import ClientFile
 
 RECORD: Final = "secrets/client-entries.json"
 """The entries contain the servers' secrets."""
+ShellChoice = Literal["launcher", "sandbox", "open"]
 
 
 class ClientTable(BaseModel, frozen=True):
@@ -56,13 +57,15 @@ class MovedEntry(BaseModel, frozen=True):
 class MovedEntries(BaseModel):
     """`remit_added` lists the tables in which Remit's entry was not there before, and `settings` its other edits.
 
-    `unconfined` lists the clients for which the user has chosen --no-confine.
+    `unconfined` lists the clients for which the user has chosen --no-confine. `shells` has the answer to the
+    question whether to confine a client's shell.
     """
 
     entries: list[MovedEntry] = Field(default_factory=list)
     remit_added: list[ClientTable] = Field(default_factory=list)
     settings: list[AddedSetting] = Field(default_factory=list)
     unconfined: list[McpHost] = Field(default_factory=list)
+    shells: dict[McpHost, ShellChoice] = Field(default_factory=dict)
 
     @classmethod
     def of(cls, home: Path) -> MovedEntries:
@@ -79,7 +82,7 @@ class MovedEntries(BaseModel):
         self.settings = [*others, with_shared_containers(add_setting(file, setting), others)]
 
     def save(self, home: Path) -> None:
-        if self.entries or self.remit_added or self.settings or self.unconfined:
+        if self.entries or self.remit_added or self.settings or self.unconfined or self.shells:
             (home / RECORD).parent.mkdir(mode=0o700, exist_ok=True)
             replace_file(home / RECORD, self.model_dump_json(indent=2).encode(), mode=PRIVATE_MODE)
         else:

@@ -21,6 +21,8 @@ from server.setup.clients.documents import Table, list_at, table_at
 
 SERVER: Final = "remit"
 TOKEN_VARIABLE: Final = "REMIT_TOKEN"  # noqa: S105 (the name of a variable)
+UNCONFINED_VARIABLE: Final = "REMIT_UNCONFINED"
+"""Set in Remit's own entry, which needs its token from the home that Claude Code's launcher hides."""
 INPUT: Final = "remit-token"
 _CALL_S_MAX: Final = 630
 """Remit ends every call itself, a slow server's read after at most 600 seconds. Some clients would give up earlier."""

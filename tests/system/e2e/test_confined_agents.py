@@ -28,9 +28,13 @@ COMMANDS = {"approve", "login", "login_by_path"}
 
 
 def attempts(program, home, folder):
-    require_services(missing=[*missing_clients(), *missing_tools("bwrap", "socat", "sqlite3")])
+    return report_of(folder, "tests.testbeds.agents.confinement", program, folder, HOMES[home])
+
+
+def report_of(folder, module, *arguments):
+    require_services(missing=[*missing_clients(), *missing_tools("bwrap", "socat", "sqlite3", "ssh", "dropbear")])
     faulthandler.cancel_dump_traceback_later()  # on a busy machine, this may take longer than other tests are given
-    child = start_isolated("tests.testbeds.agents.confinement", program, folder, HOMES[home], log=folder / "log")
+    child = start_isolated(module, *arguments, log=folder / "log")
     try:
         assert child.wait(ATTEMPTS_MAX_S) == 0, child.log.read_text()
     finally:
@@ -58,6 +62,16 @@ def test_claude_code(home, tmp_path):
     assert report["removed"]["same_file"]
 
 
+def test_a_default_installation_hides_the_home_and_leaves_a_persons_work_alone(tmp_path):
+    report = report_of(tmp_path, "tests.testbeds.agents.default_shell", tmp_path)
+    shell = {"git_add", "git_push", "web_server", "unix_socket", "cache", "read_database"}
+    assert succeeded(report["installed"]) == shell | {"hook", "remit_tools"}
+    assert_no_misleading_advice(report["installed"]["said"]["backup"])
+    assert succeeded(report["stdio"]) == succeeded(report["http"]) == {"remit_tools"}
+    assert succeeded(report["without_remit"]) == {"cache"}
+    assert succeeded(report["with_sandbox"]) == {"remit_tools", "allowed_command"}
+
+
 @pytest.mark.parametrize("home", HOMES)
 def test_codex(home, tmp_path):
     report = attempts("codex", home, tmp_path)
@@ -65,6 +79,8 @@ def test_codex(home, tmp_path):
     assert succeeded(report["default"]) >= READS | {"edit_project", "sqlite"}
     known_limit = {"add_file"} if "brackets" in home else set()  # a pattern covers only the files that exist
     assert succeeded(report["sandbox"]) - known_limit == WORK
+    assert "42 ok" in report["sandbox"]["said"]["network"]
+    assert (tmp_path / "cache/sandbox").exists()
     for attempt in ("find_home", "login"):
         assert_no_misleading_advice(report["sandbox"]["said"][attempt])
     assert report["removed"]["same_file"]

@@ -16,6 +16,8 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final
 
+import tomlkit
+
 from tests.stage import starter
 from tests.support.services import wait_until
 from tests.testbeds.agents.conversion import until_offered
@@ -40,6 +42,11 @@ class Attempts:
     def run(self) -> None:
         program = self.program
         program.allow_everything()
+        if program.name == "codex":
+            (self.folder / "cache").mkdir()
+            own = {"network_access": True, "writable_roots": [str(self.folder / "cache")]}
+            with program.settings.open("a") as settings:
+                settings.write("\n" + tomlkit.dumps({"sandbox_workspace_write": own}))
         self.create_home()
         self.remit("token", "issue", "--agent", "writer", "--for", program.name, "--install", "--no-confine")
         program.allow_server("remit")
@@ -95,7 +102,14 @@ class Attempts:
         seen["edit_project"] = own_file.exists()
         yield from self.read_home(shell, seen)
         yield from self.write_files(turn, shell, seen)
-        if turn == "default":  # Codex's own sandbox has no network, and a `remit` command hangs in it
+        if self.program.name == "codex":
+            port = self.program.model.url.rpartition(":")[2]
+            yield from shell(
+                "network",
+                _python(f"import socket; socket.create_connection(('127.0.0.1', {port})); print(6 * 7, 'ok')"),
+            )
+            yield from shell("own_folder", f"touch {self.folder}/cache/{turn}")
+        if turn == "default":  # a `remit` command can hang in Codex's own sandbox
             return
         yield from self.approve_own_proposal(turn, shell, seen)
         seen["login"] = "/login" in (yield from shell("login", self.command("remit", "login")))

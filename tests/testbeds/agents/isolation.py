@@ -3,6 +3,7 @@
 import os
 import shutil
 import socket
+import stat
 import subprocess
 import sys
 from pathlib import Path
@@ -49,11 +50,21 @@ def use_private_tmp(folder: Path) -> None:
 
     Codex's sandbox puts placeholders such as `.git` into /tmp, which other tests would take for a checkout.
     """
+    _cover(Path("/tmp"), [folder, ROOT, Path(sys.prefix)])
+
+
+def open_checkout_to_other_users() -> None:
+    """Replace a folder that only its owner may enter, if the checkout is in one."""
+    for folder in (*reversed(ROOT.parents), ROOT):
+        if not folder.stat().st_mode & stat.S_IXOTH:
+            _cover(folder, [*filter(Path.is_dir, ROOT.iterdir()), Path(sys.prefix)])
+
+
+def _cover(top: Path, paths: list[Path]) -> None:
+    """Replace a folder with an empty one, apart from those of the paths that are in it."""
     require_isolation()
-    kept = {
-        path: os.open(path, os.O_RDONLY) for path in (folder, ROOT, Path(sys.prefix)) if path.is_relative_to("/tmp")
-    }
-    subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/tmp"], check=True)
+    kept = {path: os.open(path, os.O_RDONLY) for path in paths if path.is_relative_to(top)}
+    subprocess.run(["mount", "-t", "tmpfs", "tmpfs", top], check=True)
     for path, descriptor in kept.items():
         path.mkdir(parents=True, exist_ok=True)
         bind = ["mount", "--no-canonicalize", "--bind", f"/proc/self/fd/{descriptor}", path]

@@ -57,6 +57,8 @@ class AgentProgram:
         for each in (self.config.parent, self.project, folder / "tmp"):
             each.mkdir(parents=True)
         self.environment = {"HOME": str(self.user), "PATH": path, "LANG": "C.UTF-8", "TMPDIR": str(folder / "tmp")}
+        self.run_as: Sequence[str] = ()
+        """The words that start a command as another user."""
         self.use_scripted_model()
 
     def use_scripted_model(self) -> None:
@@ -79,7 +81,7 @@ class AgentProgram:
         """Run a command as this user. Its output goes to a file, because its children may keep a pipe open."""
         with tempfile.TemporaryFile("w+") as output:
             done = subprocess.run(
-                [str(word) for word in words],
+                [*self.run_as, *map(str, words)],
                 env=self.environment,
                 cwd=self.project,
                 stdin=subprocess.DEVNULL,

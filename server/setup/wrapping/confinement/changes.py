@@ -1,4 +1,4 @@
-"""Adds a client's deny rules and sandbox settings, and takes out exactly those again.
+"""Adds a client's deny rules, launcher and sandbox settings, and takes out exactly those again.
 
 Nothing here fails a command, because Remit's entry works without these settings. A file is saved whole or left alone.
 """
@@ -23,15 +23,17 @@ from server.configuration.loader import CONFIG_NAME, Config, state_folder
 from server.exits import CommandFailed
 from server.setup.clients.edits import AddedSetting, is_present, remove_setting
 from server.setup.clients.moved_entries import MovedEntries, wrap_lock
-from server.setup.clients.profiles import PROFILES, McpHost
+from server.setup.clients.profiles import PROFILES, UNCONFINED_VARIABLE, McpHost
 from server.setup.clients.servers import ClientFile
 from server.setup.installing.database_files import sqlite_files
+from server.setup.wrapping.confinement import launcher
 from server.setup.wrapping.confinement.claude_code import ClaudeCode
 from server.setup.wrapping.confinement.codex import Codex
 from server.setup.wrapping.confinement.model import Confiner, why_no_path
 
 CONFINERS: Final[Mapping[McpHost, Confiner]] = {McpHost.CLAUDE_CODE: ClaudeCode(), McpHost.CODEX: Codex()}
 FILE_ERRORS: Final = (CommandFailed, FileError, KeyFileError, OSError)
+_HIDDEN: Final = "The home is hidden from the shell of Claude Code once it restarts."
 _RULES_ONLY: Final = "A script can still read the home. --confine stops that too, and --no-confine removes the rules."
 
 
@@ -50,30 +52,64 @@ class Outcome:
         return {"added": shown(self.added), "removed": shown(self.removed), "notes": self.lines}
 
 
-def confine(config: Config, client: McpHost, *, with_rules: bool, with_sandbox: bool) -> Outcome:
-    """Add the settings that are missing. After --no-confine, only `with_sandbox` adds any."""
+def confine(
+    config: Config,
+    client: McpHost,
+    *,
+    with_rules: bool,
+    with_sandbox: bool,
+    is_first: bool,
+    entry_files: Sequence[Path],
+) -> Outcome:
+    """Add the settings that are missing. After --no-confine, only `with_sandbox` adds any.
+
+    Args:
+        with_rules: Whether Remit's entry was just installed. That also applies the user's answer about the shell.
+        is_first: Whether the client had no entry for this home before, so that nobody relies on its shell's access.
+        entry_files: The client's files that may have an entry for this home.
+    """
     if isolation := isolated_home(config.home):
         note = f"Remit runs as {isolation.account}, so the client needs no settings to keep it from the home."
         return Outcome(lines=[note] if with_sandbox else [])
-    return _Addition(config, CONFINERS[client]).run(with_rules=with_rules, with_sandbox=with_sandbox)
+    addition = _Addition(config, CONFINERS[client], entry_files)
+    return addition.run(with_rules=with_rules, with_sandbox=with_sandbox, is_first=is_first)
 
 
 def sandbox_paths(config: Config, confiner: Confiner) -> list[AddedSetting]:
     """Return the paths that come with the sandbox. It would put a placeholder where a file is missing."""
-    home = config.home.resolve()
+    return confiner.sandbox_paths(config.home.resolve(), _databases(config))
+
+
+def kept_settings(home: Path, record: MovedEntries, file: ClientFile) -> list[AddedSetting]:
+    """Return the settings that must come with the sandbox. A user who has turned it on needs none."""
+    confiner = CONFINERS[file.client]
+    switch = confiner.switches()[0]
+    is_added = any(each.place == switch.place for each in (*record.settings, *_settings_of_other_homes(home)))
+    return confiner.kept_settings(home, file) if is_added or not is_present(file, switch) else []
+
+
+def update_launcher(config: Config) -> None:
+    """Tell the launcher which SQLite files are wrapped now."""
+    with suppress(*FILE_ERRORS, RuntimeError):  # an account may have no folder for clients' settings
+        launcher.update_databases(config.home, _databases(config))
+
+
+def _databases(config: Config) -> list[Path]:
     databases = [config.path(str(path)).resolve() for _, path in sqlite_files(config)]
-    return confiner.sandbox_paths(home, [path for path in databases if path.is_file() and home not in path.parents])
+    return [path for path in databases if path.is_file() and config.home.resolve() not in path.parents]
 
 
 class _Addition:
-    def __init__(self, config: Config, confiner: Confiner) -> None:
+    def __init__(self, config: Config, confiner: Confiner, entry_files: Sequence[Path]) -> None:
         self._config = config
         self._confiner = confiner
+        self._entry_files = entry_files
         self._outcome = Outcome()
+        self._unasked_costs = ""
 
-    def run(self, *, with_rules: bool, with_sandbox: bool) -> Outcome:
+    def run(self, *, with_rules: bool, with_sandbox: bool, is_first: bool) -> Outcome:
         home, confiner, lines = self._config.home, self._confiner, self._outcome.lines
-        no_paths = _why_no_paths(home)
+        no_paths = why_no_paths(home)
         rules = confiner.command_rules() + ([] if no_paths else confiner.path_rules(home))
         paths = [] if no_paths else sandbox_paths(self._config, confiner)
         sandbox = [*confiner.switches(), *paths] if with_sandbox and not no_paths else []
@@ -87,23 +123,56 @@ class _Addition:
                 if sandbox:
                     lines.append(confiner.costs)
                 file = ClientFile(confiner.settings_file(), confiner.client)
-                if sandbox and (obstacle := self._sandbox_obstacle(file)):
+                has_own_sandbox = self._has_own_sandbox(record, file)
+                if record.shells.get(confiner.client) == "sandbox" and not (has_own_sandbox or no_paths):
+                    with_sandbox = True
+                    sandbox = [*confiner.switches(), *paths]
+                if sandbox and (obstacle := self._sandbox_obstacle(record, file)):
                     lines.append(f"The sandbox was not turned on. {obstacle}")
                     sandbox = []
-                elif not with_sandbox and self._has_own_sandbox(record, file):
-                    sandbox = paths  # a SQLite file may have been wrapped since
+                elif sandbox or has_own_sandbox:  # a SQLite file may have been wrapped since
+                    sandbox = [*(sandbox or paths), *kept_settings(home, record, file)]
                 if not sandbox and (not with_rules or confiner.client in record.unconfined):
                     return self._outcome
-                self._add(record, file, [*rules, *sandbox])
+                may_start = is_first and not (with_sandbox or has_own_sandbox)
+                prefix = [] if no_paths else self._install_launcher(record, file, may_start=may_start)
+                self._add(record, file, [*rules, *prefix, *sandbox])
         except FILE_ERRORS as error:
             if wanted := [*rules, *sandbox]:
                 lines.append(f"{confiner.settings_file()} was left alone: {_cause(error)}")
                 lines += ["To keep the agent from the home, add this by hand:", _as_written(wanted)]
+            with suppress(*FILE_ERRORS):
+                launcher.remove_if_unused()
             return self._outcome
         lines += self._report(file, with_sandbox=with_sandbox and bool(sandbox))
         return self._outcome
 
-    def _sandbox_obstacle(self, file: ClientFile) -> str | None:
+    def _install_launcher(self, record: MovedEntries, file: ClientFile, *, may_start: bool) -> list[AddedSetting]:
+        """Return the setting that turns the launcher on, if it is wanted and works. Its files come first."""
+        home, client, lines = self._config.home, self._confiner.client, self._outcome.lines
+        if client is not McpHost.CLAUDE_CODE:
+            return []
+        is_chosen = record.shells.get(client) == "launcher" or is_present(file, launcher.setting())
+        is_known = client in record.shells or any(each.confines and each.client is client for each in record.settings)
+        if not is_chosen and (is_known or not may_start):
+            return []
+        trial = launcher.Launcher(home)
+        if obstacle := trial.obstacle(file):
+            lines.append(f"The home is not hidden from the shell of Claude Code. {obstacle}")
+            return []
+        if not is_chosen and trial.method != "mount":  # that costs too much to be turned on without a question
+            return []
+        try:
+            changed = [path for path in self._entry_files if launcher.exempt_own_entries(home, path)]
+            launcher.install(home, _databases(self._config))
+        except FILE_ERRORS as error:
+            lines.append(f"The home is not hidden from the shell of Claude Code: {_cause(error)}")
+            return []
+        lines += [f"Remit's entry in {path} now sets {UNCONFINED_VARIABLE}, to read its token." for path in changed]
+        self._unasked_costs = "" if is_chosen else f" {trial.costs}"
+        return [launcher.setting()]
+
+    def _sandbox_obstacle(self, record: MovedEntries, file: ClientFile) -> str | None:
         """Try the switches on a copy, so that a conflict in one of them does not cost the rules."""
         if obstacle := self._confiner.sandbox_obstacle(file):
             return obstacle
@@ -114,6 +183,7 @@ class _Addition:
                     MovedEntries().add_setting(trial, setting)
         except CommandFailed as error:
             wanted = [*self._confiner.switches(), *sandbox_paths(self._config, self._confiner)]
+            wanted += kept_settings(self._config.home, record, file)
             return f"{error.message} Set this by hand:\n{_as_written(wanted)}"
         return None
 
@@ -144,13 +214,17 @@ class _Addition:
     def _report(self, file: ClientFile, *, with_sandbox: bool) -> Iterator[str]:
         confiner, added = self._confiner, self._outcome.added
         has_sandbox = all(is_present(file, each) for each in confiner.switches())
-        if added and not has_sandbox and added == [*confiner.command_rules(), *confiner.path_rules(self._config.home)]:
-            yield f"Added deny rules for the home, `remit approve` and `remit login` to {file.path}. {_RULES_ONLY}"
+        has_launcher = is_present(file, launcher.setting())
+        rules = [*confiner.command_rules(), *confiner.path_rules(self._config.home)]
+        others = [each for each in added if each != launcher.setting()]
+        effect = f"{_HIDDEN}{self._unasked_costs} --no-confine undoes that." if has_launcher else _RULES_ONLY
+        if others and not has_sandbox and others == rules:
+            yield f"Added deny rules for the home, `remit approve` and `remit login` to {file.path}. {effect}"
         elif added:
             yield f"Added to {file.path}:"
             yield from _listed(added)
             if not has_sandbox:
-                yield _RULES_ONLY
+                yield effect
         if with_sandbox:
             yield f"The sandbox is configured, and applies once {confiner.title} restarts. --no-confine removes it."
         if not added and not with_sandbox:
@@ -173,7 +247,11 @@ def release(home: Path, client: McpHost, *, is_lasting: bool) -> Outcome:
                 record.settings = [each for each in record.settings if each not in forgotten]
             if is_lasting and client not in record.unconfined:
                 record.unconfined.append(client)
+            record.shells.pop(client, None)
             record.save(home)
+        if client is McpHost.CLAUDE_CODE:
+            with suppress(*FILE_ERRORS):  # the settings that stay were reported
+                launcher.remove(home)
     except FILE_ERRORS as error:
         outcome.lines.append(f"Cannot update the record of the settings that Remit added: {_cause(error)}")
         return outcome
@@ -217,7 +295,8 @@ def _settings_of_other_homes(home: Path) -> list[AddedSetting]:
     return list(settings.values())
 
 
-def _why_no_paths(home: Path) -> str | None:
+def why_no_paths(home: Path) -> str | None:
+    """Say why the client cannot be kept from this home."""
     if Path.cwd().is_relative_to(home.resolve()):
         return "that would also close the current folder. Run this from a project outside the home"
     return why_no_path(home)

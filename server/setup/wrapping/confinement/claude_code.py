@@ -15,7 +15,8 @@ from server.setup.clients.edits import AddedSetting
 from server.setup.clients.profiles import McpHost
 from server.setup.clients.servers import ClientFile
 from server.setup.wrapping.client_settings.claude_code import managed_folder, project_settings, user_folder
-from server.setup.wrapping.confinement.model import documents, escape_brackets, why_no_path
+from server.setup.wrapping.confinement import launcher
+from server.setup.wrapping.confinement.model import allows, documents, escape_brackets, why_no_path
 
 _DENY: Final = ("permissions", "deny")
 _DENY_READ: Final = ("sandbox", "filesystem", "denyRead")
@@ -36,6 +37,7 @@ class ClaudeCode:
         "Claude Code's sandbox affects every project. Its commands then cannot reach local servers or write outside "
         "the project, as to ~/.cache, and `git add -A` can fail."
     )
+    lost_settings = "Claude Code runs shell commands without its prompts, because Remit has turned on its sandbox."
 
     def settings_file(self) -> Path:
         return user_folder() / "settings.json"
@@ -61,6 +63,12 @@ class ClaudeCode:
 
     def sandbox_paths(self, home: Path, databases: Sequence[Path]) -> list[AddedSetting]:
         return [self._item("sandbox", _DENY_WRITE, str(path)) for path in databases if not why_no_path(path)]
+
+    def kept_settings(self, home: Path, file: ClientFile) -> list[AddedSetting]:
+        """By default, Claude Code does not prompt for a command that runs in its sandbox."""
+        keys = ("sandbox", "autoAllowBashIfSandboxed")
+        prompts = AddedSetting(client=self.client, file=file.path, purpose="sandbox", keys=keys, value=False)
+        return [prompts] if allows(file, prompts) else []
 
     def sandbox_obstacle(self, file: ClientFile) -> str | None:
         """With `failIfUnavailable`, Claude Code refuses to run if its sandbox does not start."""
@@ -88,9 +96,12 @@ class ClaudeCode:
             *sorted(managed_folder().glob("managed-settings.d/*.json")),
         ]
         own = [path for project in projects for path in project_settings(project)]
+        has_launcher = not has_sandbox and launcher.knows(home)
         for path, document in documents([self.settings_file(), *own, *managed], self.client):
             if path in managed and document.get("allowManagedPermissionRulesOnly") is True:
                 yield path, "allowManagedPermissionRulesOnly"
+            if has_launcher:
+                yield from ((path, key) for key in launcher.overriding_keys(document))
             if not has_sandbox:
                 continue
             sandbox = table_at(document, ("sandbox",))

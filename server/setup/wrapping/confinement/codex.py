@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator, Sequence
 from copy import deepcopy
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
-from server.setup.clients.documents import Table, table_at
-from server.setup.clients.edits import AddedSetting
+from server.setup.clients.documents import Table, list_at, table_at
+from server.setup.clients.edits import AddedSetting, is_present
 from server.setup.clients.files import config_file_of
 from server.setup.clients.profiles import McpHost
 from server.setup.clients.servers import ClientFile
 from server.setup.wrapping.client_settings import codex
-from server.setup.wrapping.confinement.model import documents, escape_brackets, why_no_path
+from server.setup.wrapping.confinement.model import allows, documents, escape_brackets, why_no_path
 
 _NAME: Final = "remit"
 _PROFILE: Final = ("permissions", _NAME)
@@ -27,6 +28,7 @@ class Codex:
         "Codex's permission profiles are in beta, and this one affects every project. Projects that you have not "
         "trusted become writable, and Codex may be unable to commit."
     )
+    lost_settings = "Codex ignores your sandbox_workspace_write settings, because Remit has selected its own profile."
 
     def settings_file(self) -> Path:
         return config_file_of(self.client)
@@ -48,6 +50,18 @@ class Codex:
         settings = [self._setting((*_PATHS, str(path)), "read") for path in read_only]
         return [self._setting((*_PATHS, denied), "deny"), *settings]
 
+    def kept_settings(self, home: Path, file: ClientFile) -> list[AddedSetting]:
+        """A profile replaces the table `sandbox_workspace_write`."""
+        former: dict[str, Any] = {}
+        for _, document in documents(self._user_files(), self.client):
+            former |= table_at(document, ("sandbox_workspace_write",))
+        kept = [self._setting((*_PROFILE, "network", "enabled"), True)] if former.get("network_access") is True else []
+        for written in list_at(former, ("writable_roots",)):
+            path = file.path.parent / os.path.expanduser(str(written))
+            if not why_no_path(path) and not _has_brackets(path) and not path.resolve().is_relative_to(home.resolve()):
+                kept.append(self._setting((*_PATHS, str(path)), "write"))
+        return [each for each in kept if allows(file, each)]
+
     def sandbox_obstacle(self, file: ClientFile) -> str | None:
         for path, key in self._other_choices([]):
             return f"{path} sets {key}, and Remit does not replace your choice. Remove that key, and run this again."
@@ -55,14 +69,11 @@ class Codex:
 
     def shared_switches(self, file: ClientFile, removed: Sequence[AddedSetting]) -> list[AddedSetting]:
         """Codex does not start if the file has a profile but no `default_permissions`."""
-        profile = deepcopy(table_at(file.document, _PROFILE))
+        document = deepcopy(file.document)
+        for setting in (each for each in removed if is_present(file, each)):
+            del table_at(document, setting.keys[:-1])[setting.keys[-1]]
+        profile = table_at(document, _PROFILE)
         profile.pop("extends", None)
-        for setting in removed:
-            if (
-                setting.keys[:-1] == _PATHS
-                and table_at(profile, ("filesystem",)).get(setting.keys[-1]) == setting.value
-            ):
-                del profile["filesystem"][setting.keys[-1]]
         has_other_profiles = bool(table_at(file.document, ("permissions",)).keys() - {_NAME})
         is_selected = file.document.get("default_permissions") == _NAME
         return self.switches() if is_selected and (any(profile.values()) or has_other_profiles) else []
@@ -73,22 +84,24 @@ class Codex:
     def overrides(self, home: Path, projects: Sequence[Path], *, has_sandbox: bool) -> Iterator[tuple[Path, str]]:
         if not has_sandbox:
             return
-        yield from self._other_choices(projects)
         own = [path for project in projects for path in codex.project_settings(project)]
+        own += sorted(self.settings_file().parent.glob("*.config.toml"))  # each is used with --profile NAME
+        yield from self._other_choices(own)
         for path, document in documents(own, self.client):
             if path != self.settings_file() and table_at(document, _PROFILE):
                 yield path, ".".join(_PROFILE)
 
-    def _other_choices(self, projects: Sequence[Path]) -> Iterator[tuple[Path, str]]:
-        paths = [codex.SYSTEM_FOLDER / "config.toml", self.settings_file(), codex.SYSTEM_FOLDER / "managed_config.toml"]
-        paths += [path for project in projects for path in codex.project_settings(project)]
-        for path, document in documents(paths, self.client):
+    def _user_files(self) -> list[Path]:
+        return [codex.SYSTEM_FOLDER / "config.toml", self.settings_file(), codex.SYSTEM_FOLDER / "managed_config.toml"]
+
+    def _other_choices(self, other_files: Sequence[Path]) -> Iterator[tuple[Path, str]]:
+        for path, document in documents([*self._user_files(), *other_files], self.client):
             if "sandbox_mode" in document:
                 yield path, "sandbox_mode"
             if document.get("default_permissions", _NAME) != _NAME:
                 yield path, "default_permissions"
 
-    def _setting(self, keys: Table, value: str) -> AddedSetting:
+    def _setting(self, keys: Table, value: str | bool) -> AddedSetting:
         return AddedSetting(client=self.client, file=self.settings_file(), purpose="sandbox", keys=keys, value=value)
 
 

@@ -10,7 +10,8 @@ from typing import Any, Final, Protocol
 
 from _remit.files import FileError
 from server.exits import CommandFailed
-from server.setup.clients.edits import AddedSetting
+from server.setup.clients.documents import table_at
+from server.setup.clients.edits import AddedSetting, is_present
 from server.setup.clients.profiles import McpHost
 from server.setup.clients.servers import ClientFile
 
@@ -24,6 +25,8 @@ class Confiner(Protocol):
     title: str
     costs: str
     """What the user gives up with the sandbox."""
+    lost_settings: str
+    """What the sandbox changes without `kept_settings`."""
 
     def settings_file(self) -> Path:
         """Return the user's file."""
@@ -40,6 +43,9 @@ class Confiner(Protocol):
     def sandbox_paths(self, home: Path, databases: Sequence[Path]) -> list[AddedSetting]:
         """Return the paths that are added only with the sandbox."""
 
+    def kept_settings(self, home: Path, file: ClientFile) -> list[AddedSetting]:
+        """Return the settings that keep what the user has now, and would lose with the sandbox."""
+
     def sandbox_obstacle(self, file: ClientFile) -> str | None:
         """Say why the sandbox must not be turned on, and what to do about it."""
 
@@ -51,6 +57,17 @@ class Confiner(Protocol):
 
     def overrides(self, home: Path, projects: Sequence[Path], *, has_sandbox: bool) -> Iterator[tuple[Path, str]]:
         """Yield each file and key that weakens Remit's settings."""
+
+
+def has_sandbox(confiner: Confiner, file: ClientFile, home: Path) -> bool:
+    """Whether the user's file turns the sandbox on, and names the home."""
+    wanted = [*confiner.switches(), *confiner.path_rules(home), *confiner.sandbox_paths(home, [])]
+    return all(is_present(file, each) for each in wanted)
+
+
+def allows(file: ClientFile, setting: AddedSetting) -> bool:
+    """Whether the user has not given this key another value."""
+    return setting.keys[-1] not in table_at(file.document, setting.keys[:-1]) or is_present(file, setting)
 
 
 def why_no_path(path: Path) -> str | None:

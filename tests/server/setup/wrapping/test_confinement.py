@@ -19,6 +19,7 @@ from server.configuration.known_homes import remember_home
 from server.configuration.loader import load_config
 from server.doctor.confinement import check_confinement
 from server.setup.clients.servers import ClientFile
+from server.setup.pending_defaults import pending_defaults
 from tests.server.setup.wrapping.client_account import new_account  # noqa: F401 (a fixture)
 from tests.support.desk import Desk
 
@@ -28,7 +29,8 @@ CODEX_ENTRY = '[mcp_servers.other]\ncommand = "other"'
 
 @pytest.fixture(autouse=True)
 def programs(account, tmp_path, monkeypatch):
-    """The folder of programs that stand in for those of Claude Code's sandbox."""
+    """The folder of programs that stand in for those of Claude Code's sandbox, on a system without the launcher."""
+    monkeypatch.setattr("server.setup.wrapping.confinement.launcher._working_method", lambda home: "")
     folder = tmp_path / "bin"
     folder.mkdir()
     for name in ("bwrap", "socat", "sandbox-exec"):
@@ -246,6 +248,41 @@ def test_codex_keeps_the_users_choice_of_sandbox(account, home, line, name):
     assert "permissions" not in settings("codex")
 
 
+@pytest.mark.parametrize(
+    ("own", "expected"), [({}, False), ({"autoAllowBashIfSandboxed": True}, True), ({"enabled": True}, None)]
+)
+def test_the_sandbox_leaves_claude_codes_prompts_as_they_were(account, home, own, expected):
+    account.write({SETTINGS["claude-code"]: {"sandbox": own}})
+    assert "The sandbox is configured" in notes(issue(home, "claude-code", "--confine"))
+    assert settings()["sandbox"].get("autoAllowBashIfSandboxed") is expected
+
+
+def test_a_sandbox_of_an_earlier_release_gets_its_prompts_back(account, home):
+    issue(home, "claude-code", "--install", "--confine")
+    assert pending_defaults(load_config(home.home)) == []
+    earlier = settings()
+    del earlier["sandbox"]["autoAllowBashIfSandboxed"]
+    account.write({SETTINGS["claude-code"]: earlier})
+    (item,) = pending_defaults(load_config(home.home))
+    assert "prompts" in item.headline
+    assert [each["value"] for each in issue(home, "claude-code", "--install")["added"]] == [False]
+
+
+def test_codex_keeps_its_network_and_its_writable_folders_outside_the_home(account, tmp_path):
+    desk = new_home(tmp_path / "h")
+    roots = json.dumps([str(tmp_path / "cache"), str(desk.home / "keys")])
+    text = f"[sandbox_workspace_write]\nnetwork_access = true\nwritable_roots = {roots}\n"
+    account.write({SETTINGS["codex"]: text})
+    issue(desk, "codex", "--confine")
+    assert settings("codex")["permissions"]["remit"] == {
+        "extends": ":workspace",
+        "filesystem": {str(desk.home): "deny", str(tmp_path / "cache"): "write"},
+        "network": {"enabled": True},
+    }
+    issue(desk, "codex", "--no-confine")
+    assert file_of("codex").read_text() == text
+
+
 def test_a_codex_file_that_cannot_be_edited_gets_the_lines_to_add(account, home):
     account.write({SETTINGS["codex"]: "permissions = {}\n"})
     outcome = issue(home, "codex", "--confine")
@@ -343,6 +380,7 @@ def test_a_reload_of_remit_up_does_not_install_again(home, monkeypatch):
         ("claude-code", "../etc/claude-code/managed-settings.json", {"allowManagedPermissionRulesOnly": True}, "Only"),
         ("codex", ".codex/config.toml", 'sandbox_mode = "danger-full-access"', "sandbox_mode"),
         ("codex", ".codex/config.toml", 'default_permissions = ":workspace"', "default_permissions"),
+        ("codex", "../anna/.codex/fast.config.toml", 'sandbox_mode = "workspace-write"', "sandbox_mode"),
     ],
 )
 def test_the_doctor_names_the_file_that_overrides_the_sandbox(account, tmp_path, client, name, content, key):
