@@ -14,7 +14,7 @@ from adapters.database.privacy.column_types import Types
 from adapters.database.privacy.secret_names import is_unreviewed_secret
 from remit import ErrorCode, Rejected
 
-RUN_SETUP: Final = "An operator must run `remit wrap` again, which leaves it out unless they add --include."
+RUN_SETUP: Final = "An operator must run `remit wrap` again, and decide whether agents may read it."
 
 
 class Drift(NamedTuple):

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import shlex
 from typing import Final
 
 from adapters.database.rows.catalog import Table
 from adapters.database.settings import Settings
 
 WRAP: Final = "remit wrap NAME --database URL"
+_ASK: Final = "If the user needs it, tell them to ask Remit's administrator."
+"""An agent with a shell would run a command that shows what a person has hidden."""
 
 
 def why_unreadable(settings: Settings, table: Table, column: str = "") -> str:
@@ -21,7 +22,7 @@ def why_unreadable(settings: Settings, table: Table, column: str = "") -> str:
 
 
 def why_not_included(settings: Settings, table: Table, column: str) -> str:
-    """Explain a hidden column that nobody has asked for, without saying how to expose it."""
+    """Explain a hidden column that nobody has asked for, without saying whom to ask for it."""
     name = (table.schema, table.name, column)
     subject = f"The column {table.label}.{column}"
     if not settings.allows(*name):
@@ -39,9 +40,8 @@ def _left_out(settings: Settings, name: tuple[str, ...], subject: str) -> str:
 
 def why_closed(settings: Settings, name: tuple[str, ...], subject: str) -> str:
     """Explain an unreadable table or column, which the sentence calls `subject`."""
-    argument = shlex.quote(settings.location.label(".".join(name)))
     if not settings.allows(*name):
-        return f"{subject} is not on the allow list. An operator can add it with `{WRAP} --only {argument}`."
+        return f"{subject} is not on the allow list. {_ASK}"
     if not settings.hides(*name) and settings.is_following:
         return (
             f"{subject} is not granted to Remit's reader. If a migration has just added it, try again in a minute. "
@@ -52,9 +52,7 @@ def why_closed(settings: Settings, name: tuple[str, ...], subject: str) -> str:
             f"{subject} is not granted to Remit's reader. If a migration added or renamed it, "
             f"an operator must run `{WRAP}` again."
         )
-    outermost = next(name[:length] for length in range(1, len(name) + 1) if settings.hides(*name[:length]))
-    argument = shlex.quote(settings.location.label(".".join(outermost)) or outermost[0])
-    return f"{_left_out(settings, name, subject)} An operator can show it with `{WRAP} --include {argument}`."
+    return f"{_left_out(settings, name, subject)} {_ASK}"
 
 
 def is_unreadable(settings: Settings, table: Table) -> bool:

@@ -13,10 +13,10 @@ _DENIALS: Final = (ErrorCode.PERMISSION_DENIED, ErrorCode.LEFT_OUT)
 
 
 def setup_advice(system: str, result: Mapping[str, Any]) -> str:
-    """Return a sentence for a read's note, or an empty string. Only a plain name is taken from the result."""
+    """Return a sentence for a read's note, or an empty string. No text is taken from the result."""
     is_denied = result.get("is_error") is True and result.get("code") in _DENIALS
     text = result.get("message" if is_denied else "unreadable")
-    command = rf"`remit wrap {re.escape(system)} --database URL( --(include|only) [\w.]{{1,128}})?`"
+    command = rf"`remit wrap {re.escape(system)} --database URL`"
     match = re.search(command, text, re.ASCII) if isinstance(text, str) else None
     if match is None:
         return ""

@@ -25,14 +25,15 @@ async def test_a_table_or_column_from_a_migration_needs_another_setup(db):
 
 
 @on_all_databases
-async def test_only_a_query_that_names_a_column_is_told_how_to_have_it_shown(db):
+async def test_only_a_query_that_names_a_column_is_told_whom_to_ask(db):
     db.sql(USERS)
     client = db.connect(leave_out=[f"{db.schema}.users.pin"])
     whole = (await refusal(client, "SELECT * FROM users")).message
     assert "users.pin is left out" in whole
     assert "Name the columns" in whole
-    assert "--include" not in whole
-    assert "--include" in (await refusal(client, "SELECT pin FROM users")).message
+    assert "administrator" not in whole
+    named = (await refusal(client, "SELECT pin FROM users")).message
+    assert ("administrator" in named, "remit wrap" in named) == (True, False)
 
 
 @on_all_databases

@@ -44,7 +44,7 @@ async def test_columns_are_left_out_by_their_values_and_no_value_is_kept(db, des
         assert rows_as(desk, db, "reader", "SELECT proof FROM member") == "denied"
     message = (await refusal(client_of(desk, db), "SELECT proof FROM member")).message
     assert "member.proof is left out (holds password hashes)" in message
-    assert f"--include {'public.' * db.is_postgresql}member.proof`" in message
+    assert "--include" not in message
 
     await wrapped(desk, db, "--include", "member.code", "--leave-out", "feed.url")
     await wrapped(desk, db)
@@ -150,4 +150,4 @@ async def test_a_write_and_its_undo_work_under_an_allow_list(db):
     shop = Writer(db, f"{tables} INSERT INTO users VALUES (1, 'Ann', 'Oslo')", only=only)
     for sql in ("UPDATE users SET name = 'Bo'", "DELETE FROM users", "INSERT INTO users (id, name) VALUES (2, 'Cy')"):
         assert "Oslo" not in str((await shop.round_trip(sql)).shown)
-    assert "--only" in (await shop.refused(shop.propose("DELETE FROM staff"))).message
+    assert "not on the allow list" in (await shop.refused(shop.propose("DELETE FROM staff"))).message
