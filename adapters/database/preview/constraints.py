@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Coroutine, Iterable, Iterator, Sequence
-from typing import Any
+from typing import Any, Final
 
 from adapters.database.connection.rounds import together, together_by_key
 from adapters.database.preview.expression_constraints import failed_check, require_unique_expression
@@ -19,6 +19,8 @@ from adapters.database.rows.changes import RowChange, by_table, known, pick
 from adapters.database.rows.display import row_name, shown_values
 from adapters.database.rows.source import RowSource
 from remit import ErrorCode, Rejected
+
+ALREADY_INVALID: Final = "The earlier rows already violate a constraint, so the database would refuse an undo:"
 
 
 def _violation(message: str) -> Rejected:
@@ -124,15 +126,17 @@ async def _require_unique(source: RowSource, table: Table, key: UniqueKey, chang
 
 async def _require_parents(source: RowSource, table: Table, key: ForeignKey, values: list[tuple[str, ...]]) -> None:
     parent = await source.table(key.parent)
-    if not source.overlay.rows[parent.root] and (missing := await _missing_parent(source, table, key, values)):
+    if source.overlay.rows[parent.root] or source.overlay.is_disturbed(parent):
+        return
+    if missing := await _missing_parent(source, table, key, values):
         raise _violation(missing)
 
 
 async def _missing_parent(source: RowSource, table: Table, key: ForeignKey, values: list[tuple[str, ...]]) -> str:
-    """Return a sentence on values that certainly have no parent, if there are any."""
+    """Return a sentence on values that have no parent, unless a trigger has made one."""
     parent = await source.table(key.parent)
     overlay = source.overlay
-    is_unsure = overlay.is_disturbed(parent) or parent.has_row_security
+    is_unsure = parent.root in overlay.opaque or parent.has_row_security
     if is_unsure or not set(key.parent_columns) <= set(parent.visible) - overlay.unknown_columns(parent.root):
         return ""
     types = [table.columns[name] for name in key.columns]
@@ -154,18 +158,23 @@ async def invalid_old_rows(source: RowSource, changes: Sequence[RowChange]) -> d
     groups = by_table(change.with_rows(change.after, change.before) for change in old)
     tests = {table: _violation_on_return(source, table, group) for table, group in groups.items()}
     return {
-        table: f"The earlier rows already violate a constraint, so the database would refuse an undo: {violation}"
+        table: f"{ALREADY_INVALID} {violation}"
         for table, violation in (await together_by_key(source.session, tests)).items()
         if violation
     }
 
 
 async def _violation_on_return(source: RowSource, table: Table, restored: Sequence[RowChange]) -> str:
+    parents = await source.tables(key.parent for key in table.references)
     tests = [failed_check(source, table, restored, table.visible)]
     for key in table.references:
-        if key.is_deferred and any(map(source.overlay.covers, (table, await source.table(key.parent)))):
+        parent = parents[key.parent]
+        if key.is_deferred and any(map(source.overlay.covers, (table, parent))):
             continue  # an earlier statement may have broken the reference, and its undo then repairs it
-        if set(key.columns) <= set(table.visible) and (values := _new_values(restored, key.columns)):
+        # A row that an earlier statement has written may refer to one that its trigger has made.
+        doubtful = source.overlay.rows[table.root] if source.overlay.is_disturbed(parent) else {}
+        tested = (change for change in restored if change.id not in doubtful)
+        if set(key.columns) <= set(table.visible) and (values := _new_values(tested, key.columns)):
             tests.append(_missing_parent(source, table, key, values))
     found = next(filter(None, await together(source.session, tests)), "")
     return found and f"{found.removesuffix('.')}."

@@ -290,21 +290,30 @@ class UpsertDerivation(InsertDerivation):
                 taken |= proposal.entries
                 created.append(proposal)
                 collect(change)
-        self._state_doubts(created, keys, are_too_many=len(created) >= limit)
+        self._state_doubts(proposals, created, keys, are_too_many=len(created) >= limit)
         for key, rows in conflicting.items() if self._conflict.assignments else ():
             await self._scan_updates(rows, key, collect, limit)
 
-    def _state_doubts(self, created: Sequence[Proposal], keys: Sequence[UniqueKey], *, are_too_many: bool) -> None:
-        """Raises Underivable, or adds a note, if rows that seem new may conflict after all.
+    def _state_doubts(
+        self,
+        proposals: Sequence[Proposal],
+        created: Sequence[Proposal],
+        keys: Sequence[UniqueKey],
+        *,
+        are_too_many: bool,
+    ) -> None:
+        """Raises Underivable, or adds a note, if the rows may have conflicts that were not found.
 
         The write of listed rows never updates a row that was not listed, so a wrong guess only rolls it back.
         """
-        if not created or self.source.evaluates:
+        if not proposals or self.source.evaluates:
             return
         unknown = [name for proposal in created for name in proposal.unknown]
-        if not self._conflict.target:
+        if created and not self._conflict.target:
             unknown += [f"the index {index.name}" for index in self.table.expression_indexes]
-        names = joined(list(dict.fromkeys([*unknown, *adjusted_columns(self.dialect, self.table, keys)])) or [""])
+        doubtful = [name for proposal in proposals for name in proposal.unknown]
+        doubtful += adjusted_columns(self.dialect, self.table, keys)
+        names = joined(list(dict.fromkeys([*unknown, *doubtful])) or [""])
         if not names:
             return
         if are_too_many or (unknown and self._conflict.assignments):

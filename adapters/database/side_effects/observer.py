@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import cast
 
 from adapters.database.connection.client import Database
 from adapters.database.rows.catalog import Table
-from adapters.database.rows.changes import Row, RowChange, RowId, Unknown, by_table, known, pick
+from adapters.database.rows.changes import Row, RowChange, RowId, Unknown, Value, by_table, known, pick
 from adapters.database.rows.source import RowSource, StoredRows
 from adapters.database.side_effects.model import Counts, TableEffect
 from adapters.database.side_effects.monitor import Monitor
@@ -16,21 +17,31 @@ from adapters.database.side_effects.monitor import Monitor
 
 @dataclass(frozen=True)
 class Observer:
-    """Observes one transaction of the writer. Without a monitor, no table has a trigger."""
+    """Observes one transaction of the writer. Without a monitor, no table has a trigger.
+
+    A row whose key changes is reported under the key that it had before the write, which an undo gives back to it.
+    """
 
     writer: RowSource
     monitor: Monitor | None
+    is_undo: bool = False
 
     @classmethod
     async def start(
-        cls, writer: RowSource, database: Database, tables: Collection[Table], *, keeps_rows: bool = True
+        cls,
+        writer: RowSource,
+        database: Database,
+        tables: Collection[Table],
+        *,
+        keeps_rows: bool = True,
+        is_undo: bool = False,
     ) -> Observer:
         """Start before the first statement. `tables` are those that the statements and their cascades change."""
         writer = replace(writer, locks=False)
         if not any(table.triggers for table in tables):
             return cls(writer, None)
         monitor = Monitor.of(database.settings.kind)
-        return cls(writer, await monitor.start(writer, database, tables, keeps_rows=keeps_rows))
+        return cls(writer, await monitor.start(writer, database, tables, keeps_rows=keeps_rows), is_undo)
 
     async def stored_rows(self, listed: Sequence[RowChange]) -> StoredRows:
         """Read the `stored` rows of `side_effects` beforehand, in a round trip that is made anyway."""
@@ -61,10 +72,51 @@ class Observer:
         others = [change for change in effect.rows if change.id not in own_keys]
         first_versions = {change.id: change.before for change in effect.rows if change.before}
         stored = current[listed[0].table] if listed else {}
+        if moves := _followed_keys(table, listed):
+            names = moves if self.is_undo else {new: old for old, new in moves.items()}
+            listed = [_under_key(names, change) for change in listed]
+            first_versions = _under_keys(table, names, first_versions, hidden=moves.values())
+            stored = _under_keys(table, names, stored, hidden=moves)
         changes = [*others, *_compared_with_listed(table, listed, first_versions, stored)]
         rows = [each for each in map(_with_differing_columns, changes) if each.written or each.action != "update"]
         counts = Counter(change.action for change in rows)
         return replace(effect, rows=rows, counts=counts if effect.is_complete else counts | effect.counts)
+
+
+def _followed_keys(table: Table, listed: Sequence[RowChange]) -> dict[RowId, RowId]:
+    """Map old keys to new ones, for the rows that change their key once and share neither with another row."""
+    moves: dict[RowId, RowId] = {}
+    used: set[RowId] = set()
+    new_keys: set[RowId] = set()
+    shared: set[RowId] = set()
+    for change in listed:
+        keys = [pick(row, table.key) for row in (change.before, change.after) if row]
+        shared.update(key for key in keys if key in moves)
+        if keys[0] != keys[-1]:
+            old, new = keys
+            if new in used or old in new_keys or not (known(old) and known(new)):
+                shared.update(keys)
+            moves[old] = new
+            new_keys.add(new)
+        used.update(keys)
+    return {old: new for old, new in moves.items() if old not in shared and new not in shared}
+
+
+def _renamed(table: Table, names: Mapping[RowId, RowId], row: Row) -> Row:
+    key = names.get(pick(row, table.key))
+    return {**row, **dict(zip(table.key, cast("Sequence[Value]", key), strict=True))} if key else row
+
+
+def _under_key(names: Mapping[RowId, RowId], change: RowChange) -> RowChange:
+    before, after = (row and _renamed(change.table, names, row) for row in (change.before, change.after))
+    return replace(change, before=before, after=after)
+
+
+def _under_keys(
+    table: Table, names: Mapping[RowId, RowId], rows: Mapping[RowId, Row], hidden: Collection[RowId]
+) -> dict[RowId, Row]:
+    left_out = set(hidden)
+    return {names.get(key, key): _renamed(table, names, row) for key, row in rows.items() if key not in left_out}
 
 
 def _compared_with_listed(

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.adapters.database.conftest import on_all_databases
+from tests.adapters.database.triggers import trigger
 from tests.adapters.database.writing import Writer
 
 IGNORING_CASE = "CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false);"
@@ -90,6 +91,9 @@ async def test_the_page_says_that_orphans_cannot_be_restored(db):
     await writer.round_trip("DELETE FROM child WHERE id = 1")
     await writer.round_trip("UPDATE child SET n = 1 WHERE id = 2")
     assert "does not exist in parent" in (await writer.propose("UPDATE child SET parent = 1 WHERE id = 2")).irreversible
+    db.sql(trigger(db, "touched", "AFTER DELETE", "child", "UPDATE parent SET id = id"))
+    both = await Writer(db).propose("DELETE FROM child WHERE id = 1", "DELETE FROM child WHERE id = 2")
+    assert "does not exist in parent" in both.irreversible
     assert "does not exist in parent" in (await writer.run("DELETE FROM child WHERE id = 2")).irreversible
     assert db.sql("SELECT id FROM child") == [(1,)]
 

@@ -37,6 +37,7 @@ async def test_restoring_a_line_does_not_take_its_stock_again(db):
 @on_all_databases
 async def test_a_value_that_the_call_corrected_itself_is_not_taken_again(db):
     await shop(db, ("INSERT", TAKE)).round_trip(DELETE, "UPDATE product SET stock = 100")
+    assert stock(db) == 70
 
 
 @on_all_databases
@@ -47,6 +48,14 @@ async def test_triggers_that_reverse_each_other_are_left_alone(db):
     db.sql("UPDATE product SET stock = stock - 1")
     assert (await deleted.undo()).result.notice == ""
     assert stock(db) == 69
+
+
+@on_all_databases
+async def test_a_row_is_compared_although_the_call_changes_its_key(db):
+    renumber = "UPDATE product SET id = 2"
+    await shop(db, ("INSERT", TAKE)).round_trip(DELETE, renumber)
+    undo = await (await Writer(db).run("INSERT INTO line VALUES (2, 1, 5)", renumber)).undo()
+    assert (stock(db), undo.result.data["stored_differently"]) == (65, ["product.stock"])
 
 
 @on_all_databases
