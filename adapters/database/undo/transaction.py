@@ -44,6 +44,10 @@ from adapters.database.undo.unseen_rows import unseen_rows_warning
 from remit import Call, ChangeList, Preview, Rejected, Result, RiskKind
 
 _ALREADY_UNDONE: Final = "The database shows that the change has already been undone, so there is nothing to write."
+_MAY_HAVE_EXISTED: Final = (
+    "The undo may delete rows that existed before the command, which an earlier release did not check. "
+    "Ask for the undo again, so that an approver sees this warning."
+)
 
 
 async def preview(call: Call[Any, Database]) -> Preview:
@@ -100,6 +104,8 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
     notes += tuple(filter(None, (*saved.migration.renamed, reversal.newer.notice)))
     findings = Findings()
     may_have_existed = existing_rows_warning(source.dialect, call.args.statements, saved)
+    if may_have_existed and _is_rollback(call):
+        raise Rejected(CHANGED_SINCE, _MAY_HAVE_EXISTED)
     findings.add(RiskKind.POSSIBLE_LOSS, may_have_existed)
     warned = STATE_SUFFIX if may_have_existed else ""
     findings.add(RiskKind.WARNING, saved.migration.warning)
@@ -118,6 +124,11 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
         memo=UNDO_GUARD.memo(scope),
         footprint=undo_footprint(changes),
     )
+
+
+def _is_rollback(call: Call[Any, Database]) -> bool:
+    """Whether a failed plan makes this undo, whose page nobody has seen."""
+    return bool(call.plan_id) and call.stage == "turn" and call.memo is None
 
 
 async def page_relatives(database: Database, catalog: Catalog, changes: Sequence[RowChange]) -> Relatives:
@@ -158,9 +169,7 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
     if not saved.migration.is_covered_by(str(call.approved)):
         raise Rejected(SCHEMA_CHANGED, "Columns were changed or dropped after the approval. Ask for the undo again.")
     if existing_rows_warning(source.dialect, call.args.statements, saved) and STATE_SUFFIX not in str(call.approved):
-        raise Rejected(
-            CHANGED_SINCE, "The undo may delete rows that existed before the command. Ask for it again, to see why."
-        )
+        raise Rejected(CHANGED_SINCE, _MAY_HAVE_EXISTED)
     known_steps = Attribution(original)
     reversal = await plan_reversal(source, saved, known_steps)
     scope = await undo_scope(source, events_of(reversal.changes))
@@ -169,7 +178,7 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
     source = replace(source, overlay=Overlay())
     tables = {change.table for change in reversal.changes}
     observer, counter = await both(
-        source.session, Observer.start(source, call.client, tables), RowCounter.start(source)
+        source.session, Observer.start(source, call.client, tables, is_undo=True), RowCounter.start(source)
     )
     with without_hidden_values(tables, source.session.settings.kind):
         await restore(source, reversal.steps)

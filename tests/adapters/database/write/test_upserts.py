@@ -1,13 +1,16 @@
 """An upsert never updates a row that its page showed as new, and its undo deletes only rows that it created."""
 
+import asyncio
 from dataclasses import replace
 
 import pytest
 
 from adapters.database.undo import saved_rows
 from tests.adapters.database.conftest import on_all_databases
-from tests.adapters.database.triggers import serial, trigger
-from tests.adapters.database.writing import Writer
+from tests.adapters.database.triggers import refusing, serial, trigger
+from tests.adapters.database.writing import Writer, arguments
+from tests.support.connectors import call, connected
+from tests.support.database.writes import TOOL, home_for
 
 
 def upsert(db, values, key, assignment="cents = 4500"):
@@ -145,3 +148,24 @@ async def test_the_undo_of_an_earlier_releases_upsert_says_that_its_row_may_have
     assert (await writer.refused(approved_earlier.apply())).code == "changed_since"
     await undo.apply()
     assert db.sql("SELECT count(*) FROM takings") == [(0,)]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("earlier_release")
+async def test_only_a_person_can_have_such_a_row_of_a_plan_deleted(lite, tmp_path):
+    lite.sql(
+        "CREATE TABLE takings (period text PRIMARY KEY, cents integer); CREATE TABLE log (id integer PRIMARY KEY);"
+        + refusing(lite, "closed", "BEFORE INSERT", "log", "NEW.id = 2", "closed")
+    )
+    unchecked = call(TOOL, **arguments(upsert(lite, f"VALUES ({this_century(lite)}, 4500)", "period")))
+    async with connected(await asyncio.to_thread(home_for, lite, tmp_path)) as agent:
+
+        async def run_plan(number):
+            return await agent.approve(
+                await agent.plan(unchecked, call(TOOL, **arguments(f"INSERT INTO log VALUES ({number})")))
+            )
+
+        assert (await agent.undo(await run_plan(1)))["state"] == "SUCCESS"
+        assert lite.sql("SELECT count(*) FROM takings") == [(0,)]
+        assert (await run_plan(2))["state"] != "SUCCESS"
+    assert lite.sql("SELECT count(*) FROM takings") == [(1,)]
