@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -14,7 +14,7 @@ from adapters.database.preview.inserts import derive
 from adapters.database.preview.screening import Screened
 from adapters.database.preview.trigger_adjustments import settable_columns
 from adapters.database.rows.catalog import Table
-from adapters.database.rows.changes import Budget, Row, Unknown
+from adapters.database.rows.changes import Budget, Row, RowId, Unknown
 from adapters.database.rows.display import row_name
 from adapters.database.rows.source import RowSource
 from adapters.database.sets.cascades import CascadeReader
@@ -27,15 +27,18 @@ from adapters.database.write.verification import other_outcome
 from remit import ErrorCode, Rejected
 
 
-async def change_rows(target: Target, screened: Screened) -> list[Group]:
-    """Run an UPDATE or a DELETE that is limited to one batch. Raises Rejected or TooManyRows."""
+async def change_rows(target: Target, screened: Screened, computed: Mapping[RowId, Row]) -> list[Group]:
+    """Run an UPDATE or a DELETE that is limited to one batch. Raises Rejected or TooManyRows.
+
+    `computed` has the new values that the statement lists for each key, if it does.
+    """
     source = target.source
     derivation = await derive(replace(source, evaluates=SetStorage.of(source.dialect.kind).writes_values), screened)
     assert isinstance(derivation, SearchDerivation)
     if screened.statement.action == "delete":
         changed = await _delete(target, derivation)
     else:
-        changed = [await _update(target, derivation)]
+        changed = [await _update(target, derivation, computed)]
     await _check_constraints(source)
     return [Group.of(rows) for rows in changed if rows]
 
@@ -83,7 +86,7 @@ async def _delete(target: Target, derivation: SearchDerivation) -> list[RowSet]:
     if not row_count(rows):
         return []
     cascades = CascadeReader(storage, table, rows)
-    changed = await cascades.read()
+    changed = [await _with_rowids(source, each) for each in await cascades.read()]
     counter = await RowCounter.start(source) if cascades.guarded else None
     # By key, because the statement could now match a row whose cascades were not read.
     await storage.delete(table, rows)
@@ -94,6 +97,10 @@ async def _delete(target: Target, derivation: SearchDerivation) -> list[RowSet]:
         ]:
             raise other_outcome(target.triggers, f"changed rows in {', '.join(tables)} that Remit cannot see")
     return await together(source.session, [_after_deletion(target, rows) for rows in changed])
+
+
+async def _with_rowids(source: RowSource, rows: RowSet) -> RowSet:
+    return rows if rows.after else replace(rows, rowids=await storage_of(source).rowids(rows.table, rows.before))
 
 
 async def _after_deletion(target: Target, rows: RowSet) -> RowSet:
@@ -108,10 +115,13 @@ async def _after_deletion(target: Target, rows: RowSet) -> RowSet:
     return rows
 
 
-async def _update(target: Target, derivation: SearchDerivation) -> RowSet:
+async def _update(target: Target, derivation: SearchDerivation, computed: Mapping[RowId, Row]) -> RowSet:
     source = target.source
     table = target.table
     before, expected = await _lock_for_update(target, derivation)
+    if computed and storage_of(source).writes_values:  # in MySQL's SQL, a time passes through the local zone
+        listed = [computed[key] for key in zip(*only(before, table.key).values(), strict=True)]
+        expected = {**expected, **{name: [row[name] for row in listed] for name in next(iter(computed.values()))}}
     rows = RowSet(table, before, expected, range(row_count(before)), derivation.written)
     if not rows:
         return rows

@@ -32,6 +32,7 @@ class Group:
         before: The old values. Empty if the rows were inserted.
         after: The new values, in an update without the key, or None if the rows were deleted.
         families: The number of each row's family. If it is empty, that is the row's position.
+        rowids: See `RowSet`.
     """
 
     table: Name
@@ -42,6 +43,7 @@ class Group:
     before: Columns
     after: Columns | None
     families: Sequence[int] = ()
+    rowids: Sequence[int] = ()
 
     @classmethod
     def of(cls, rows: RowSet) -> Group:
@@ -49,7 +51,8 @@ class Group:
         table = rows.table
         families = () if rows.families == range(len(rows)) else rows.families
         name = (table.schema, table.name)
-        return cls(name, table.label, table.key, rows.written, rows.cause, rows.before, rows.after or None, families)
+        after = rows.after or None
+        return cls(name, table.label, table.key, rows.written, rows.cause, rows.before, after, families, rows.rowids)
 
     @classmethod
     def parse(cls, document: Mapping[str, Any]) -> Group:
@@ -63,7 +66,8 @@ class Group:
     def _converted(self, convert_values: Callable[[Any], Any], convert_numbers: Callable[[Any], Any]) -> Group:
         before = {name: convert_values(values) for name, values in self.before.items()}
         after = self.after and {name: convert_values(values) for name, values in self.after.items()}
-        return replace(self, before=before, after=after, families=convert_numbers(self.families))
+        rowids = convert_numbers(self.rowids or [])
+        return replace(self, before=before, after=after, families=convert_numbers(self.families), rowids=rowids)
 
     @property
     def rows(self) -> int:
@@ -138,7 +142,7 @@ class Chunk:
                 after = before
             written = tuple(names[name] for name in group.written if name in names)
             numbers = range(start, start + group.rows)
-            sets.append(RowSet(table, before, after, group.family_numbers, written, group.cause, numbers))
+            sets.append(RowSet(table, before, after, group.family_numbers, written, group.cause, numbers, group.rowids))
             start += group.rows
         return sets
 

@@ -15,6 +15,7 @@ from adapters.database.batches.terms import Terms, called_code_digest, schema_di
 from adapters.database.batches.undo_outlook import keyless_insert_obstacle, obstacle, space_note
 from adapters.database.connection.client import Database
 from adapters.database.markers import Marker
+from adapters.database.preview.constraints import ALREADY_INVALID
 from adapters.database.preview.explicit_ids import ExplicitIds
 from adapters.database.preview.findings import Findings, with_finding
 from adapters.database.preview.forecast import Forecast, broken_values
@@ -145,7 +146,8 @@ def _attempt_timeout_s(database: Database, count: int) -> float:
 
 
 def _undo_obstacle(write: Counted, sample: Forecast, undo_bytes: int) -> str:
-    in_sample = next(iter(sample.obstacles[0].values()), "")
+    # `write.invalid` has counted all such rows, and batches can restore the others.
+    in_sample = next((each for each in sample.obstacles[0].values() if not each.startswith(ALREADY_INVALID)), "")
     if write.target.action == "insert" and not write.target.table.key:
         in_sample = keyless_insert_obstacle(write.target)
     return in_sample or obstacle(write.target, write.effect, undo_bytes) or write.invalid.obstacle
@@ -210,9 +212,7 @@ def _for_batches(text: str) -> str:
 def trigger_note(triggers: Mapping[Trigger, Table]) -> list[str]:
     """Name the triggers that run for each batch."""
     names = "; ".join(f"{each.kind} {each.name} on {table.label}" for each, table in triggers.items())
-    return (
-        [f"These also run: {names}. In batches, Remit neither measures nor undoes what they change."] if names else []
-    )
+    return [f"These also run: {names}. In batches, Remit neither lists nor undoes what they change."] if names else []
 
 
 def _facts(found: Assessment) -> dict[str, Fact]:

@@ -30,11 +30,13 @@ class Restoration:
         handled: How many families were dealt with. That is at least one, and all if time allows.
         refusals: The errors with which triggers have refused families.
         overwritten: The columns that triggers have overwritten.
+        restored: The rows that are back.
     """
 
     handled: int = 0
     refusals: list[Rejected] = field(default_factory=list)
     overwritten: set[str] = field(default_factory=set)
+    restored: list[RowSet] = field(default_factory=list)
 
 
 async def restore_families(
@@ -73,6 +75,7 @@ async def _try(source: RowSource, sets: list[RowSet], outcome: Restoration, *, i
     try:
         with without_hidden_values(source.catalog.loaded(), source.dialect.kind):
             outcome.overwritten |= await SetReversal(source, sets).run()
+        outcome.restored += sets
     except Rejected as error:
         is_by_policy = error.code == ErrorCode.PERMISSION_DENIED and "row-level security" in error.message
         if error.code not in (*_CONFLICTS, *_BY_TRIGGERS) and not is_by_policy:

@@ -16,6 +16,7 @@ from adapters.database.batches.ledger import Position, read_position
 from adapters.database.batches.outcome import SHORTFALL, edited_note, removal_advice, undo_shortfall
 from adapters.database.batches.pending import PendingRows, pending_chunks
 from adapters.database.batches.restoring import Restoration, restore_families
+from adapters.database.batches.trigger_check import FAMILIES_MAX, TriggerCheck
 from adapters.database.connection.client import Database
 from adapters.database.markers import Marker, Record
 from adapters.database.preview.trigger_guard import UNDO_GUARD, undo_scope
@@ -98,9 +99,16 @@ class UndoJob(Job):
         if not ahead:  # an undo that a restored journal lacks has dealt with them
             return 0
         families = ahead[: self.pace.share_of(len(ahead))]
-        judgement = await self._judge(pending.rows(families))
+        saved = pending.rows(families)
+        check = await TriggerCheck.start(self.call.client, self._source, saved)
+        if check:
+            families = families[:FAMILIES_MAX]
+            saved = pending.rows(families)
+        judgement = await self._judge(saved)
         outcome = await restore_families(self._source, judgement, families, until_s)
         self._require_some_accepted(outcome)
+        if check:
+            await check.finish(outcome.restored)
         handled = families[: outcome.handled]
         left = judgement.left_from(handled[-1])
         self._note_left_rows(left)

@@ -10,6 +10,7 @@ from typing import Any, Final, cast
 from adapters.database.batches.ledger import read_chunk, read_position
 from adapters.database.batches.page import NOT_ATOMIC, trigger_note
 from adapters.database.batches.pending import PendingRows, pending_chunks
+from adapters.database.batches.trigger_check import cancellation_notes
 from adapters.database.batches.undo_survey import UndoSurvey
 from adapters.database.connection.client import Database
 from adapters.database.preview.findings import Findings
@@ -75,7 +76,7 @@ async def preview(call: Call[Any, Database]) -> Preview:
     listed = list_changes([Part(as_stored(source.dialect, sample), is_sample=True)], relatives, is_proposal=False)
     counts = Counter({_reversed_event(event): count for event, count in position.saved.items()})
     rest = counts - Counter((change.table.label, change.action) for change in sample)
-    notes = [_LEFT, *trigger_note(scope.others), *migration.renamed, *listed.notes]
+    notes = [_LEFT, *trigger_note(scope.others), *cancellation_notes(scope), *migration.renamed, *listed.notes]
     notes += overwrite_notes(source.dialect, (table for table, action, _ in events if action == "insert"))
     columns = {f"{table.label}.{name}" for table, _, written in events for name in written if name in table.visible}
     page = Preview(

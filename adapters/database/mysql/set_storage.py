@@ -18,7 +18,7 @@ from adapters.database.mysql.values.types import type_of
 from adapters.database.mysql.writing.change_writer import ChangeWriter
 from adapters.database.preview.derivation import SearchDerivation
 from adapters.database.rows.cascades import BLOCKING
-from adapters.database.rows.catalog import Column, ForeignKey, Table
+from adapters.database.rows.catalog import Column, Comparison, ForeignKey, Table
 from adapters.database.rows.changes import RowChange
 from adapters.database.rows.dialect import column_list
 from adapters.database.sets.columns import Columns, as_rows, char_count, generations, only, row_count, take
@@ -81,10 +81,14 @@ class MysqlSetStorage(SetStorage):
         times = _timestamps(types, values)
         return OwnSql((await RepeatedInstants.among(self.session, times)).exact(sql, times))
 
-    async def _look_up(self, table: Table, searched: Columns, names: Sequence[str], types: Sequence[Column]) -> Matches:
+    async def _look_up(
+        self, table: Table, searched: Columns, names: Sequence[str], types: Sequence[Column], comparison: Comparison
+    ) -> Matches:
         portions = list(_portions(searched))
         find_portion = super()._look_up
-        results = await together(self.session, [find_portion(table, each, names, types) for each in portions])
+        results = await together(
+            self.session, [find_portion(table, each, names, types, comparison) for each in portions]
+        )
         positions: list[int] = []
         start = 0
         for portion, matches in zip(portions, results, strict=True):

@@ -32,6 +32,7 @@ class TriggerScope:
         own_row: The triggers that change nothing but the row that fires them, with the columns that they may set.
         others: The remaining triggers and rules.
         tables: The labels of the tables that those can write, through further triggers and cascades too.
+        updated: The labels of those that their code updates.
         replaced: The labels of those in which they can replace rows.
         unknown: Sentences on the triggers that may write yet other tables.
         fired: All the triggers and rules that can run, at any depth.
@@ -40,6 +41,7 @@ class TriggerScope:
     own_row: dict[tuple[Trigger, Table], list[str]] = field(default_factory=dict)
     others: dict[Trigger, Table] = field(default_factory=dict)
     tables: set[str] = field(default_factory=set)
+    updated: set[str] = field(default_factory=set)
     replaced: set[str] = field(default_factory=set)
     unknown: set[str] = field(default_factory=set)
     fired: set[tuple[Trigger, Table]] = field(default_factory=set)
@@ -113,6 +115,7 @@ async def trigger_scope(source: RowSource, triggers: Mapping[Trigger, Table], ch
         else:
             scope.own_row[search.trigger, search.table] = sorted(search.own_columns)
         scope.tables |= search.tables
+        scope.updated |= search.updated
         scope.replaced |= search.replaced
         scope.unknown |= search.unknown
         scope.fired |= search.followed
@@ -127,6 +130,7 @@ class _Search:
         self.table = table
         self.own_columns: set[str] = set()
         self.tables: set[str] = set()
+        self.updated: set[str] = set()
         self.replaced: set[str] = set()
         self.unknown: set[str] = set()
         self.notifies = False
@@ -174,6 +178,8 @@ class _Search:
             self.own_columns.update(columns)
         else:
             self.tables.add(target.label)
+            if "update" in write.actions:
+                self.updated.add(target.label)
         if write.replaces or (target.replaces_rows and set(write.actions) != {"delete"}):
             self.replaced.add(target.label)
         for action in ACTIONS if target.replaces_rows else write.actions:

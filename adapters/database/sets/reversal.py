@@ -28,7 +28,9 @@ class SetReversal:
         self._storage = storage_of(replace(source, locks=False))
         self._sets = sets
         self._deleted: dict[Table, dict[str, list[Any]]] = {}
+        self._rowids: dict[Table, list[int]] = {}
         for rows in self._with_action("delete"):
+            self._rowids.setdefault(rows.table, []).extend(rows.rowids)
             columns = self._deleted.setdefault(rows.table, {})
             for name, values in rows.before.items():
                 columns.setdefault(name, []).extend(values)
@@ -76,6 +78,8 @@ class SetReversal:
     async def _insert_all(self) -> None:
         """Insert the deleted rows, parents first."""
         given = {table: only(rows, _assignable(table, rows)) for table, rows in self._deleted.items()}
+        for table, rowids in self._rowids.items():
+            given[table] = await self._storage.with_rowids(table, given[table], rowids)
         sorter = TopologicalSorter({child: [each for each in given if _keys_between(child, each)] for child in given})
         try:
             sorter.prepare()

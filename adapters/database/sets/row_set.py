@@ -22,6 +22,7 @@ class RowSet:
         families: The number of each row's family.
         cause: The table whose foreign key changed them. Empty for the statement's own rows.
         numbers: In an undo, the number of each row in its chunk.
+        rowids: Where SQLite stored deleted rows, if no column says so.
     """
 
     table: Table
@@ -31,6 +32,7 @@ class RowSet:
     written: tuple[str, ...] = ()
     cause: str = ""
     numbers: Sequence[int] = ()
+    rowids: Sequence[int] = ()
 
     def __len__(self) -> int:
         return len(self.families)
@@ -62,6 +64,7 @@ class RowSet:
             after=take(self.after, positions),
             families=values_at(self.families, positions),
             numbers=values_at(self.numbers, positions) if self.numbers else (),
+            rowids=values_at(self.rowids, positions) if self.rowids else (),
         )
 
     def without(self, positions: Collection[int]) -> RowSet:

@@ -17,7 +17,7 @@ from pydantic_core import from_json
 from adapters.database.connection.rounds import ask
 from adapters.database.parts import Part
 from adapters.database.preview.derivation import SearchDerivation
-from adapters.database.rows.catalog import Column, ForeignKey, Table
+from adapters.database.rows.catalog import Column, Comparison, ForeignKey, Table
 from adapters.database.rows.changes import Budget, RowChange
 from adapters.database.rows.dialect import column_list
 from adapters.database.rows.source import RowSource, TooManyRows
@@ -105,7 +105,13 @@ class SetStorage(Part):
             raise TooManyRows
 
     async def find(
-        self, table: Table, searched: Columns, names: Sequence[str] = (), *, types: Sequence[Column] = ()
+        self,
+        table: Table,
+        searched: Columns,
+        names: Sequence[str] = (),
+        *,
+        types: Sequence[Column] = (),
+        comparison: Comparison | None = None,
     ) -> Matches:
         """Return some columns of the rows with the searched values, which have these `types` or their columns'."""
         if not row_count(searched):
@@ -116,7 +122,7 @@ class SetStorage(Part):
         condition = self._key_range(table, searched, may_have_gaps=may_have_gaps)
         if condition and types[0].base.lower() in _INTEGER_TYPES:
             return await self._scan(table, searched, names, condition)
-        return await self._look_up(table, searched, names, types)
+        return await self._look_up(table, searched, names, types, comparison or Comparison())
 
     def _key_range(self, table: Table, searched: Columns, *, may_have_gaps: bool = False) -> str:
         """Return a condition for distinct integers that fill a range, which is much faster than a lookup of each."""
@@ -160,13 +166,15 @@ class SetStorage(Part):
         wanted = positions_of(map(positions.__contains__, rows[name]))
         return Matches([positions[rows[name][row]] for row in wanted], take(only(rows, names), wanted))
 
-    async def _look_up(self, table: Table, searched: Columns, names: Sequence[str], types: Sequence[Column]) -> Matches:
+    async def _look_up(
+        self, table: Table, searched: Columns, names: Sequence[str], types: Sequence[Column], comparison: Comparison
+    ) -> Matches:
         items = [*self.source.select_list(table, names, "t"), f"v.column{len(searched) + 1}"]
         relation = await self.relation(types, list(searched.values()))
         hint = self.source.dialect.index_hint(table, list(searched))
         query = (
             f"SELECT {', '.join(items)} FROM ({relation}) AS v {self.lookup_join} {own_rows(table)} AS t{hint} "
-            f"ON {joined_on(searched)}{self._limit(table, searched)}{self.source.lock(table, 't')}"
+            f"ON {joined_on(searched, comparison)}{self._limit(table, searched)}{self.source.lock(table, 't')}"
         )
         query = await self._exact(query, types, list(searched.values()))
         *values, positions = await self.fetch(query, len(names), is_numbered=True)
@@ -207,11 +215,20 @@ class SetStorage(Part):
         """Return some columns of the rows that refer to these rows."""
         searched = dict(zip(key.columns, only(rows, key.parent_columns).values(), strict=True))
         child = await self.source.table(key.child)
-        return await self.find(child, searched, names, types=column_types(table, key.parent_columns))
+        types = column_types(table, key.parent_columns)
+        return await self.find(child, searched, names, types=types, comparison=table.referred_as(key))
 
     async def insert(self, table: Table, rows: Columns) -> None:
         """Insert saved rows, which may refer to each other."""
         await ask(self.session, await self._insert_statement(table, rows))
+
+    async def rowids(self, table: Table, rows: Columns) -> Sequence[int]:
+        """Return where these rows are stored, if an undo can put them there again and no column says so."""
+        return ()
+
+    async def with_rowids(self, table: Table, rows: Columns, rowids: Sequence[int]) -> Columns:
+        """Return saved rows in a form that `insert` stores under these rowids, as far as those are free."""
+        return rows
 
     async def _insert_statement(self, table: Table, rows: Columns) -> str:
         head = f"INSERT{self._on_conflict(table)} INTO {table.sql} ({column_list(list(rows))})"
@@ -314,9 +331,10 @@ def own_rows(table: Table) -> str:
     return f"ONLY {table.sql}" if table.is_inherited else table.sql
 
 
-def joined_on(names: Iterable[str]) -> str:
+def joined_on(names: Iterable[str], comparison: Comparison | None = None) -> str:
     """Return the condition that joins the table `t` to the first columns of the relation `v`."""
-    return " AND ".join(f"t.{quoted(name)} = v.column{number}" for number, name in enumerate(names, 1))
+    collated = (comparison or Comparison()).collated
+    return " AND ".join(f"{collated(f't.{quoted(name)}', at)} = v.column{at + 1}" for at, name in enumerate(names))
 
 
 def as_updates(table: Table, keys: Columns, values: Columns) -> list[RowChange]:

@@ -6,7 +6,8 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from operator import itemgetter
 from typing import Any, ClassVar, Final
 
@@ -14,9 +15,10 @@ from adapters.database.preview.derivation import SearchDerivation
 from adapters.database.rows.catalog import Column, ForeignKey, Table
 from adapters.database.rows.changes import CHANGED_SINCE
 from adapters.database.rows.dialect import column_list
-from adapters.database.sets.columns import Columns, char_count, is_uniform, only, row_count
+from adapters.database.sets.columns import Columns, char_count, is_uniform, only, row_count, take
 from adapters.database.sets.storage import SetStorage, column_types, joined_on, parse_integers, skipped_rows
 from adapters.database.settings import quoted
+from adapters.database.sqlite.rowids import separate_rowid
 from adapters.database.sqlite.session import SqliteSession
 from remit import Rejected
 
@@ -125,11 +127,26 @@ class SqliteSetStorage(SetStorage):
         values = list(rows.values())
         classes = _storage_classes(values)
         if any(key.parent == key.child for key in table.references) or any("x" in each for each in classes):
-            await super().insert(table, rows)
+            await super().insert(_with_rowid_columns(table, rows), rows)
         else:
             await self._fill(
                 f"INSERT{self._on_conflict(table)} INTO {table.sql} ({column_list(list(rows))})", values, classes
             )
+
+    async def rowids(self, table: Table, rows: Columns) -> Sequence[int]:
+        if not (table.key and (rowid := await separate_rowid(self.session, table))):
+            return ()
+        found, missing = await self.by_key(_with_rowid_columns(table, [rowid]), only(rows, table.key), [rowid])
+        return () if missing else _as_integers(found[rowid])
+
+    async def with_rowids(self, table: Table, rows: Columns, rowids: Sequence[int]) -> Columns:
+        if len(rowids) != row_count(rows) or not (rowid := await separate_rowid(self.session, table)):
+            return rows
+        query = f"SELECT {rowid} FROM {table.sql} WHERE {rowid} IN (SELECT value FROM json_each(?))"
+        taken = {number for (number,) in (await self.session.run(query, [json.dumps(list(rowids))])).rows}
+        numbered = {**rows, rowid: [None if number in taken else f"i{number}" for number in rowids]}
+        # Those with a rowid come first, or a new one could be the same.
+        return take(numbered, sorted(range(len(rowids)), key=lambda row: rowids[row] in taken))
 
     async def lock_rows(self, derivation: SearchDerivation, items: Sequence[str]) -> list[list[Any]]:
         query = derivation.select_items(items)
@@ -215,6 +232,13 @@ class SqliteSetStorage(SetStorage):
             rows, _ = await self.by_key(table, only(rows, table.key), key.columns)
         if await self.orphans(table, key, rows):
             raise Rejected(CHANGED_SINCE, f"A row of {key.parent[1]} that rows of {table.label} need does not exist.")
+
+
+def _with_rowid_columns(table: Table, names: Iterable[str]) -> Table:
+    """Return the table with a column for the rowid, if that is among the names."""
+    model = next(iter(table.columns.values()))
+    added = {name: replace(model, name=name, type="INTEGER") for name in names if name not in table.columns}
+    return replace(table, columns={**table.columns, **added}) if added else table
 
 
 def _stored_values(array: str) -> list[Any]:

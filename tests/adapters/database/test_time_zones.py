@@ -3,6 +3,7 @@
 import pytest
 
 from adapters.database.mysql.session import PINNED
+from tests.adapters.database.batches.running import propose
 from tests.adapters.database.own_client import tried
 from tests.adapters.database.wrapping import wrapped
 from tests.adapters.database.writing import Writer, arguments
@@ -46,6 +47,14 @@ async def test_both_instants_of_the_repeated_hour_are_told_apart_and_restored(zo
         assert instants(zoned) == expected, statements
         await done.undo()
         assert instants(zoned) == before, statements
+
+
+@on_mysql_zones
+async def test_batches_keep_an_instant_that_was_computed_when_the_rows_were_chosen(zoned):
+    writer = filled(zoned)
+    before = [row[1] for row in instants(zoned)]
+    await (await propose(writer, "UPDATE t JOIN t AS later ON later.id = t.id + 1 SET t.at = later.at", 7)).apply()
+    assert [row[1] for row in instants(zoned)] == [*before[1:], before[-1]]
 
 
 @on_mysql_zones

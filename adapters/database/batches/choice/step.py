@@ -16,6 +16,7 @@ from adapters.database.batches.choice.storage import PORTION_CHARS, Portion
 from adapters.database.batches.choice.syntax import placeholder
 from adapters.database.batches.chunks import Group
 from adapters.database.batches.target import Target
+from adapters.database.rows.changes import Row, RowId
 from adapters.database.rows.source import TooManyRows
 from adapters.database.sets.storage import column_types, storage_of
 from remit import ErrorCode, Rejected
@@ -32,10 +33,15 @@ async def change_chosen(target: Target, retest: Retest, chosen: Portion) -> list
         retest.inputs_sum -= await sum_of_deleted_rows(
             await target.in_transaction(target.source, screened), retest.inputs
         )
-    groups = await change_rows(target, screened) if screened else []
+    groups = await change_rows(target, screened, _stored_rows(retest, chosen)) if screened else []
     if target.copy is None or not groups:
         return groups
     return with_copies(groups, await _insert(target.copy, await _copies(target, groups)))
+
+
+def _stored_rows(retest: Retest, chosen: Portion) -> dict[RowId, Row]:
+    pairs = zip(chosen.keys, chosen.values, strict=True) if retest.stored else ()
+    return {tuple(key): dict(zip(retest.stored, values, strict=True)) for key, values in pairs}
 
 
 async def _insert(target: Target, rows: _Values) -> Group:

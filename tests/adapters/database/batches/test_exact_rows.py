@@ -114,6 +114,7 @@ async def test_no_undo_is_promised_for_orphans(db):
     for sql in ("DELETE FROM tag", "UPDATE tag SET item_id = NULL"):
         orphans = await propose(writer, f"{sql} WHERE item_id NOT IN (SELECT id FROM item)", 10)
         assert "foreign key (item_id)" in orphans.irreversible
+    assert not (await propose(writer, "DELETE FROM tag WHERE id > 29", 11)).irreversible
     mixed = await (await propose(writer, "DELETE FROM tag", 40)).apply()
     assert "cannot restore 10 rows" in mixed.preview.warning
     await mixed.undo()

@@ -1,0 +1,75 @@
+"""The undo of batches brings back all rows as they were, and its triggers do nothing a second time."""
+
+import pytest
+
+from tests.adapters.database.batches.running import propose
+from tests.adapters.database.conftest import on_all_databases
+from tests.adapters.database.triggers import trigger
+from tests.adapters.database.write.drawing import PREPARATION
+from tests.adapters.database.writing import Writer, dump, numbers
+
+TAKE = "UPDATE product SET stock = stock - NEW.amount WHERE id = NEW.product"
+GIVE_BACK = "UPDATE product SET stock = stock + OLD.amount WHERE id = OLD.product"
+
+
+def shop(db, lines, key="PRIMARY KEY"):
+    db.sql(
+        f"""CREATE TABLE product (id integer {key}, stock integer); CREATE TABLE history (n integer);
+        CREATE TABLE line (id integer PRIMARY KEY, product integer, amount integer);
+        INSERT INTO product VALUES (0, 70), (1, 70); {numbers(lines)} INSERT INTO line SELECT i, i % 2, 3 FROM n;
+        {trigger(db, "taken", "AFTER INSERT", "line", f"{TAKE}; INSERT INTO history VALUES (1)")}"""
+    )
+
+
+@on_all_databases
+async def test_restored_lines_do_not_take_their_stock_again(db):
+    shop(db, 40)
+    deleted = await (await propose(Writer(db), "DELETE FROM line", 40)).apply()
+    db.sql("UPDATE product SET stock = 65 WHERE id = 1; INSERT INTO line VALUES (7, 0, 0)")
+    undo = await deleted.undo()
+    assert "Remit cancels that change" in undo.text
+    assert undo.result.data["left"] == 1
+    assert db.sql("SELECT stock FROM product ORDER BY id") == [(70,), (65,)]
+    assert db.sql("SELECT (SELECT count(*) FROM history), count(*) FROM line") == [(40, 40)]
+
+
+@on_all_databases
+async def test_triggers_that_reverse_each_other_are_left_alone(db):
+    shop(db, 10)
+    writer = Writer(db, trigger(db, "returned", "AFTER DELETE", "line", GIVE_BACK))
+    await (await (await propose(writer, "DELETE FROM line", 10)).apply()).undo()
+    assert db.sql("SELECT stock FROM product") == [(70,), (70,)]
+
+
+async def test_the_undo_stops_if_it_cannot_cancel_what_its_triggers_do(db):
+    shop(db, 4, key="")
+    writer = Writer(db)
+    deleted = await (await propose(writer, "DELETE FROM line", 4)).apply()
+    assert (await writer.refused(deleted.undo())).code == "outcome_differs"
+
+
+async def test_a_cascade_follows_the_collation_of_the_parents_key(db):
+    writer = Writer(
+        db,
+        f"""{PREPARATION + ";" if db.is_postgresql else ""} CREATE TABLE login (name text COLLATE nocase PRIMARY KEY);
+        CREATE TABLE post (id integer PRIMARY KEY, author text REFERENCES login ON DELETE CASCADE);
+        INSERT INTO login VALUES ('Bob'); INSERT INTO post VALUES (1, 'bob'), (2, 'Bob')""",
+    )
+    before = dump(db)
+    await (await (await propose(writer, "DELETE FROM login", 1)).apply()).undo()
+    assert dump(db) == before
+
+
+@pytest.mark.parametrize("reference", ["", "REFERENCES note"])
+async def test_rows_with_a_text_key_come_back_under_their_rowids(lite, reference):
+    writer = Writer(
+        lite,
+        f"""CREATE TABLE note (slug text PRIMARY KEY, parent text {reference});
+        INSERT INTO note (rowid, slug) VALUES (1, 'd'), (2, 'c'), (5, 'b'), (9, 'a')""",
+    )
+    deleted = await (await propose(writer, "DELETE FROM note WHERE slug <> 'd'", 3)).apply()
+    lite.sql("INSERT INTO note (slug) VALUES ('new')")
+    await deleted.undo()
+    rowids = dict(lite.sql("SELECT slug, rowid FROM note"))
+    assert rowids.pop("c") > 2
+    assert rowids == {"d": 1, "new": 2, "b": 5, "a": 9}
