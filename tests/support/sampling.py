@@ -6,6 +6,7 @@ IS_FULL = os.environ.get("TEST_FULL") == "1"
 FULL_VARIABLES = {
     "CLUSTER_RACES": "1000",
     "DATABASE_EXAMPLES": "500",
+    "DATABASE_SCHEMAS": "300",
     "DATABASE_FAULTS": "all",
     "DIRECT_SEEDS": "10",
     "KUBERNETES_POSITIONS": "1,2,3,4",

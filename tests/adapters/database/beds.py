@@ -111,7 +111,7 @@ class PostgresqlBed(Bed):
                 return self._kept.execute(query).fetchall()
             except psycopg.OperationalError:
                 self._kept.close()
-        self._kept = psycopg.connect(self.owner_url, autocommit=True)
+        self._kept = psycopg.connect(self.owner_url, autocommit=True, prepare_threshold=None)
         return self._kept.execute(query).fetchall()
 
     async def aclose(self):

@@ -1,0 +1,253 @@
+"""Drawn statements run natively on a twin database, with which the page, the write and the undo must agree.
+
+DATABASE_SCHEMAS sets the number of schemas, each of which gets ten calls, and DATABASE_FIRST_SEED the first one.
+`pytest -s` prints how the cases ended.
+"""
+
+import os
+import random
+import re
+import sqlite3
+from collections import Counter
+from contextlib import closing
+
+import psycopg
+import pytest
+
+from remit import Rejected
+from tests.adapters.database.batches.running import propose as propose_in_batches
+from tests.adapters.database.beds import PostgresqlBed, SqliteBed
+from tests.adapters.database.conftest import on_all_databases
+from tests.adapters.database.own_client import FAILURES
+from tests.adapters.database.write.drawing import FIRST_SERIAL, PREPARATION, draw_call, draw_schema
+from tests.adapters.database.writing import Writer
+
+SCHEMAS = int(os.environ.get("DATABASE_SCHEMAS", "3"))
+FIRST_SEED = int(os.environ.get("DATABASE_FIRST_SEED", "0"))
+CALLS_PER_SCHEMA = 10
+COLUMNS = {
+    "parent": ("code", "stock"),
+    "item": ("id", "parent", "name", "region", "n", "period", "low"),
+    "note": ("id", "item"),
+}
+FAILED_CHECK_ERRORS = (3819, 4025)
+ANY = object()
+
+
+@pytest.fixture
+async def twin(db, tmp_path, request, new_mysql_bed):
+    if db.is_mysql:
+        yield new_mysql_bed(db.server.product)
+    elif db.is_sqlite:
+        (tmp_path / "twin").mkdir()
+        yield SqliteBed(tmp_path / "twin")
+    else:
+        bed = PostgresqlBed(request.getfixturevalue("postgres"))
+        yield bed
+        await bed.aclose()
+        bed.drop()
+
+
+def rows_of(read):
+    return {
+        table: [
+            dict(zip(names, row, strict=True)) for row in read(f"SELECT {', '.join(names)} FROM {table} ORDER BY 1")
+        ]
+        for table, names in COLUMNS.items()
+    }
+
+
+def comparable(tables):
+    """Return the rows in any order, and without serial numbers."""
+    items = (row | {"id": min(row["id"], FIRST_SERIAL)} for row in tables["item"])
+    return sorted(map(repr, [*tables["parent"], *items, *tables["note"]]))
+
+
+def natively(twin, statements):
+    """Return the statements with their counts, and the tables after them or the error. They are rolled back."""
+    if twin.is_sqlite:
+        connection = sqlite3.connect(twin.path)
+        connection.execute("PRAGMA foreign_keys = ON")
+    else:
+        connection = twin.session() if twin.is_mysql else psycopg.connect(twin.owner_url)
+    with closing(connection), closing(connection.cursor()) as cursor:
+
+        def read(query):
+            cursor.execute(query)
+            return cursor.fetchall()
+
+        counted = []
+        try:
+            if twin.is_mysql:
+                connection.begin()
+            for statement in statements:
+                counted.append((statement.sql, read(statement.count)[0][0]))
+                cursor.execute(statement.sql)
+                if not twin.is_mysql:  # which counts an upsert's update twice, and an unchanged row not at all
+                    counted[-1] = (statement.sql, cursor.rowcount)
+            return counted, rows_of(read)
+        except FAILURES as error:
+            return counted, error
+        finally:
+            connection.rollback()
+
+
+def plain(values):
+    """Return an entry's values without the labels of the rows that they refer to."""
+    found = {name: ANY if "known only" in str(value) else value for name, value in values.items()}
+    if isinstance(found.get("item"), str):
+        found["item"] = int(found["item"].split()[0])
+    return found
+
+
+def require_true_page(proposed, before, after):
+    """Applying the page's entries must give the stored rows, apart from what it leaves to the write or to triggers."""
+    notes = " ".join(proposed.preview.changes.notes)
+    expected = {table: [dict(row) for row in rows] for table, rows in before.items()}
+    for change in proposed.changes:
+        table, key = re.match(r"(?:new row (?:of|in) )?(\w+):? ?(\w*)", change.name).groups()
+        shown = plain(change.after or {})
+        if "may adjust name" in notes and "name" in shown:
+            shown["name"] = ANY
+        if change.action == "create":
+            expected[table].append(shown)
+            continue
+        row = next((row for row in expected[table] if str(row[COLUMNS[table][0]]) == key), None)
+        row = row or next(row for row in expected[table] if row[COLUMNS[table][0]] is ANY)
+        for name, value in plain(change.before).items():
+            assert row[name] == value or ANY in (row[name], value), (change, row)
+        if change.action == "delete":
+            expected[table].remove(row)
+        else:
+            row.update(shown, low=ANY)
+    for table, rows in expected.items():
+        stored = list(after[table])
+        skipped = "stock" if "Triggers can write to" in notes and "parent" in notes else ""
+        patterns = [
+            {name: value for name, value in row.items() if value is not ANY and name != skipped} for row in rows
+        ]
+        for pattern in sorted(patterns, key=len, reverse=True):
+            matching = [row for row in stored if row.items() >= pattern.items()]
+            assert matching, pattern
+            stored.remove(matching[0])
+        assert not stored
+
+
+async def require_true_undo(db, written, before, after):
+    """Only stock that the write's own triggers moved may stay as they left it, and the result must say so."""
+    undo = await written.undo()
+    restored = rows_of(db.read)
+    if undo.result.data.get("stored_differently") != ["parent.stock"]:
+        assert restored == before, undo.result
+        return "undone"
+    assert restored | {"parent": before["parent"]} == before
+    left = {row["code"]: row["stock"] for row in after["parent"]}
+    for row, old in zip(restored["parent"], before["parent"], strict=True):
+        # A deleted row comes back with what it held when it was deleted.
+        assert row in (old, old | {"stock": left.get(old["code"], left.get("new", row["stock"]))})
+    return "undone, except for what the write's triggers did"
+
+
+async def play(db, writer, twin, statements):
+    before = rows_of(db.read)
+    counted, expected = natively(twin, statements)
+    try:
+        proposed = await writer.propose(*counted)
+    except Rejected as error:
+        if isinstance(expected, Exception):
+            return "refused by the preview and by the twin"
+        if error.code == "ambiguous_update":  # servers differ in what such a statement does
+            return "refused: an upsert that reaches a row twice"
+        if db.is_mysql and "cannot tell which rows" in error.message:
+            return "refused: an upsert with a computed unique key"
+        raise AssertionError(error.message) from error
+    assert rows_of(db.read) == before
+    try:
+        await proposed.apply()
+    except Rejected as error:
+        message = error.message
+    else:
+        return await check_write(db, proposed, before, expected)
+    assert rows_of(db.read) == before
+    if isinstance(expected, Exception):
+        return "refused by the write and by the twin"
+    assert "Remit cannot tell whether" in " ".join(proposed.preview.changes.notes), message
+    return "rolled back, as the page said it might be"
+
+
+async def check_write(db, written, before, expected):
+    after = rows_of(db.read)
+    if isinstance(expected, Exception):
+        # MySQL also tests a proposed row that it will not store. Remit writes only the approved ones there.
+        assert db.is_mysql, expected
+        assert expected.args[0] in FAILED_CHECK_ERRORS, expected
+    else:
+        assert comparable(after) == comparable(expected)
+    if "rows are unknown" in written.preview.warning:
+        return "no undo: unknown rows"
+    require_true_page(written, before, after)
+    if written.irreversible:
+        assert "already violate a constraint" in written.irreversible
+        return "no undo: invalid old rows"
+    return "changed nothing" if after == before else await require_true_undo(db, written, before, after)
+
+
+async def play_in_batches(db, writer, twin, statements):
+    """A page in batches is only a sample, and says nothing about the work of the write's triggers."""
+    before = rows_of(db.read)
+    ((sql, count),), expected = natively(twin, statements)
+    try:
+        proposed = await propose_in_batches(writer, sql, count)
+    except Rejected as error:
+        is_impossible = isinstance(expected, Exception) or not count
+        assert is_impossible or "identifies the rows" in error.message, error.message  # noqa: PT017 (most calls are accepted)
+        return "in batches: refused by the twin too, or no rows" if is_impossible else "in batches: refused a new key"
+    try:
+        await proposed.apply()
+    except Rejected as error:
+        assert isinstance(expected, Exception), error.message  # noqa: PT017 (most calls succeed)
+    if isinstance(expected, Exception):
+        return "in batches: refused by the twin too, or no rows"
+    assert comparable(rows_of(db.read)) == comparable(expected)
+    if proposed.irreversible or "An undo cannot restore" in proposed.text:
+        return "in batches: no complete undo"
+    await proposed.undo()
+    restored = rows_of(db.read)
+    if re.search(r"Triggers can write to [^.]*parent", proposed.text):
+        restored["parent"] = before["parent"]
+    assert restored == before
+    return "in batches: undone"
+
+
+@on_all_databases
+async def test_the_page_the_write_and_the_undo_agree_with_a_native_twin(db, twin):
+    if db.is_postgresql:
+        grants = db.settings()
+        db.sql(f"ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO {grants.reader}")
+        db.sql(f"ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO {grants.writer}")
+        db.sql(PREPARATION)
+        twin.sql(PREPARATION)
+    writer = Writer(db, draw_schema(db, random.Random(0)).script)  # MySQL keeps the grants of a dropped table
+    outcomes = Counter()
+    failures = []
+    for seed in range(FIRST_SEED, FIRST_SEED + SCHEMAS):
+        draw = random.Random(seed)
+        schema = draw_schema(db, draw)
+        twin.sql(schema.script)
+        start = rows_of(twin.read)
+        is_used = True
+        for _ in range(CALLS_PER_SCHEMA):
+            if is_used:
+                db.sql(schema.script)
+            statements = draw_call(db, draw, schema)
+            is_divisible = len(statements) == 1 and not statements[0].sql.startswith("INSERT")
+            way = play_in_batches if is_divisible and draw.random() < 0.25 else play
+            try:
+                outcomes[await way(db, writer, twin, statements)] += 1
+            except (AssertionError, Rejected) as error:
+                sql = "; ".join(each.sql for each in statements)
+                failures.append(f"seed {seed}, {way.__name__}: {sql}\n  {getattr(error, 'message', error)}")
+            is_used = rows_of(db.read) != start
+    print(dict(outcomes))
+    assert not failures, "\n".join(failures)
+    assert outcomes["undone"]
