@@ -171,15 +171,17 @@ def _insert(db, draw, targets):
     count = (
         f"SELECT count(*) {source[source.rindex('FROM') :]}" if source.startswith("SELECT") else f"SELECT {len(rows)}"
     )
-    return Statement(f"{sql} {_on_conflict(db, draw, targets)}" if targets else sql, count)
+    return Statement(f"{sql} {_on_conflict(db, draw, targets, names)}" if targets else sql, count)
 
 
-def _on_conflict(db, draw, targets):
-    name = draw.choice(["n", "region", "name"])
+def _on_conflict(db, draw, targets, given):
+    all_given = [name for name in given if name != "id"]
+    names = draw.choice([["n"], ["region"], ["name"], all_given, all_given, all_given])
+    copies = ", ".join(f"{name} = VALUES({name})" if db.is_mysql else f"{name} = excluded.{name}" for name in names)
+    assignment = draw.choice([copies, copies, "n = item.n + 1"])
     if db.is_mysql:
-        return f"ON DUPLICATE KEY UPDATE {draw.choice([f'{name} = VALUES({name})', 'n = item.n + 1'])}"
+        return f"ON DUPLICATE KEY UPDATE {assignment}"
     if draw.random() < 0.25:
         return f"ON CONFLICT {draw.choice([*targets, ''])} DO NOTHING"
-    assignment = draw.choice([f"{name} = excluded.{name}", "n = item.n + 1"])
     condition = draw.choice(["", "", "", " WHERE item.n > 1"])
     return f"ON CONFLICT {draw.choice(targets + [''] * db.is_sqlite)} DO UPDATE SET {assignment}{condition}"

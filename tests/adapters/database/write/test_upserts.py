@@ -76,7 +76,8 @@ async def test_a_generated_column_is_an_unknown_key(db):
 @on_all_databases
 async def test_an_upsert_with_a_serial_number_keeps_its_undo(db):
     writer = Writer(db, f"CREATE TABLE takings (id {serial(db)}, shop text UNIQUE, cents integer)")
-    await writer.round_trip(upsert(db, "(shop) VALUES ('a')", "shop"))
+    created = await writer.round_trip(upsert(db, "(shop) VALUES ('a')", "shop"))
+    assert created.shown[0][0] == "create"
     if not db.is_mysql:
         await writer.round_trip("INSERT INTO takings (shop) VALUES ('a') ON CONFLICT DO NOTHING")
 
