@@ -5,6 +5,7 @@ import gzip
 import io
 import itertools
 import os
+import signal
 import sqlite3
 import subprocess
 import tarfile
@@ -106,6 +107,7 @@ def test_a_killed_restore_leaves_no_key(backed_up, tmp_path):
         pipe.flush()
         wait_until(lambda: list(tmp_path.glob("new/.remit-restore-*/home/operators/*.pem")), timeout_s=60)
         process.kill()
+    assert process.returncode == -signal.SIGKILL
     wait_until(lambda: not list((tmp_path / "new").iterdir()), timeout_s=60)
 
 
