@@ -5,6 +5,7 @@ One row shows its parents and its most telling values. Several show where they d
 
 from __future__ import annotations
 
+import re
 import sys
 from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Iterator, Sequence
@@ -50,6 +51,8 @@ _RANGES_MAX: Final = 2
 _SUMMED_ROWS_MIN: Final = 3
 _RANGE_ROWS_MIN: Final = 6
 _SUMMED_GROUPS_MAX: Final = 3
+_NUMERAL: Final = re.compile(r"-?[\d.]+(e[-+]?\d+)?", re.IGNORECASE)
+_UNIT_COLUMN: Final = re.compile(r"(ccy|currency|measure|unit|uom)_?(code|id|name|type)?$", re.IGNORECASE)
 
 
 @dataclass(frozen=True, eq=False)
@@ -231,6 +234,17 @@ class _Group:
         count = max(_RELATED_COLUMNS_MAX, _COLUMNS_MAX - 1 - len(own))
         return [*related[:count], *own][: _COLUMNS_MAX if len(self._written) < 3 else _COLUMNS_MAX - 1]
 
+    @cached_property
+    def _has_several_units(self) -> bool:
+        """Whether the rows or their parents differ in a column such as a currency, so that no numbers compare."""
+        sets = [self.rows]
+        for facet in self._parents:
+            examples = dict(zip(facet.values, self.rows, strict=True)).values()
+            parents = (self._relatives.parent(facet.key, row) for row in examples if facet.key)
+            sets.append([each.row for each in parents if each])
+        units = ((rows, name) for rows in sets if len(rows) > 1 for name in rows[0] if _UNIT_COLUMN.search(name))
+        return any(len({str(row.get(name)) for row in rows}) > 1 for rows, name in units)
+
     def added_to(self, entry: Change, change: RowChange) -> Change:
         """Return one row's entry with its context."""
         table = self._table
@@ -242,6 +256,9 @@ class _Group:
             context = texts if len(self.rows) > 1 else {name: text for name, text in texts.items() if text}
         opaque = {*table.key, *(name for key in self._keys for name in key.columns)}
         opaque |= table.columns.keys() - readable_columns(table)
+        if self._has_several_units:
+            sides = (side for side in (entry.before, entry.after) if isinstance(side, dict))
+            opaque |= {name for side in sides for name, value in side.items() if _NUMERAL.fullmatch(str(value))}
         return replace(
             entry,
             # The signed name can have masked values, which the approver should not lose.
@@ -346,11 +363,18 @@ class _Group:
 
     def _split(self, facet: _Facet) -> str:
         examples = dict(zip(facet.values, self.rows, strict=True))
-        texts = {value: facet.text(row) or "none" for value, row in examples.items()}
+        texts = {value: facet.text(row) or self._blank_text(facet, row) for value, row in examples.items()}
         if facet.key and len(set(texts.values())) < len(texts):  # two parents have the same name
             column = facet.key.columns[-1]
             texts = {value: f"{text} #{self._text(column, examples[value])}" for value, text in texts.items()}
         return ", ".join(f"{texts[value]} ({count:,})" for value, count in facet.counts.most_common())
+
+    def _blank_text(self, facet: _Facet, row: Row) -> str:
+        """Tell null from the empty text, and both from a value that is not worth showing."""
+        if facet.key or row.get(facet.name) is None:
+            return "none"
+        is_empty = shown(self._dialect, self._table, facet.name, row[facet.name], sys.maxsize) == ""
+        return "empty text" if is_empty else "another value"
 
     def _range(self, facet: _Facet) -> str:
         column = self._table.columns[facet.name]

@@ -83,12 +83,21 @@ def _summaries(changes: ChangeList) -> Iterator[str]:
     groups = defaultdict(list)
     for change in changes.all_changes or changes.changes:
         groups[_shape(change)].append(change)
+    has_several_tables = len({_table(group[0]) for group in groups.values()}) > 1
     for shape, group in groups.items():
         # Only the changes that are shown say which fields may be quoted.
         if shape in skipped and not skipped[shape].issuperset(_fields(group[0])):
             items = recognizable([_item(change, _name(change, full_names)) for change in group], skipped[shape])
             is_deletion = group[0].action is ChangeAction.DELETE
-            yield from summarize_items(items, f"{group[0].kind}s", skipped[shape], finds_duplicates=not is_deletion)
+            place = _table(group[0]) if has_several_tables else ""
+            yield from summarize_items(
+                items, f"{group[0].kind}s", skipped[shape], finds_duplicates=not is_deletion, place=place
+            )
+
+
+def _table(change: Change) -> str:
+    """A row's key starts with the name of its table."""
+    return change.key.partition(" ")[0] if change.kind == "row" else ""
 
 
 def _fields(change: Change) -> Mapping[str, Any]:
@@ -97,7 +106,7 @@ def _fields(change: Change) -> Mapping[str, Any]:
 
 
 def _shape(change: Change) -> tuple[object, ...]:
-    return change.kind, change.action, frozenset(_fields(change))
+    return change.kind, _table(change), change.action, frozenset(_fields(change))
 
 
 def _item(change: Change, name: str) -> Item:

@@ -32,16 +32,27 @@ _IDENTIFYING: Final = re.compile(
     r"|position|order|rank|index|year|month|at|time|timestamp)s?|^(is|has) .*)$"
 )
 """Names of numbers that identify, classify or order something, so that their size means nothing."""
+_ADDITIVE: Final = re.compile(
+    r"\b(amount|balance|budget|bytes|cent|charge|cost|count|credit|debit|due|fee|gross|hour|minute|net|paid|payment|payout"
+    r"|point|price|qty|quantity|refund|revenue|salary|seat|size|stock|subtotal|sum|total|value|wage|weight)s?\b"
+)
+"""Names of numbers that can be added. A sum of other numbers may mean nothing, so they get none."""
+_RELATIVE: Final = re.compile(r"\b(average|avg|factor|max|mean|min|pct|per|percent|percentage|rate|ratio|share)s?\b")
+_UNIT: Final = re.compile(r"\b(ccy|currency|measure|unit|uom)( (code|id|name|type))?$")
 
 
 class Item(NamedTuple):
-    """One member of a list. An edit has the `earlier` values, and the `key` of its object if that is known."""
+    """One member of a list. An edit has the `earlier` values, and the `key` of its object if that is known.
+
+    context: values of the object that the edit does not change.
+    """
 
     name: str
     values: Mapping[str, Any]
     earlier: Mapping[str, Any] | None = None
     key: str = ""
     hint: str = ""
+    context: Mapping[str, Any] | None = None
 
 
 def recognizable(items: Sequence[Item], skipped: Collection[str] = ()) -> list[Item]:
@@ -60,7 +71,7 @@ def recognizable(items: Sequence[Item], skipped: Collection[str] = ()) -> list[I
 
 
 def summarize_items(
-    items: Sequence[Item], noun: str, skipped: Collection[str] = (), *, finds_duplicates: bool = True
+    items: Sequence[Item], noun: str, skipped: Collection[str] = (), *, finds_duplicates: bool = True, place: str = ""
 ) -> list[str]:
     """Return sentences on the outliers, the duplicates and the totals, in that order.
 
@@ -69,6 +80,7 @@ def summarize_items(
         noun: What they are, in the plural.
         skipped: Fields that are neither quoted nor treated as quantities.
         finds_duplicates: False if equal items are to be expected.
+        place: What holds them, if the page shows items of several places.
     """
     if len(items) < 2:
         return []
@@ -79,9 +91,47 @@ def summarize_items(
     sentences = outliers[:_SENTENCES_MAX]
     if finds_duplicates:
         sentences += _duplicates(items, noun, fields)
-    if totals := [each.total() for each in quantities[:_TOTALS_MAX]]:
-        sentences.append(f"Total of {len(items):,} {noun}: {'; '.join(totals)}.")
+    objects = net_edits(items)
+    additive = [] if _has_several_units(items) else [each.name for each in quantities if _is_additive(each.name)]
+    sums = [found for name in additive if (found := _Quantity.of(name, objects))]
+    if totals := [each.total() for each in sums[:_TOTALS_MAX]]:
+        sentences.append(f"Total of {len(objects):,} {noun}{place and f' of {place}'}: {'; '.join(totals)}.")
     return sentences
+
+
+def net_edits(items: Sequence[Item]) -> list[Item]:
+    """Join the edits of one object. Rows without a primary key can share a `key`, so the values must follow on too."""
+    joined: list[Item] = []
+    positions: dict[str, int] = {}
+    for item in items:
+        position = positions.get(item.key) if item.earlier is not None else None
+        if position is not None and _follows(joined[position], item):
+            first = joined[position]
+            earlier = {**(item.earlier or {}), **(first.earlier or {})}
+            joined[position] = first._replace(values={**first.values, **item.values}, earlier=earlier)
+            continue
+        if item.key and item.earlier is not None:
+            positions[item.key] = len(joined)
+        joined.append(item)
+    return joined
+
+
+def _follows(first: Item, second: Item) -> bool:
+    return all(first.values.get(name, value) == value for name, value in (second.earlier or {}).items())
+
+
+def _is_additive(name: str) -> bool:
+    return bool(_ADDITIVE.search(_words(name))) and not _RELATIVE.search(_words(name))
+
+
+def _has_several_units(items: Sequence[Item]) -> bool:
+    records = [{**(item.context or {}), **item.values} for item in items]
+    units = [name for name in {name for record in records for name in record} if _UNIT.search(_words(name))]
+    sides = [
+        *records,
+        *({**record, **item.earlier} for record, item in zip(records, items, strict=True) if item.earlier),
+    ]
+    return any(len({str(side.get(name)) for side in sides}) > 1 for name in units)
 
 
 def odd_choices(items: Sequence[Item], skipped: Collection[str] = ()) -> list[str]:
@@ -105,8 +155,11 @@ def odd_choices(items: Sequence[Item], skipped: Collection[str] = ()) -> list[st
 
 def is_identifying(name: str) -> bool:
     """Whether a field is named like an ID, a code or a state."""
-    words = re.sub(r"(?<=[a-z])(?=[A-Z])|[\W_]+", " ", name).strip().lower()
-    return _IDENTIFYING.search(words) is not None
+    return _IDENTIFYING.search(_words(name)) is not None
+
+
+def _words(name: str) -> str:
+    return re.sub(r"(?<=[a-z])(?=[A-Z])|[\W_]+", " ", name).strip().lower()
 
 
 class _Quantity(NamedTuple):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from execution.core.calls.changes import ChangeAction, ChangeList
@@ -33,6 +33,7 @@ def count_changes(lists: Sequence[ChangeList]) -> str:
     counts: Counter[ChangeAction] = Counter()
     for change in changes:
         counts[change.action] += change.count
+    counts[ChangeAction.CHANGE] -= sum(map(_repeated_edits, lists))
     kinds = {change.kind for change in changes if change.action in PAST}
     kind = kinds.pop() if len(kinds) == 1 and PLAIN_KIND not in kinds else ""
     parts: list[str] = []
@@ -45,6 +46,20 @@ def count_changes(lists: Sequence[ChangeList]) -> str:
     if is_partial:
         return f"{', '.join(parts)}, and possibly more." if parts else "The changes are not known."
     return f"{', '.join(parts)}." if parts else "Nothing changes."
+
+
+def _repeated_edits(listed: ChangeList) -> int:
+    """Count the edits of objects that the same call has edited before."""
+    if len(listed.changes) < 2:
+        return 0
+    from execution.core.calls.list_summary import Item, net_edits  # most calls have one change
+
+    edits = [
+        Item(each.name, each.after, each.before, key=each.key)
+        for each in listed.changes
+        if each.action is ChangeAction.CHANGE and isinstance(each.before, Mapping) and isinstance(each.after, Mapping)
+    ]
+    return len(edits) - len(net_edits(edits))
 
 
 def is_undo(calls: Sequence[CallView]) -> bool:

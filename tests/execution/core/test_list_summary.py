@@ -84,3 +84,21 @@ def test_context_is_stored_masked_and_apart_from_the_list():
 def test_a_sample_has_no_total():
     rest = Change(kind="row", name="fee: 90 more rows", action=ChangeAction.CREATE, count=90)
     assert context_json(ChangeList((*rows(5, 6), rest)), 50, str) is None
+
+
+@pytest.mark.parametrize("name", ["discount", "discount_percent", "tax_rate", "pricePerUnit", "latitude", "rating"])
+def test_numbers_whose_sum_may_mean_nothing_have_no_total(name):
+    assert summary([{name: each} for each in (20, 21, 22)]) == []
+
+
+@pytest.mark.parametrize("unit", ["currency", "currency_id", "price.currencyCode", "unit"])
+def test_amounts_in_several_units_have_no_total(unit):
+    assert summary([{"amount": 5, unit: "EUR"}, {"amount": 6, unit: "JPY"}]) == []
+    assert summary([{"amount": 5, unit: "EUR"}, {"amount": 6, unit: "EUR"}]) == ["Total of 2 items: amount 11."]
+    edits = [Item(each, {"amount": 7}, {"amount": 5}, context={unit: each}) for each in ("EUR", "JPY")]
+    assert summarize_items(edits, "edits") == []
+
+
+def test_rows_that_only_share_a_name_are_not_joined():
+    edits = [Item("log (a)", {"amount": 10}, {"amount": 0}, key="log (a)")] * 2
+    assert summarize_items(edits, "rows")[-1] == "Total of 2 rows: amount 0 → 20."

@@ -75,7 +75,7 @@ def _edit(call: CallView, change: Change) -> Item:
         return Item(f"call {call.position}", after)
     name = shorten_title(change.full_name or change.name, _NAME_CHARS_MAX) or f"call {call.position}"
     values = {field: value for field, value in after.items() if field not in change.minor_fields}
-    return Item(name, values, before, key=change.key or change.name)
+    return Item(name, values, before, key=change.key or change.name, context=change.context)
 
 
 def assigned_values(lines: Sequence[str]) -> dict[str, Any]:

@@ -10,6 +10,7 @@ import pytest
 from adapters.database.preview import prediction
 from adapters.database.write.tool import SQL_WRITE
 from execution.core.calls.change_context import context_json
+from execution.views.results.change_lists import count_changes
 from tests.adapters.database.review.food_bank import FOOD_BANK
 from tests.adapters.database.wrapping import change, wrapped
 from tests.adapters.database.writing import Writer, hiding
@@ -56,6 +57,41 @@ async def test_a_wide_row_shows_its_parents_and_its_date_before_its_flags(any_db
     ]
     assert row.context.keys().isdisjoint({"state", "uuid", "updated_at", "cancelled_at", "lock_version"})
     assert row.minor_fields == ("updated_at",)
+
+
+async def test_a_row_that_a_call_edits_twice_counts_once(any_db):
+    rise = "UPDATE items SET value_in_cents = value_in_cents + 10 WHERE "
+    writer = Writer(any_db, FOOD_BANK)
+    found = await listed(writer, (f"{rise} id = 1", 1), (f"{rise} category = 'Diapers'", 5))
+    assert count_changes([found]) == "5 rows edited."
+    assert "Total of 5 rows: value_in_cents 135 → 195." in highlights(found)
+
+
+async def test_a_total_names_one_of_several_tables_and_has_one_currency(any_db):
+    schema = """
+        CREATE TABLE invoice (id integer PRIMARY KEY, currency varchar(3), amount integer);
+        CREATE TABLE fee (id integer PRIMARY KEY, invoice_id integer REFERENCES invoice (id), amount integer);
+        INSERT INTO invoice VALUES (1, 'EUR', 10), (2, 'EUR', 20), (3, 'JPY', 30);
+        INSERT INTO fee VALUES (1, 1, 2), (2, 2, 3), (3, 3, 4);
+    """
+    writer = Writer(any_db, schema)
+
+    async def totals(last):
+        rise = f"SET amount = amount + 5 WHERE id <= {last}"
+        found = await listed(writer, (f"UPDATE invoice {rise}", last), (f"UPDATE fee {rise}", last))
+        return [each for each in highlights(found) if each.startswith("Total")]
+
+    assert await totals(2) == ["Total of 2 rows of invoice: amount 30 → 40.", "Total of 2 rows of fee: amount 5 → 15."]
+    assert await totals(3) == []
+
+
+async def test_null_and_the_empty_text_are_told_apart(any_db):
+    schema = """
+        CREATE TABLE task (id integer PRIMARY KEY, status varchar(9), note varchar(9));
+        INSERT INTO task (id, status) VALUES (1, 'open'), (2, 'open'), (3, 'open'), (4, ''), (5, ''), (6, NULL);
+    """
+    found = await listed(Writer(any_db, schema), ("UPDATE task SET note = 'x' WHERE id < 9", 6))
+    assert "status: open (3), empty text (2), none (1)." in highlights(found)
 
 
 async def test_several_rows_say_where_they_differ(any_db):
