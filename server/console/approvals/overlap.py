@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from execution.core.calls.all_changes import unpack_keys
 from execution.core.calls.signed_changes import signed_changes
@@ -16,11 +17,27 @@ from server.runtime.installation import Installation
 
 READ_TOGETHER: Final = 50
 """How many earlier requests are in memory at once. Each may list a megabyte of changes."""
+_NEW_ROW: Final = " (new)"
+"""The end of the key of a row that gets its ID from the database."""
+
+
+class _Reach(NamedTuple):
+    """What a call changes: objects by their keys, or files and folders by the segments of their paths."""
+
+    keys: set[str]
+    paths: list[list[str]]
+
+    def overlaps(self, other: _Reach) -> bool:
+        """A path can be relative, or be a folder around the other, so one name in common with its end is enough."""
+        pairs = ((own, theirs) for own in self.paths for theirs in other.paths)
+        if any(own[-1] in theirs or theirs[-1] in own for own, theirs in pairs):
+            return True
+        return bool(self.keys & other.keys or (self.keys and other.paths) or (self.paths and other.keys))
 
 
 async def overtaken(at: Installation, shown: approvals.RequestScreen, earlier: Sequence[str]) -> list[str]:
     """Return the first of the earlier commands that may conflict. Calls that list all their objects must share one."""
-    own = _objects(signed_results(shown))
+    own = _reach(signed_results(shown))
     if own is None:
         return list(earlier[:1])
     for start in range(0, len(earlier), READ_TOGETHER):
@@ -30,10 +47,10 @@ async def overtaken(at: Installation, shown: approvals.RequestScreen, earlier: S
     return []
 
 
-def _first_conflict(own: set[str], command_ids: Sequence[str], conn: Connection) -> str | None:
+def _first_conflict(own: _Reach, command_ids: Sequence[str], conn: Connection) -> str | None:
     for command_id, results in results_of_pending(conn, command_ids):
-        other = _objects(results)
-        if other is None or not own.isdisjoint(other):
+        other = _reach(results)
+        if other is None or own.overlaps(other):
             return command_id
     return None
 
@@ -55,4 +72,16 @@ def earlier_conflicts(listed: Sequence[approvals.RequestScreen]) -> dict[str, st
 def _objects(results: Sequence[Mapping[str, Any]]) -> set[str] | None:
     """Return the keys of all the objects that a call changes, or None if it does not give them."""
     keys = unpack_keys(results) or {change.key for change in signed_changes(results).changes}
-    return keys if all(keys) else None
+    return {key for key in keys if not key.endswith(_NEW_ROW)} if all(keys) else None
+
+
+def _reach(results: Sequence[Mapping[str, Any]]) -> _Reach | None:
+    """Return None if a call may change objects that it does not name."""
+    if (keys := _objects(results)) is not None:
+        return _Reach(keys, [])
+    listed = signed_changes(results)
+    if not listed.is_complete or any(each.kind not in ("file", "folder") or each.count > 1 for each in listed.changes):
+        return None
+    names = [name for each in listed.changes for name in (each.name, each.destination or each.name)]
+    paths = [re.split(r"[/\\]", name.casefold().rstrip("/\\")) for name in names]
+    return _Reach(set(), paths) if all(path[-1] not in ("", ".", "..", "~") for path in paths) else None

@@ -108,3 +108,15 @@ async def test_the_overlap_warning_compares_with_every_earlier_proposal(tmp_path
         ann = await team.console("ann")
         assert "overtakes" not in text(await ann.get(f"/approvals/{first['command_id']}"))
         assert "still waits: Rename to first" in text(await ann.get(f"/approvals/{second['command_id']}"))
+
+
+async def test_two_inserts_overlap_only_if_they_give_the_same_key(tmp_path):
+    async with running_team(tmp_path) as team:
+        agent, ann = await team.agent("writer"), await team.console("ann")
+        for columns, values, overlaps in (("name", "", False), ("id, name", "77, ", True)):
+            for name in "xy":
+                status = await agent.propose(
+                    "shop_sql", change(f"INSERT INTO customer ({columns}) VALUES ({values}'{name}')")
+                )
+            assert ("overtakes" in text(await ann.get(f"/approvals/{status['command_id']}"))) == overlaps
+            assert ("changes the same data" in text(await ann.get("/"))) == overlaps
