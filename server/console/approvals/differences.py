@@ -17,6 +17,7 @@ def diffs_against_live(shown: approvals.RequestScreen) -> dict[str, list[DiffPas
     for name in shown.changes():
         old, new = shown.live.fields.get(name), shown.subject.get(name)
         if isinstance(old, list) and isinstance(new, list):
+            old, new = _kept_first(old, new) if name in ("categories", "tags") else (old, new)
             texts = json.dumps(old, ensure_ascii=False)[1:-1], json.dumps(new, ensure_ascii=False)[1:-1]
         else:
             texts = shown.live_and_proposed_text(name)
@@ -24,6 +25,13 @@ def diffs_against_live(shown: approvals.RequestScreen) -> dict[str, list[DiffPas
     others = {label: diff for label, diff in fields.items() if not label.startswith("structured data")}
     is_corrected = "content_ref" in shown.subject.get("revision", ())
     return others | content_diffs(shown.live.content, _with_picture_names(shown), is_corrected=is_corrected)
+
+
+def _kept_first(old: list[str], new: list[str]) -> tuple[list[str], list[str]]:
+    """Terms have no order. Those that stay come first on both sides, so that the diff strikes none of them out."""
+    kept = [term for term in old if term in new]
+    before, after = ([*kept, *(term for term in side if term not in kept)] for side in (old, new))
+    return before, after
 
 
 def _with_picture_names(shown: approvals.RequestScreen) -> str:

@@ -1,11 +1,22 @@
 """What the console and the terminal say about an edit and its undo."""
 
+import re
+
 import pytest
 
 from server.console.app import console_app
 from tests.server.console.visitor import Visitor, text
 from tests.support.wordpress.editing import Site
 from tests.system.e2e.real import fresh_name
+from tests.system.editorial.steps import applied, new_article
+
+
+async def test_a_tag_that_stays_is_not_struck_out(room):
+    article = new_article(tags=["autumn", "plums"])
+    await applied(room, await room.propose(**article))
+    page, _ = await Site(room).screens(await room.propose(**article | {"version": 2, "tags": ["plums", "lowsugar"]}))
+    struck = " ".join(re.findall(r"<del\b[^>]*>(.*?)</del>", page, re.DOTALL))
+    assert ("autumn" in struck, "plums" in struck) == (True, False)
 
 
 @pytest.mark.services
