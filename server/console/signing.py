@@ -116,7 +116,8 @@ OFFERED: Final[Mapping[OperatorVerb, ActionWording]] = MappingProxyType(
             "by default for seven days, and other backups until you delete them.",
         ),
         OperatorVerb.FREEZE_ON: ActionWording(
-            does="Freeze", means="New writes stop immediately. Status checks continue."
+            does="Freeze",
+            means="Writes stop immediately, and new proposals and reads are refused. Status checks continue.",
         ),
         OperatorVerb.FREEZE_OFF: ActionWording(
             does="Lift the freeze", means="Commands blocked by this freeze will resume.", takes=()

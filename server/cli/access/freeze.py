@@ -97,7 +97,7 @@ def freeze_on(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Stop new writes in a scope. Status checks continue."""
+    """Stop writes, proposals and reads in a scope. Status checks continue."""
     scopes = _freeze_scopes(scope, everything=everything)
 
     async def run_freeze_on(at: Installation) -> None:

@@ -23,7 +23,7 @@ Swap = tuple[str, str]
 
 
 def plan_title(edits: Sequence[ProposePublish]) -> str:
-    """Return a title such as "Replace Alder Bakery with Birch & Rye in 4 places"."""
+    """Return a title such as "Replace Alder Bakery with Birch & Rye in 4 posts"."""
     title = _replacement_title(edits) or _shared_value_title(edits) or _fields_title(edits)
     return escape_invisible(title)[:TITLE_CHARS_MAX]
 
@@ -42,12 +42,12 @@ def _replacement_title(edits: Sequence[ProposePublish]) -> str:
         return covered(swap), counts[swap]
 
     old, new = max((swap for swap, _ in counts.most_common(CANDIDATES_MAX)), key=rank)
-    places = covered((old, new))
-    if places * 2 < len(edits):
+    posts = covered((old, new))
+    if posts * 2 < len(edits):
         return ""
     action = f"Replace {_short(old)} with {_short(new)}" if new else f"Remove {_short(old)}"
-    others = f", and make {_count(len(edits) - places, 'other edit')}" if places < len(edits) else ""
-    return f"{action} in {_count(places, 'place')}{others}"
+    others = f", and make {_count(len(edits) - posts, 'other edit')}" if posts < len(edits) else ""
+    return f"{action} in {_count(posts, 'post')}{others}"
 
 
 def _is_only(swap: Swap, own: Sequence[Swap], edit: ProposePublish) -> bool:

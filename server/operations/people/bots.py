@@ -270,12 +270,20 @@ async def apply_bot_change(at: Installation, change: BotChange, signed: Sequence
         await save_webhook(at, change.webhook, by=change.by)
     if change.keys is None:  # a later bot with this name must not inherit it
         await remove_webhook(at, bot_agent(change.bot.owner, change.bot.name), by=change.by)
-    reason = f"the bot {change.bot.name} {'was removed' if change.keys is None else 'lost access'}"
+    reason = f"the bot {change.bot.name} {_cause_of_cancelling(change)}"
     for decision_id in change.cancelled_decisions:
         result.cancelled += await cancel_proposals(at, decision_id, by=change.by, reason=reason)
     # This comes last, so that an interrupted removal leaves the bot listed and can be repeated.
     edit_config(at.config.home, partial(_edit_sections, change), by=change.by)
     return result
+
+
+def _cause_of_cancelling(change: BotChange) -> str:
+    if change.keys is None:
+        return "was removed"
+    if not change.keys:
+        return "lost access"
+    return "was limited to fewer tables, which ends all its proposals. It can propose again what is still allowed"
 
 
 def _apply_act(at: Installation, change: BotChange, act: OperatorAct, conn: Connection) -> None:

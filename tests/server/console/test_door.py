@@ -46,7 +46,7 @@ async def visitor(door: ASGIApp, key: OperatorKey) -> Visitor:
 
 
 async def frozen(visitor: Visitor) -> bool:
-    return "Everything" in text(await visitor.get("/freezes")).partition("Freeze writes")[0]
+    return "Everything" in text(await visitor.get("/freezes")).partition("New freeze")[0]
 
 
 @pytest.mark.behaviour("threat.35")

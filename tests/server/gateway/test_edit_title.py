@@ -21,14 +21,14 @@ RENAMES = [
 @pytest.mark.parametrize(
     ("changes", "title"),
     [
-        (RENAMES, "Replace Alder Bakery with Birch & Rye in 4 places"),
-        ([*RENAMES, {"append": "Hi"}], "Replace Alder Bakery with Birch & Rye in 4 places, and make 1 other edit"),
-        ([swap("Sale!\n", "")] * 2, "Remove Sale! in 2 places"),
-        ([swap("a", "b\u202e")] * 2, "Replace a with b<U+202E> in 2 places"),
+        (RENAMES, "Replace Alder Bakery with Birch & Rye in 4 posts"),
+        ([*RENAMES, {"append": "Hi"}], "Replace Alder Bakery with Birch & Rye in 4 posts, and make 1 other edit"),
+        ([swap("Sale!\n", "")] * 2, "Remove Sale! in 2 posts"),
+        ([swap("a", "b\u202e")] * 2, "Replace a with b<U+202E> in 2 posts"),
         ([{"categories": ["Bread"]}] * 3, "Set the categories of 3 posts to Bread"),
         ([{"title": "A"}, {"clear": ["tags"]}], "Change the title and tags of post-1 and post-2"),
-        ([swap("10", "12"), {"title": "Top 12"}], "Replace 10 with 12 in 2 places"),
-        ([swap("10", "12"), {"title": "Recipe 124"}], "Replace 10 with 12 in 1 place, and make 1 other edit"),
+        ([swap("10", "12"), {"title": "Top 12"}], "Replace 10 with 12 in 2 posts"),
+        ([swap("10", "12"), {"title": "Recipe 124"}], "Replace 10 with 12 in 1 post, and make 1 other edit"),
         ([swap(each, "z") for each in "abcd"], "Change the text of post-1, post-2 and 2 more"),
     ],
 )
