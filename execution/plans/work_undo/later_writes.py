@@ -193,7 +193,7 @@ def _written_by(conn: Connection, saga: SagaState, *, only_changed: bool = False
 
 
 def _keys(receipts: Iterable[Receipt]) -> set[str] | None:
-    results = [receipt.data for receipt in receipts]
+    results: list[Mapping[str, Any]] = [receipt.data for receipt in receipts]
     if any(PreviewData.of(data).is_in_batches for data in results):  # its rows are chosen after the approval
         return None
     shown = signed_changes(results).changes
