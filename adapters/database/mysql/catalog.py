@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import groupby
 from typing import Final, Self
@@ -85,6 +85,9 @@ class MysqlCatalog(Catalog):
         if not found.is_complete:
             raise unreadable(f"The owner of its catalog procedure lacks a privilege on {self._schema}.")
         return found
+
+    async def hidden_views(self, session: Session) -> Mapping[str, str]:
+        return (await self.inventory(session)).views
 
     async def resolve(self, session: Session, names: Collection[Name]) -> dict[Name, Name]:
         inventory = await self.inventory(session)

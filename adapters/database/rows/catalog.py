@@ -440,6 +440,10 @@ class Catalog(Part):
             self._tables.setdefault(name, _with_privacy(loaded, session, self.secrets))
         return self._tables[name]
 
+    async def hidden_views(self, session: Session) -> Mapping[str, str]:
+        """Return, by name, the queries of the views whose code the reader cannot look up itself."""
+        return {}
+
     @abstractmethod
     async def resolve(self, session: Session, names: Collection[Name]) -> dict[Name, Name]:
         """Return the exact names of those that are relations. A name without a schema has an empty one."""

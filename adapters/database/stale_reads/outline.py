@@ -131,7 +131,7 @@ class _Scope:
     def outline(self, labels: Sequence[str]) -> Outline | None:
         query = self._query
         fixed = {}
-        filters = set()
+        filters: set[str] = set()
         for condition in conjuncts(query.args.get("where")):
             column, literals = self._limited_column(condition)
             if column and column not in fixed:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from typing import Final
 
 from sqlglot import exp
@@ -11,21 +11,22 @@ from adapters.database.connection.client import Database
 from adapters.database.connection.rounds import ask, ask_all, both
 from adapters.database.privacy.relations import SecretSources
 from adapters.database.privacy.statement_reach import Reach
-from adapters.database.rows.catalog import Table
+from adapters.database.rows.catalog import Catalog
 from adapters.database.stale_reads.syntax import parse
 
 _VIEW_DEPTH_MAX: Final = 8
 
 
 class Reaches:
-    """What the queries of one preview reach. `tables` are known to be no views, so they need no lookup."""
+    """What the queries of one preview reach. The tables that its catalog has loaded need no lookup."""
 
-    def __init__(self, database: Database, tables: Iterable[Table]) -> None:
+    def __init__(self, database: Database, catalog: Catalog) -> None:
+        self._catalog = catalog
         self._database = database
         self._kind = database.settings.kind
         self._code: dict[str, list[str | None]] = {}
         self._reaches: dict[str, Reach] = {}
-        for table in tables:
+        for table in (each for each in catalog.loaded() if each.kind == "table"):
             related = [*(key.parent for key in table.references), *(key.child for key in table.referenced_by)]
             self._code |= {name.lower(): [] for _, name in [(table.schema, table.name), *related]}
 
@@ -57,12 +58,17 @@ class Reaches:
         self._reaches |= reaches
 
     def _direct_reach(self, sql: str) -> Reach:
-        """MySQL's reader cannot see stored functions, so one that the parser does not know may use any table."""
         reach = Reach(self._kind, sql)
-        tree = parse(sql, self._kind)
-        if self._kind == "mysql" and tree and any(each.expressions for each in tree.find_all(exp.Anonymous)):
+        if self._may_call_hidden_code(sql):
             reach.include(None)
         return reach
+
+    def _may_call_hidden_code(self, sql: str) -> bool:
+        """MySQL's reader cannot see stored functions, so one that the parser does not know may use any table."""
+        if self._kind != "mysql":
+            return False
+        tree = parse(sql, self._kind)
+        return tree is not None and any(each.expressions for each in tree.find_all(exp.Anonymous))
 
     def _called_names(self, sql: str) -> set[str]:
         tree = parse(sql, self._kind)
@@ -77,8 +83,19 @@ class Reaches:
             return
         query = SecretSources.of(self._kind)().relations(self._database.settings, unknown)
         async with self._database.reading() as session:
+            views = await self._catalog.hidden_views(session)
             found, _ = await both(session, ask(session, query), ask_all(session, session.rollback_statements))
         self._code |= {name.lower(): [] for name in unknown}
         for _, name, column, code, *_ in found.rows:
-            if not column:
-                self._code.setdefault(name.lower(), []).append(code)
+            if column:
+                continue
+            if not code and (query := views.get(name)):
+                columns = {each[2] for each in found.rows if each[1] == name and each[2]}
+                code = query if self._is_whole_view(query, columns) else None
+            self._code.setdefault(name.lower(), []).append(code)
+
+    def _is_whole_view(self, query: str, columns: set[str]) -> bool:
+        """MySQL prints a view without the list of names that it may give to its columns."""
+        tree = parse(query, self._kind)
+        has_labels = isinstance(tree, exp.Query) and columns <= set(tree.named_selects)
+        return has_labels and not self._may_call_hidden_code(query)

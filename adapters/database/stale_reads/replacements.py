@@ -49,8 +49,7 @@ def replacements_of(database: Database, found: Forecast) -> Replacements:
     for effect in found.effects:
         changes.add(effect)
     changes.add_members()
-    tables = [each for each in found.catalog.loaded() if each.kind == "table"]
-    check = ReadCheck(database, tables, changes.values)
+    check = ReadCheck(database, found.catalog, changes.values)
     return Replacements(
         values=list(changes.values),
         name=check.name,

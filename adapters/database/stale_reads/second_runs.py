@@ -124,8 +124,9 @@ class SecondRuns:
             first = await self._cells(table, rows[:middle], columns, on_primary=on_primary)
             second = await self._cells(table, rows[middle:], columns, on_primary=on_primary)
             return None if first is None or second is None else first | second
-        by_key = {tuple(map(table.key_form, key, cells)): [cells] for cells in result["rows"]}
-        return {each: by_key.get(table.stored_key(each, key) or (), result["rows"]) for each in rows}
+        found: list[_Cells] = result["rows"]
+        by_key = {tuple(map(table.key_form, key, cells)): [cells] for cells in found}
+        return {each: by_key.get(table.stored_key(each, key) or (), found) for each in rows}
 
 
 def may_omit_rows(sql: str, kind: str, result: Result) -> bool:

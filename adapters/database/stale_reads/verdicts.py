@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
@@ -15,7 +15,7 @@ from adapters.database.connection.client import Database
 from adapters.database.reads.reader import Reader
 from adapters.database.reads.results import RESULT_BYTES_MAX, VALUE_CHARS_MAX, json_size
 from adapters.database.rows import display
-from adapters.database.rows.catalog import Table
+from adapters.database.rows.catalog import Catalog
 from adapters.database.stale_reads import spelling
 from adapters.database.stale_reads.comparison import Outcome, TableComparison
 from adapters.database.stale_reads.reach import Reaches
@@ -41,7 +41,7 @@ class ReadCheck:
     """Compares the values of one preview with the reads of any session. `values` has all that can be checked."""
 
     database: Database
-    known_tables: Collection[Table]
+    catalog: Catalog
     values: Mapping[ReplacedValue, CheckedValue]
     _rows: dict[ReplacedValue, tuple[WrittenTable, WrittenRow]] = field(default_factory=dict)
 
@@ -122,7 +122,7 @@ class ReadCheck:
 
     @cached_property
     def _reaches(self) -> Reaches:
-        return Reaches(self.database, self.known_tables)
+        return Reaches(self.database, self.catalog)
 
     @cached_property
     def _runs(self) -> SecondRuns:

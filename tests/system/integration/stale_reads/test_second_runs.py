@@ -113,6 +113,7 @@ HARMLESS = {
     "other rows and columns of a list": [ROUNDED, WEIGHED, others("price = 7"), SET],
     "other rows of a view": [read("SELECT title, euros FROM offer"), others("price = 7"), SET],
     "a total beside a view": [REPORT, read("SELECT * FROM costs"), others("price = 7"), SET],
+    "a view without the column": [FIND, read("SELECT count(*) FROM unpaid"), others("state = 'paid'"), SET],
     "another group": [FIND, REPORT, others("price = 7", "(id + {n}) % 2 = 1"), SET],
     "an ID from outside": [REPORT, others("price = 7"), SET],
     "an ID from outside that was looked up": [
