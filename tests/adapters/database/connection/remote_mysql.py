@@ -104,9 +104,15 @@ async def test_a_saved_url_without_a_mode_remembers_only_an_authority(server, sh
     await assert_impostors_get_no_password(server, desk.home, Authority().issue())
 
 
-async def test_a_server_without_tls_needs_a_mode_in_the_url(desk):
+async def test_mariadb_without_tls_or_a_lasting_certificate_needs_a_mode_in_the_url(desk):
     with remote_mysql("mariadb") as server:
         shop = new_shop(server)
         assert (await wrap(desk, shop, url=shop.remote_url)).error == "server_unverified"
         await wrapped(desk, shop, url=f"{shop.remote_url}?ssl-mode=PREFERRED")
+        assert await read_note(desk.home) == ROWS
+        serve_mysql(server, Authority().like_mariadbs_own())
+        assert "at each start" in (await wrap(desk, shop, url=shop.remote_url)).document["error"]["message"]
+        serve_mysql(server, Authority().issue())
+        await wrapped(desk, shop, url=shop.remote_url)
+        assert "ssl-pin=" in section(desk)["url"]
         assert await read_note(desk.home) == ROWS

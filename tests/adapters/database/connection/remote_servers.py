@@ -39,6 +39,11 @@ class Authority:
         private = key.private_bytes(_PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
         return private + self._signed("server", key, names) + (self.pem if with_chain else b"")
 
+    def like_mariadbs_own(self):
+        """Return what MariaDB generates at each start from 11.4 on: a key, and a certificate with a fixed name."""
+        private = self._key.private_bytes(_PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+        return private + self._signed("MariaDB Server", self._key, x509.BasicConstraints(ca=False, path_length=None))
+
     def make_public(self, folder, monkeypatch):
         (folder / "public.pem").write_bytes(self.pem)
         monkeypatch.setenv("SSL_CERT_FILE", str(folder / "public.pem"))
