@@ -26,8 +26,8 @@ POLICY_SETTING: Final = re.compile(r"[A-Za-z_]\w*(\.[A-Za-z_]\w*)+=[^\0]*")
 class Settings(BaseModel):
     """A PostgreSQL, MySQL or MariaDB database (`url`), or a SQLite file (`path`).
 
-    You can edit the limits, `search_path`, `time_zone`, `date_order`, `mask_credentials` and `unmasked_names`.
-    Change the other keys with `remit wrap`, which also changes the grants.
+    You can edit the limits, `search_path`, `time_zone`, `date_order`, `mask_credentials`, `mask_identifiers` and
+    `unmasked_names`. Change the other keys with `remit wrap`, which also changes the grants.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid", hide_input_in_errors=True)
@@ -75,6 +75,11 @@ class Settings(BaseModel):
     mask: tuple[str, ...] = Field(default=(), description="The left-out columns of which reads get a pseudonym.")
     mask_credentials: bool = Field(
         default=False, description="Mask secrets in settings rows, documents and URLs. A first setup turns this on."
+    )
+    mask_identifiers: bool | None = Field(
+        default=None,
+        description="Setup masks card numbers, IBANs, and passport, tax and social security numbers. "
+        "A first setup turns this on.",
     )
     unmasked_names: tuple[str, ...] = Field(
         default=(), description="The exact names of settings and keys that are masked by mistake."

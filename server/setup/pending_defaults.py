@@ -8,6 +8,7 @@ from typing import Final
 from server.configuration.loader import Config
 from server.runtime.conditions.pending_default import PendingDefault
 from server.setup.backup.recovery_key import find_missing_key
+from server.setup.database_privacy import find_open_databases
 from server.setup.unprotected_databases import find_unprotected_databases
 from server.setup.wrapping.url_reads import find_unguarded_reads
 
@@ -23,6 +24,7 @@ FINDERS: Final[list[Callable[[Config], Iterable[PendingDefault]]]] = [
     _find_open_shells,
     find_unguarded_reads,
     find_unprotected_databases,
+    find_open_databases,
 ]
 """They run whenever the inbox is refreshed, so they read only local files. Each finds nothing after its step."""
 

@@ -32,7 +32,7 @@ def privacy_notes(settings: Settings, types: Types) -> list[str]:
     if masked := name_list(entry.split(".", start)[-1] for entry in settings.mask):
         notes.append(
             f"Masked: {masked}. Agents read a pseudonym, and approvers see the value. A mask does not hide which rows "
-            "have equal values, or copies of a value in other columns."
+            "have equal values, or copies of a value in other columns. To show one, use --include NAME."
         )
     if personal := [".".join(name[start:]) for name, type_name in readable if looks_personal(name[2], type_name)]:
         notes.append(

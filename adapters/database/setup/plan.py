@@ -15,6 +15,7 @@ ASK_ADMINISTRATOR: Final = (
     "Use a login that owns the database and its tables, or add --print-sql and give the SQL to an administrator."
 )
 LOCK_TIMEOUT_S: Final = 10
+_FIRST_SETTINGS: Final = {"mask_credentials": True, "mask_identifiers": True}
 
 
 class SetupError(Exception):
@@ -68,7 +69,7 @@ class Request:
     @property
     def earlier_settings(self) -> dict[str, Any]:
         """The saved settings, or those with which a newly wrapped database starts."""
-        return dict(self.saved or {"mask_credentials": True, "read_only": self.is_read_only})
+        return dict(self.saved or _FIRST_SETTINGS | {"read_only": self.is_read_only})
 
 
 @dataclass(frozen=True)

@@ -9,6 +9,7 @@ from typing import Final
 
 from adapters.database.privacy.column_types import TableName
 from adapters.database.privacy.column_values import SampledColumn
+from adapters.database.privacy.identifiers import kind_by_values
 from adapters.database.privacy.samples import Rows, SampleSql, batches, judge_samples, undecided_columns
 from adapters.database.settings import Settings
 from adapters.database.setup.copies import ColumnName
@@ -23,12 +24,14 @@ class Sampling:
 
     Attributes:
         judgments: Those of the columns that are not ordinary.
+        identifiers: The columns whose values are card numbers or the like, each with its kind.
         skipped: The tables that could not be read. Their columns are judged by name alone.
     """
 
     def __init__(self, settings: Settings, listed: Rows) -> None:
         """`listed` is the result of `SampleSql.columns`."""
         self.judgments: dict[ColumnName, Judgment] = {}
+        self.identifiers: dict[ColumnName, str] = {}
         self.skipped: set[TableName] = set()
         self._settings = settings
         self._sql = SampleSql.of(settings.kind)()
@@ -71,6 +74,9 @@ class Sampling:
         self._judge(batch, [])
 
     def _judge(self, batch: Sequence[SampledColumn], rows: Rows) -> None:
-        for column, judgment in judge_samples(self._settings, self._sql.samples(batch, rows), {}).items():
+        samples = self._sql.samples(batch, rows)
+        for column, judgment in judge_samples(self._settings, samples, {}).items():
+            if not (column.is_key or column.is_setting) and (kind := kind_by_values(samples[column])):
+                self.identifiers[column.name] = kind
             if judgment.secrecy is not Secrecy.ORDINARY:
                 self.judgments[column.name] = judgment

@@ -5,7 +5,7 @@ from tests.adapters.database.writing import Writer
 from tests.adapters.database.zones import in_utc
 
 SHOP = """
-CREATE TABLE users (id integer PRIMARY KEY, name text, password_hash text, ssn text);
+CREATE TABLE users (id integer PRIMARY KEY, name text, password_hash text, badge text);
 CREATE TABLE orders (id integer PRIMARY KEY, owner integer REFERENCES users);
 CREATE TABLE audit (note text);
 INSERT INTO users VALUES (1, 'Ann', 'hidden-value', '123');

@@ -38,7 +38,12 @@ from adapters.database.mysql.setup.logins import (
 from adapters.database.mysql.setup.placement import backup_notes, with_remit_database
 from adapters.database.mysql.setup.protection import with_protection
 from adapters.database.mysql.setup.replication import NO_DATABASE, in_databases
-from adapters.database.mysql.setup.requirements import require_owner_rights, require_version, require_writable
+from adapters.database.mysql.setup.requirements import (
+    allows_masks,
+    require_owner_rights,
+    require_version,
+    require_writable,
+)
 from adapters.database.mysql.setup.sampling import sample_mysql
 from adapters.database.mysql.setup.scripts import own_account
 from adapters.database.mysql.setup.survey import Survey, engine_warnings, survey
@@ -135,7 +140,10 @@ def _plan(owner: OwnerLogin, found: Survey, request: Request) -> Plan:
     request = replace(request, new_password=partial(_with_all_character_classes, request.new_password))
     obstacle = _following_obstacle(found, request)
     sample = partial(sample_mysql, owner)
-    settings, decisions = decide_privacy(settings, found.relations, found.flow, request, sample, obstacle)
+    has_masks = allows_masks(settings, found, is_for_administrator=request.is_for_administrator)
+    settings, decisions = decide_privacy(
+        settings, found.relations, found.flow, request, sample, obstacle, has_masks=has_masks
+    )
     refuse_journal(settings, found.relations)
     reader, new_reader = asyncio.run(planned_login(settings, is_writer=False, is_first_run=saved is None))
     writer, new_writer = asyncio.run(planned_login(settings, is_writer=True, is_first_run=saved is None))

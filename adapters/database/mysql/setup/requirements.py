@@ -26,13 +26,24 @@ REMIT_DATABASE_PRIVILEGES: Final = ("SELECT", "CREATE", "DROP", "CREATE VIEW", *
 
 def require_version(version: str, *, has_masks: bool) -> None:
     """Raise SetupError for an old release, or for another product that speaks MySQL's protocol."""
-    number = tuple(map(int, re.findall(r"\d+", version)[:2]))
+    number = _release(version)
     is_mariadb = "mariadb" in version.lower()
     if _IMITATIONS.search(version) or number < (_MARIADB_MIN if is_mariadb else _MYSQL_MIN):
         fix = "Remit needs InnoDB on MySQL 8.0 or MariaDB 10.6, or on a later release."
         raise SetupError("unsupported_database", f"The server's version, {version}, is not supported.", fix)
     if has_masks and is_mariadb and number < _MARIADB_MASKS_MIN:
         raise SetupError("unsupported_database", "Masks need MariaDB 10.10 or later.", "Use --leave-out instead.")
+
+
+def _release(version: str) -> tuple[int, ...]:
+    return tuple(map(int, re.findall(r"\d+", version)[:2]))
+
+
+def allows_masks(settings: Settings, found: Survey, *, is_for_administrator: bool) -> bool:
+    """Return whether the server can compute masks, and the owner can create their views."""
+    if found.is_mariadb and _release(found.version) < _MARIADB_MASKS_MIN:
+        return False
+    return is_for_administrator or not missing_privileges(found.grants, ["CREATE VIEW"], remit_database(settings))
 
 
 def require_writable(found: Survey) -> None:

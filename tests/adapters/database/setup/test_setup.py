@@ -60,11 +60,11 @@ async def test_the_logins_have_the_least_rights(pg, desk):
     pg.sql(
         f"REVOKE CONNECT ON DATABASE {pg.name} FROM PUBLIC; ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO PUBLIC"
     )
-    await wrapped(desk, pg, "--leave-out", "billing", "--leave-out", "AUDIT", "--leave-out", "ssn")
+    await wrapped(desk, pg, "--leave-out", "billing", "--leave-out", "AUDIT", "--leave-out", "badge")
     marker = f"{section(desk)['marker_schema']}.remit_writes"
     assert rows_as(desk, pg, "reader", "SELECT name FROM users") == [("Ann",)]
     assert rows_as(desk, pg, "writer", "INSERT INTO notes DEFAULT VALUES RETURNING id") == [(1,)]
-    for sql in ("DELETE FROM orders", "SELECT ssn FROM users", "SELECT password_hash FROM users", f"TABLE {marker}"):
+    for sql in ("DELETE FROM orders", "SELECT badge FROM users", "SELECT password_hash FROM users", f"TABLE {marker}"):
         assert rows_as(desk, pg, "reader", sql) == "denied", sql
     for sql in ("TABLE audit", "TABLE billing.cards", "TRUNCATE orders", "DROP TABLE orders", f"DELETE FROM {marker}"):
         assert [rows_as(desk, pg, login, sql) for login in ("reader", "writer")] == ["denied"] * 2, sql
@@ -121,17 +121,17 @@ async def test_running_it_again_adds_new_tables_and_keeps_the_choices(db, desk):
     db.sql("CREATE TABLE vault (id int, secret text); ALTER TABLE users ADD city text")
     (desk.home / "secrets/shop.writer_password").unlink()
     assert "OWNER@" in (await desk.asks("wrap", "shop")).document["error"]["fix"]
-    await wrapped(desk, db, "--leave-out", "users.ssn")
+    await wrapped(desk, db, "--leave-out", "users.badge")
     assert section(desk) | {"table_ids": ""} == before | {
         "table_ids": "",
-        "leave_out_patterns": ["audit", "users.ssn"],
-        "leave_out": [f"{db.schema}.{name}" for name in ("audit", "users.ssn", "vault.secret")],
+        "leave_out_patterns": ["audit", "users.badge"],
+        "leave_out": [f"{db.schema}.{name}" for name in ("audit", "users.badge", "vault.secret")],
         "reasons": ANY,
         "schema_outline": ANY,
     }
     assert rows_as(desk, db, "reader", "SELECT city, password_hash FROM users") == [(None, "hidden-value")]
     assert rows_as(desk, db, "writer", "SELECT id FROM vault") == []
-    for sql in ("SELECT secret FROM vault", "SELECT ssn FROM users", "SELECT * FROM audit"):
+    for sql in ("SELECT secret FROM vault", "SELECT badge FROM users", "SELECT * FROM audit"):
         assert rows_as(desk, db, "reader", sql) == "denied"
 
 
@@ -210,7 +210,7 @@ async def test_a_right_of_everyone_to_write_stops_setup(pg, desk):
 
 async def test_setup_names_definer_functions_and_row_security(pg, desk):
     pg.sql(SHOP + "ALTER TABLE users ENABLE ROW LEVEL SECURITY")
-    pg.sql("CREATE FUNCTION peek() RETURNS text LANGUAGE sql SECURITY DEFINER AS 'SELECT ssn FROM users'")
+    pg.sql("CREATE FUNCTION peek() RETURNS text LANGUAGE sql SECURITY DEFINER AS 'SELECT badge FROM users'")
     notes = (await wrapped(desk, pg))["notes"]
     assert any("public.peek" in note for note in notes)
     assert rows_as(desk, pg, "reader", "SELECT name FROM users") == []
@@ -244,8 +244,8 @@ async def test_a_person_at_a_terminal_is_asked_for_the_owners_password(db, desk,
 @on_all_databases
 async def test_a_failure_leaves_nothing(db, desk, monkeypatch):
     db.sql(SHOP)
-    error = (await wrap(desk, db, "--leave-out", "users.snn")).document["error"]
-    assert "users.ssn" in error["fix"]
+    error = (await wrap(desk, db, "--leave-out", "users.bagde")).document["error"]
+    assert "users.badge" in error["fix"]
     monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
     assert (await desk.asks("wrap", "shop", "--database", target(db))).document["error"]["code"] == "not_confirmed"
     assert traces(db) == []
@@ -273,9 +273,9 @@ async def test_logins_that_cannot_connect_are_removed_again(pg, desk, monkeypatc
 @on_all_databases
 async def test_a_dropped_column_that_was_left_out_is_pointed_out(db, desk):
     db.sql(SHOP)
-    await wrapped(desk, db, "--leave-out", "users.ssn")
-    db.sql("ALTER TABLE users DROP COLUMN ssn")
-    assert any("No longer found" in note and "users.ssn" in note for note in (await wrapped(desk, db))["notes"])
+    await wrapped(desk, db, "--leave-out", "users.badge")
+    db.sql("ALTER TABLE users DROP COLUMN badge")
+    assert any("No longer found" in note and "users.badge" in note for note in (await wrapped(desk, db))["notes"])
 
 
 @on_servers

@@ -34,12 +34,12 @@ async def test_the_logins_have_the_least_rights_and_views_reveal_nothing(my, des
         SHOP
         + """
         CREATE VIEW renamed AS SELECT password_hash AS x FROM users; CREATE VIEW nested AS SELECT x FROM renamed;
-        CREATE FUNCTION peek() RETURNS text READS SQL DATA RETURN (SELECT max(ssn) FROM users);
+        CREATE FUNCTION peek() RETURNS text READS SQL DATA RETURN (SELECT max(badge) FROM users);
         CREATE VIEW called AS SELECT peek(); CREATE VIEW names AS SELECT name FROM users;
         CREATE TABLE gone (id int); CREATE VIEW broken AS SELECT id FROM gone; DROP TABLE gone;
-        CREATE TABLE `Odd ``t%"; é` (`a b` int, `c), ON "d` int, ssn text)"""
+        CREATE TABLE `Odd ``t%"; é` (`a b` int, `c), ON "d` int, badge text)"""
     )
-    await wrapped(desk, my, "--leave-out", "AUDIT", "--leave-out", "ssn")
+    await wrapped(desk, my, "--leave-out", "AUDIT", "--leave-out", "badge")
     marker = f"{section(desk)['marker_schema']}_writes"
     assert rows_as(desk, my, "reader", "SELECT * FROM names") == [("Ann",)]
     assert rows_as(desk, my, "reader", 'SELECT `a b` FROM `Odd ``t%"; é`') == []
@@ -50,25 +50,25 @@ async def test_the_logins_have_the_least_rights_and_views_reveal_nothing(my, des
         assert [rows_as(desk, my, login, sql) for login in ("reader", "writer")] == ["denied"] * 2, sql
     assert [sql for sql in (await wrapped(desk, my))["sql"] if sql.startswith(("REVOKE", "DROP", "ALTER"))] == []
     my.sql("DROP TABLE orders; ALTER TABLE users DROP name")
-    await wrapped(desk, my, "--include", "ssn")
-    assert rows_as(desk, my, "reader", "SELECT ssn FROM users") == [("123",)]
+    await wrapped(desk, my, "--include", "badge")
+    assert rows_as(desk, my, "reader", "SELECT badge FROM users") == [("123",)]
 
 
 async def test_an_administrator_runs_the_printed_sql_with_the_usual_client(my, desk):
     my.sql(SHOP + f"REVOKE CREATE USER ON *.* FROM {my.owner}; REVOKE GRANT OPTION ON {my.name}.* FROM {my.owner}")
-    done = await wrap(desk, my, "--print-sql", "--mask", "ssn", as_json=False)
+    done = await wrap(desk, my, "--print-sql", "--mask", "badge", as_json=False)
     assert "Keep it secret" in done.stderr
     assert traces(my) == []
     client = ["mariadb", "--no-defaults", f"--host={HOST}", f"--port={my.server.port}", "--user=root"]
     await asyncio.to_thread(subprocess.run, client, input=done.stdout, text=True, check=True)
-    assert "masked:" in str(await query(client_of(desk, my), "SELECT ssn FROM users"))
+    assert "masked:" in str(await query(client_of(desk, my), "SELECT badge FROM users"))
     assert await doctors_warnings(desk) == {}
 
 
 async def test_the_grants_that_setup_asks_for_are_enough(my, desk):
     my.sql(SHOP + f"REVOKE ALL PRIVILEGES, GRANT OPTION FROM {my.owner}; GRANT SELECT ON {my.name}.* TO {my.owner}")
-    my.sql((await failure(desk, my, "--mask", "ssn"))["fix"].partition("run: ")[2])
-    await wrapped(desk, my, "--mask", "ssn")
+    my.sql((await failure(desk, my, "--mask", "badge"))["fix"].partition("run: ")[2])
+    await wrapped(desk, my, "--mask", "badge")
     assert set(await doctors_warnings(desk)) == {"backups_affected"}
     await unwrap(desk, my)
     assert traces(my) == []
@@ -126,7 +126,7 @@ async def test_two_names_on_one_database_keep_their_markers_apart(my, desk, monk
     words = ("wrap", "customer_support", "--yes", "--database", f"mariadb://{my.owner}@{my.url.partition('//')[2]}")
     assert "MYSQL_PWD" in (await desk.asks(*words)).document["error"]["fix"]
     monkeypatch.setenv("MYSQL_PWD", "pä🔑")
-    assert (await desk.asks(*words, "--mask", "ssn")).code == 0
+    assert (await desk.asks(*words, "--mask", "badge")).code == 0
     my.sql(f"ALTER USER {my.owner} IDENTIFIED BY '{OWNER_PASSWORD}'")
     before = traces(my)
     await wrapped(desk, my, url=f"mysql:///{my.name}?socket={my.sql('SELECT @@socket')[0][0]}")
@@ -259,8 +259,8 @@ async def test_a_server_with_its_own_certificate_and_unusual_defaults(my, desk, 
         if not bed.is_mariadb:
             bed.sql("INSTALL COMPONENT 'file://component_validate_password'; SET GLOBAL sql_require_primary_key = 1")
             bed.sql("SET GLOBAL partial_revokes = ON")
-        await wrapped(desk, bed, "--mask", "ssn", url=f"{bed.url}?ssl-mode=VERIFY_IDENTITY&ssl-ca={authority}")
-        result = await query(client_of(desk, bed), r"SELECT 'a\'b', FROM_UNIXTIME(3600), left(ssn, 7) FROM users")
+        await wrapped(desk, bed, "--mask", "badge", url=f"{bed.url}?ssl-mode=VERIFY_IDENTITY&ssl-ca={authority}")
+        result = await query(client_of(desk, bed), r"SELECT 'a\'b', FROM_UNIXTIME(3600), left(badge, 7) FROM users")
         assert result["rows"] == [["a'b", "1970-01-01 00:30:00", "masked:"]]
         await bed.aclose()
 

@@ -208,7 +208,7 @@ def test_a_home_is_told_to_add_only_the_settings_that_it_lacks(tmp_path):
     with closing(sqlite3.connect(tmp_path / "shop.db")) as shop:
         shop.execute("CREATE TABLE item (id integer PRIMARY KEY)")
     assert desk.remit("wrap", "shop", "--database", str(tmp_path / "shop.db"), "--yes").code == 0
-    for key in ("mask_credentials", "read_arguments_days"):
+    for key in ("mask_credentials", "mask_identifiers", "read_arguments_days"):
         assert key not in recommended()
         desk.rewrite(f"\n{key} =", f"\n# {key} =")
         assert key in recommended()
