@@ -26,8 +26,8 @@ POLICY_SETTING: Final = re.compile(r"[A-Za-z_]\w*(\.[A-Za-z_]\w*)+=[^\0]*")
 class Settings(BaseModel):
     """A PostgreSQL, MySQL or MariaDB database (`url`), or a SQLite file (`path`).
 
-    You can edit the limits, `search_path`, `time_zone`, `date_order`, `mask_credentials`, `mask_identifiers` and
-    `unmasked_names`. Change the other keys with `remit wrap`, which also changes the grants.
+    You can edit the limits, `search_path`, `time_zone`, `date_order`, `mask_credentials`, `mask_identifiers`,
+    `limit_functions` and `unmasked_names`. Change the other keys with `remit wrap`, which also changes the grants.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid", hide_input_in_errors=True)
@@ -68,7 +68,9 @@ class Settings(BaseModel):
     leave_out_patterns: tuple[str, ...] = Field(
         default=(), description="The arguments of --leave-out and --mask, which also apply to what migrations add."
     )
-    include: tuple[str, ...] = Field(default=(), description="Names that setup must not leave out by default.")
+    include: tuple[str, ...] = Field(
+        default=(), description="Names that setup must not leave out by default, and SCHEMA.FUNCTION()."
+    )
     only: tuple[str, ...] = Field(default=(), description="If set, agents get no other SCHEMA.TABLE.COLUMN.")
     reasons: tuple[str, ...] = Field(default=(), description="Why setup left a name out. Each is NAME: REASON.")
     schema_outline: str = Field(default="", description="Digests of names, by which setup recognizes a rename.")
@@ -79,6 +81,11 @@ class Settings(BaseModel):
     mask_identifiers: bool | None = Field(
         default=None,
         description="Setup masks card numbers, IBANs, and passport, tax and social security numbers. "
+        "A first setup turns this on.",
+    )
+    limit_functions: bool | None = Field(
+        default=None,
+        description="On PostgreSQL, agents can call only the SECURITY DEFINER functions in `include`. "
         "A first setup turns this on.",
     )
     unmasked_names: tuple[str, ...] = Field(

@@ -27,6 +27,8 @@ def _of_system(config: Config, name: str) -> Iterator[PendingDefault]:
         gaps = {}
         if settings.mask_identifiers is None:
             gaps["mask_identifiers"] = "read any card numbers, IBANs, and passport, tax and social security numbers"
+        if settings.limit_functions is None and settings.kind == "postgresql":
+            gaps["limit_functions"] = "call any SECURITY DEFINER functions, which use their owner's rights"
         if gaps:
             keys = " and ".join(f"`{key} = true`" for key in gaps)
             command = settings.setup_command.replace("NAME", name, 1)

@@ -38,6 +38,12 @@ SELECT n.nspname, proname, NULL, pg_get_functiondef(p.oid), '', 0, true
 FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
 WHERE prokind = 'f' AND {USER_SCHEMAS} AND proname = {{names}}
 """
+_DEFINERS: Final = f"""
+SELECT DISTINCT n.nspname::text, proname::text FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
+WHERE prosecdef AND prokind = 'f' AND prorettype NOT IN ('trigger'::regtype, 'event_trigger'::regtype)
+  AND {USER_SCHEMAS} AND n.nspname <> {{own_schema}}
+  AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = p.tableoid AND objid = p.oid AND deptype = 'e')
+"""
 
 
 class PostgresqlSecretSources(SecretSources):
@@ -46,6 +52,10 @@ class PostgresqlSecretSources(SecretSources):
     checksum = 'sum(pg_catalog.hashtextextended({} COLLATE "C", 0))'
     # Every transaction starts with this savepoint. Notes on row security go by the locks.
     reset = ("ROLLBACK TO SAVEPOINT remit_start",)
+
+    def definers(self, settings: Settings) -> str:
+        """Return the query for the application's SECURITY DEFINER functions, which every login can call by default."""
+        return _DEFINERS.format(own_schema=literal(settings.marker_schema))
 
     def relations(self, settings: Settings, names: Collection[str] | None) -> str:
         """Return the query that describes whatever has one of these names, or else all tables."""

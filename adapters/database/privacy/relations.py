@@ -37,6 +37,13 @@ class SecretSources(Part):
     checksum: ClassVar[str | None] = None
     reset: ClassVar[tuple[str, ...]] = ()
 
+    def definers(self, settings: Settings) -> str:
+        """Return the query for the schemas and names of the application's SECURITY DEFINER functions.
+
+        It is empty where a login can call only the functions that were granted to it.
+        """
+        return ""
+
     @abstractmethod
     def relations(self, settings: Settings, names: Collection[str] | None) -> str:
         """Return the query that describes whatever has one of these names, or else all tables.

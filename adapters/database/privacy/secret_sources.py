@@ -17,6 +17,7 @@ from adapters.database.connection.session import Row, Session
 from adapters.database.privacy.column_types import TableName
 from adapters.database.privacy.column_values import SampledColumn
 from adapters.database.privacy.credentials import Masker
+from adapters.database.privacy.definers import refuse_definers
 from adapters.database.privacy.first_values import FirstValues
 from adapters.database.privacy.known_secrets import KnownSecrets
 from adapters.database.privacy.origins import Origins
@@ -70,16 +71,17 @@ class SecretFinder:
         """Judge the columns that a statement reaches, and add their secrets to `known`. Call it first in a transaction.
 
         It takes one request, unless the tables are new to this process or what it watches in them has changed.
-        Returns the probes of `inspected`, or raises Rejected for one that Remit cannot judge.
+        Returns the probes of `inspected`, or raises Rejected if it may call a function that could reveal something.
         """
         # Only a setup that judged values saves an outline. An earlier one judged names alone.
-        if not (self.settings.mask_credentials or self.settings.schema_outline):
+        if not (self.settings.mask_credentials or self.settings.schema_outline or self.settings.limit_functions):
             return []
         now = asyncio.get_running_loop().time()
         rounds = QueryRounds(session, self._sources.reset)
         described = self._relations.remembered()
         plain = plain_query(sql, self.settings.kind)
         holders = frozenset(self._probes.holders)
+        definers_query = self._sources.definers(self.settings) if inspected and self.settings.limit_functions else ""
         if not self.settings.mask_credentials:
             inspected = None
         for _ in range(_ROUNDS_MAX):
@@ -91,8 +93,10 @@ class SecretFinder:
                     secrets = self._search(rounds, reached, origins)
                 self._refresh_settings(rounds, now)
             probes = self._probes.request(rounds, reached, inspected, holders) if inspected else []
+            definers = rounds.rows(definers_query, is_required=True) if definers_query else None
             if await rounds.fetch():
                 continue
+            refuse_definers(self.settings, reached, definers or ())
             known.add(secrets)
             known.origins = origins
             if self._probes.judge(probes, known):

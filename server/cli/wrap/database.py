@@ -38,6 +38,7 @@ _PASSWORDS: Final = ("reader_password", "writer_password", "granter_password")
 _SAVED_KEYS: Final = (
     *("url", "path", "reader", "writer", "login_suffix", "marker_schema", "search_path"),
     *("leave_out", "include", "only", "mask", "mask_credentials", "mask_identifiers", "settings_tables"),
+    "limit_functions",
     *("all_rows", "policy_settings", "confirmed_publications", "time_zone", "date_order"),
     *("reasons", "schema_outline", "read_only", "read_url"),
     *("follow_migrations", "followed_schemas", "table_ids", "leave_out_patterns"),

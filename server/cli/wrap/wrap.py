@@ -109,7 +109,7 @@ _LeaveOutOption = Annotated[
     Words, typer.Option(metavar="NAME", help="Hide this schema, table or TABLE.COLUMN from agents. Repeatable.")
 ]
 _IncludeOption = Annotated[
-    Words, typer.Option(metavar="NAME", help="Show a schema, table or column that is left out. Repeatable.")
+    Words, typer.Option(metavar="NAME", help="Show a left-out schema, table, column or FUNCTION(). Repeatable.")
 ]
 _OnlyOption = Annotated[
     Words,

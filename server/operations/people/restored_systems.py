@@ -22,7 +22,7 @@ from server.operations.people.operator_config import edit_config
 _LIMIT_KEYS: Final = {
     "database": (
         *("leave_out", "include", "only", "mask", "reasons", "schema_outline", "all_rows", "policy_settings"),
-        *("mask_credentials", "mask_identifiers", "unmasked_names", "settings_tables"),
+        *("mask_credentials", "mask_identifiers", "limit_functions", "unmasked_names", "settings_tables"),
         *("follow_migrations", "followed_schemas", "table_ids", "leave_out_patterns"),
     ),
     "kubernetes": ("namespaces", "cluster_wide", "mask_credentials"),

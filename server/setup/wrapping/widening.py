@@ -20,6 +20,8 @@ def _database_gains(before: Keys, after: Keys) -> Iterator[str]:
     hidden = set(before.get("leave_out", ()))
     if shown := hidden.intersection(after.get("include", ())):
         yield name_list(sorted(shown))
+    if functions := sorted(name for name in _added("include", before, after) if name.endswith("()")):
+        yield name_list(functions)
     if masked := hidden & _added("mask", before, after):
         yield f"pseudonyms of {name_list(sorted(masked))}"
     if before.get("only") and not after.get("only"):

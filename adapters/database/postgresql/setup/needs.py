@@ -87,15 +87,6 @@ class Needs:
         opened = (use.item for use in self._uses if use.login == "reader" and self._is_granted(use))
         return {item.schema for item in (*self._tables, *opened)}
 
-    def reader_definers(self) -> list[str]:
-        """Return the SECURITY DEFINER functions that the reader can call, or is about to get for policies."""
-        held = (item for item in self._found.items if item.privileges["reader"] and not item.is_trigger)
-        granted = (use.item for use in self._uses if use.login == "reader" and self._is_granted(use))
-        definers = (item for item in (*held, *granted) if item.is_definer)
-        return sorted(
-            {f"{item.schema}.{item.name}" for item in definers if item.schema != self._settings.marker_schema}
-        )
-
     def trigger_tables(self) -> set[tuple[str, str]]:
         """Return the other tables that the writer may need."""
         items = (use.item for use in self._uses if use.login == "writer")

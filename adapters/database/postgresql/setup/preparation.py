@@ -15,6 +15,7 @@ from adapters.database.marker_loss import recreation_statement
 from adapters.database.postgresql.lost_clients import SETUP_SAFEGUARDS
 from adapters.database.postgresql.setup import grant_function, logins, scripts, supabase
 from adapters.database.postgresql.setup.backups import DUMPING_ROLES, Backups
+from adapters.database.postgresql.setup.definers import with_function_choices, without_functions
 from adapters.database.postgresql.setup.dependencies import DEPENDENCIES, Dependencies
 from adapters.database.postgresql.setup.exposure import EXPOSURES, exposure_warnings
 from adapters.database.postgresql.setup.local_time import role_time_settings
@@ -29,11 +30,12 @@ from adapters.database.postgresql.setup.sampling import sample_postgresql
 from adapters.database.postgresql.setup.survey import postgresql_data_flow, postgresql_relations
 from adapters.database.postgresql.setup.url import connection_parameters, stored_url, with_inherited_tls, without_tls
 from adapters.database.settings import MARKER_TABLE, Settings
+from adapters.database.setup.copies import DataFlow
 from adapters.database.setup.decisions import decide_privacy
 from adapters.database.setup.followed_state import generation
 from adapters.database.setup.leave_out import refuse_journal, shown_tables, usable_tables
 from adapters.database.setup.logins import can_only_read, has_own_logins, instead_of_existing_logins, login_settings
-from adapters.database.setup.notes import describe_tables, name_list, privacy_notes
+from adapters.database.setup.notes import describe_tables, privacy_notes
 from adapters.database.setup.plan import (
     ASK_ADMINISTRATOR,
     LOCK_TIMEOUT_S,
@@ -97,8 +99,7 @@ def _plan(owner_login: OwnerLogin, target: Mapping[str, str], request: Request) 
     flow = postgresql_data_flow(owner)
     obstacle = "" if request.is_for_administrator else grant_function.installation_obstacle(owner, settings)
     is_installed = bool(request.saved and request.saved.follow_migrations)
-    sample = partial(sample_postgresql, owner)
-    settings, decisions = decide_privacy(settings, relations, flow, request, sample, "" if is_installed else obstacle)
+    settings, decisions = _decide(owner, settings, relations, flow, request, "" if is_installed else obstacle)
     settings = grant_function.with_scope(settings, relations, table_ids)
     settings = with_row_choices(settings, request.all_rows, request.policy_settings)
     publications = tuple(name for (name,) in owner.execute(PUBLICATIONS))
@@ -175,7 +176,7 @@ def _read_only_plan(owner_login: OwnerLogin, target: Mapping[str, str], request:
     if request.saved and request.saved.describe() != settings.describe():
         raise other_database(request.saved)
     flow = postgresql_data_flow(owner)
-    settings, decisions = decide_privacy(settings, relations, flow, request, partial(sample_postgresql, owner))
+    settings, decisions = _decide(owner, settings, relations, flow, request)
     settings = with_row_choices(settings, None, request.policy_settings)
     refuse_journal(settings, relations)
     offered, grants = relations, []
@@ -309,11 +310,6 @@ def _planned_access(
     needs = Needs(Dependencies(dependencies), settings, tables, is_granting=is_own, is_administrator=is_administrator)
     rows = RowSecurity(secured, settings, tables, needs.trigger_tables(), is_administrator=is_administrator)
     notes = needs.problems() + exposure_warnings(exposures, needs.reader_schemas())
-    if functions := needs.reader_definers():
-        notes.append(
-            f"Reads can call these SECURITY DEFINER functions, which use their owner's rights: {name_list(functions)}. "
-            "Revoke EXECUTE on any that returns secrets or acts outside the database."
-        )
     return needs.grant_statements(), notes + rows.notes(), rows
 
 
@@ -333,7 +329,23 @@ def _settings(owner: psycopg.Connection[Any], target: Mapping[str, str], request
         **({} if saved else role_time_settings(owner)),
         **login_settings(request, logins.login_suffix(owner)),
     }
-    return Settings(**request.earlier_settings | values)
+    return Settings(**request.earlier_settings | values | ({} if request.saved else {"limit_functions": True}))
+
+
+def _decide(
+    owner: psycopg.Connection[Any],
+    settings: Settings,
+    relations: Sequence[Relation],
+    flow: DataFlow,
+    request: Request,
+    following_obstacle: str = "",
+) -> tuple[Settings, list[str]]:
+    """Decide what agents can read and call."""
+    about_tables = without_functions(request)
+    sample = partial(sample_postgresql, owner)
+    settings, notes = decide_privacy(settings, relations, flow, about_tables, sample, following_obstacle)
+    settings, function_notes = with_function_choices(owner, settings, request)
+    return settings, notes + function_notes
 
 
 def _check_reader(

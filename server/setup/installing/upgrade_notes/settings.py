@@ -36,7 +36,9 @@ def _expected_in(config: Config) -> Iterator[tuple[str, list[set[str]]]]:
 
     server_files = [set(_server_file(config, name)) for name in settings.intent if kinds[name] is System.WRAPPED]
     yield "mask_credentials", [*places_of(System.DATABASE, System.KUBERNETES), *server_files]
-    yield "mask_identifiers", places_of(System.DATABASE)
+    databases = places_of(System.DATABASE)
+    yield "mask_identifiers", databases
+    yield "limit_functions", [{"limit_functions", *keys} if "path" in keys else keys for keys in databases]
     yield "wait_ready_s", places_of(System.KUBERNETES)
     yield "read_arguments_days", [settings.retention.model_fields_set]
     # A home without [sso] needs no note, because `remit sso setup` writes the key.
