@@ -26,7 +26,6 @@ from adapters.database.privacy.secret_names import is_unreviewed_secret
 from adapters.database.privacy.value_flow import parser_dialect
 from adapters.database.settings import Settings, quoted
 from adapters.database.verdicts import Verdicts
-from remit import CREDENTIAL_MASK
 
 SETTING_ROWS_MAX: Final = 10_000
 ROWS_MAX: Final = 2_000
@@ -199,12 +198,12 @@ class ProbeSearch:
             return table.lower_names | self._sql.system_columns if table else ()
 
         for reference in references(inspected.trees, columns_of, self._settings.kind):
-            table = _table_of(reference.node, tables)
-            assert table is not None
-            can_shadow = not (inspected.is_write or table.is_view) and _is_replaceable(reference, inspected)
-            for column in self._searched(table):
+            own = _table_of(reference.node, tables)
+            assert own is not None
+            can_shadow = not (inspected.is_write or own.is_view) and _is_replaceable(reference, inspected)
+            for column in self._searched(own):
                 if uses := uses_of(inspected.trees, reference, column.lower()):
-                    yield Probe(table, column, uses, reference, can_shadow)
+                    yield Probe(own, column, uses, reference, can_shadow)
 
     def _readable(self, table: StoredTable) -> list[str]:
         """Remit's own query must not test a column that a statement may not."""
@@ -340,10 +339,10 @@ def _decoded(value: str | bytes | None) -> str:
 def _member(document: Any, path: Path) -> Any:
     """Return a member, or the mask that hides it."""
     for step in path:
-        if document == CREDENTIAL_MASK:
+        if isinstance(document, str):  # a mask, or a document in a string
             break
         try:
-            document = document[step] if isinstance(document, dict | list) else None
+            document = document[step]
         except (LookupError, TypeError):
             return None
     return document
