@@ -23,6 +23,7 @@ connector = Connector(
     is_read_only=lambda settings: settings.read_only,
     diagnose=deferred("diagnose"),
     follow=deferred("follow_database"),
+    decide=deferred("decide_held"),
     is_recorded=deferred("is_recorded"),
     instructions="Read the schema first. Find the rows with a SELECT, then propose all statements of one job together.",
 )

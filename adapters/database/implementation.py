@@ -5,7 +5,7 @@ from __future__ import annotations
 from adapters.database.batches.tool import SQL_TOOL
 from adapters.database.connection.client import Database
 from adapters.database.connection.sweep import sweep
-from adapters.database.following.follower import follow, load_decisions, with_current_schema
+from adapters.database.following.follower import decide_held, follow, load_decisions, with_current_schema
 from adapters.database.marker_loss import is_recorded
 from adapters.database.reads import query, schema
 from adapters.database.setup.doctor import check
@@ -21,6 +21,7 @@ __all__ = [
     "Database",
     "check_database",
     "clear_expired",
+    "decide_held",
     "diagnose",
     "find_tables",
     "follow_database",

@@ -59,6 +59,7 @@ from server.console.sign_in.login import (
     signer_of,
 )
 from server.console.sign_in.login_link import LoginLinkPads, link_id
+from server.console.systems import decide_held
 from server.console.undo import request_undo
 from server.console.visibility import Audience, check_route
 from server.endpoints.forms import BadForm, read_form
@@ -149,6 +150,7 @@ def console_app(at: Installation) -> ASGIApp:
         door.page("/history.csv", history_csv, Audience.EVERYONE),
         door.page("/approvals.csv", export.approvals_csv, Audience.EVERYONE),
         door.page("/approvals.json", export.approvals_json, Audience.EVERYONE),
+        door.form("/systems/held", decide_held),
         door.page("/access", access.show),
         door.form("/access", access.prepare),
         door.page("/access/{decision_id}", access.confirm),

@@ -8,15 +8,20 @@ from functools import partial
 
 from starlette.responses import Response
 
+from _remit.error_codes import ErrorCode
 from execution.catalog import ServerTool, ToolServer
-from execution.store.fleet import server_checks, workers
+from execution.core.principals import PERSON
+from execution.store.fleet import conditions, server_checks, workers
 from execution.store.fleet.server_checks import ServerCheck
 from execution.views.waits.conditions import Condition
+from server.configuration.roles import OperatorVerb
 from server.console.health import SystemHealth, systems_health
 from server.console.inbox import load_views
 from server.console.notices import active_restrictions
 from server.console.rendering import OperatorRequest, render_page
+from server.exits import CommandFailed
 from server.jobs.server_checks import checked_places
+from server.runtime.conditions import held
 from server.runtime.conditions.current import current_conditions
 
 
@@ -70,7 +75,29 @@ async def systems_page(visit: OperatorRequest) -> Response:
         titles={view.command_id: view.short_title for view in written},
         workers=await at.store.read(lambda conn: workers.live_workers(conn, visit.now_ms)),
         frozen=await active_restrictions(visit),
+        held_prefix=held.SOURCE_PREFIX,
+        may_decide=_may_decide(visit),
     )
+
+
+async def decide_held(visit: OperatorRequest, form: Mapping[str, str]) -> str:
+    """Record whether agents get what a connector holds back. Workers carry it out."""
+    if not _may_decide(visit):
+        raise CommandFailed(ErrorCode.ROLE_MISSING, "Only an administrator decides what agents can read.")
+    system, _, place = form.get("system", "").partition("/")
+    source = form.get("source", "")
+    report = await visit.at.store.read(lambda conn: conditions.find(conn, system, place, source))
+    if report is None or not source.startswith(held.SOURCE_PREFIX):
+        raise CommandFailed(ErrorCode.USAGE, "This was already decided, or has changed. Reload the page.")
+    is_allowed = form.get("decision") == "allow"
+    by = PERSON + visit.operator
+    record = partial(held.record_decision, report=report, is_allowed=is_allowed, by=by, now_ms=visit.now_ms)
+    await visit.at.store.transact(record, locks=held.LOCKS)
+    return "/systems"
+
+
+def _may_decide(visit: OperatorRequest) -> bool:
+    return OperatorVerb.DECISION_OPEN in visit.verbs
 
 
 def _server_card(

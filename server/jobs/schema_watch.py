@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 from collections.abc import Mapping
+from functools import partial
 from typing import Final
 
 from execution.core.decisions.outage import SYSTEM_CHANGED, UNREACHABLE
@@ -12,8 +13,10 @@ from execution.policy.restrictions import ITSELF
 from execution.ports import Ports
 from execution.store.access import changes
 from execution.store.connection import Connection
+from execution.store.fleet import conditions
 from server.jobs.server_checks import is_frozen
 from server.runtime.conditions.findings import with_system_name
+from server.runtime.conditions.held import SOURCE_PREFIX, decision_on
 from server.runtime.conditions.reporting import clear_change, report_change
 from server.runtime.installation import Installation
 
@@ -21,6 +24,7 @@ FIRST_AFTER_S: Final = 3.0
 """Keeps the systems from competing with Remit's own start."""
 EVERY_S: Final = 20.0
 _SOURCE: Final = "schema"
+_DECIDE: Final = "An administrator decides on the Systems page of the console."
 
 
 class SchemaWatch:
@@ -67,6 +71,25 @@ class SchemaWatch:
             )
         else:
             await clear_change(installation, system, place, source=_SOURCE)
+        if not followed.is_outage:
+            await self._check_held(system, place, followed.held)
+
+    async def _check_held(self, system: str, place: str, held: Mapping[str, str]) -> None:
+        """Pass on the decisions that people have made, and report the items that still wait."""
+        installation = self._installation
+        waiting = set()
+        for item_id, sentence in held.items():
+            source = SOURCE_PREFIX + item_id
+            is_allowed = await installation.store.read(partial(decision_on, system=system, place=place, source=source))
+            if is_allowed is None:
+                waiting.add(source)
+                await report_change(installation, system, place, source=source, cause=sentence, fix=_DECIDE)
+            else:
+                await self._ports.intents[f"propose_{system}"].decide(place, item_id, is_allowed=is_allowed)
+        for report in await installation.store.read(conditions.load_all):
+            is_own = (report.system, report.place) == (system, place) and report.source.startswith(SOURCE_PREFIX)
+            if is_own and report.source not in waiting:
+                await clear_change(installation, system, place, source=report.source)
 
     def _record(self, conn: Connection, system: str, sentences: Mapping[str, str]) -> None:
         for entry_id, sentence in sentences.items():

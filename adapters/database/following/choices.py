@@ -6,24 +6,15 @@ Nobody reviews these decisions before they apply, so a name in doubt is left out
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from typing import Final
 
-from adapters.database.privacy.secret_names import words
+from adapters.database.privacy.namesakes import chosen_names, contains_name
 from adapters.database.settings import Settings
 from adapters.database.setup.followed_state import NEW_SCHEMA
 from adapters.database.setup.leave_out import all_names, matching_names
-from adapters.database.setup.nouns import is_same_noun
 from adapters.database.setup.renames import Outline
 from adapters.database.setup.survey import Relation
 
-_PERSONS_REASONS: Final = ("chosen with", "may be ")
 _Reasons = Iterator[tuple[str, str]]
-
-
-def chosen_names(settings: Settings) -> list[str]:
-    """Return the left-out names that a person chose, and their possible successors. An edit by hand has no reason."""
-    reasons = dict(entry.rpartition(": ")[::2] for entry in settings.reasons)
-    return [name for name in settings.leave_out if name not in reasons or reasons[name].startswith(_PERSONS_REASONS)]
 
 
 def with_left_out(settings: Settings, reasons: dict[str, str]) -> Settings:
@@ -73,7 +64,7 @@ def _successors(settings: Settings, entry: str, tables: Sequence[Relation], outl
     is_table_gone = outline.has_table(entry) or (was_column and all(table.label != label for table in tables))
     for table in tables:
         added = outline.new_columns(table)
-        similar = [name for name in added if was_column and _contains(name, column)]
+        similar = [name for name in added if was_column and contains_name(name, column)]
         yield from ((f"{table.label}.{name}", reason) for name in similar)
         if is_table_gone and not similar and not outline.has_table(table.label):
             yield table.label, reason
@@ -94,17 +85,11 @@ def _copies(settings: Settings, chosen: set[str], tables: Sequence[Relation], ou
             if is_hidden and not outline.has_table(table.label):
                 yield table.label, reason
             for name in added:
-                if any(_contains(name, column) for column in columns):
+                if any(contains_name(name, column) for column in columns):
                     yield f"{table.label}.{name}", reason
 
 
 def _resembles(table: Relation, original: Relation) -> bool:
     shared = set(table.columns).intersection(original.columns)
     has_most_columns = 2 * len(shared) > max(len(table.columns), len(original.columns))
-    return has_most_columns or _contains(table.name, original.name)
-
-
-def _contains(name: str, part: str) -> bool:
-    """Whether a name has all words of another, in the singular or the plural."""
-    own = words(name).split("_")
-    return all(any(is_same_noun(word, each) for each in own) for word in words(part).split("_"))
+    return has_most_columns or contains_name(table.name, original.name)

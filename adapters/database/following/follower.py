@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
@@ -12,9 +13,10 @@ from adapters.database.connection.client import Database
 from adapters.database.connection.errors import Errors, driver_errors, translate
 from adapters.database.connection.errors import Obstacle as LoginObstacle
 from adapters.database.following.granter import OTHER_GENERATION, Granter, Obstacle
+from adapters.database.following.holding import decided, held_items
 from adapters.database.following.migration import Migration, adopt_state
 from adapters.database.settings import Settings
-from adapters.database.setup.followed_state import load_state
+from adapters.database.setup.followed_state import load_state, save_state
 from adapters.database.setup.plan import SetupError
 from remit import Call, ErrorCode, Followed, Rejected, Unavailable
 
@@ -48,7 +50,16 @@ class _Follower:
         is_backing_off = self._is_login_refused and since_look_s < _RETRY_S
         if not (self._is_resting or is_backing_off):
             await self._shared_look(client)
-        return self._result
+        return self._result and replace(self._result, held=held_items(client.settings))
+
+    async def decide(self, client: Database, item_id: str, *, is_allowed: bool) -> None:
+        """Another worker may have stored the same decision. This one must still adopt it."""
+        await self._shared_look(client)  # a running look would store an earlier state
+        state = await load_state(client, self._configured)
+        if item_id in held_items(state.decisions.applied_to(self._configured)):
+            await save_state(client, self._configured, decided(state, self._configured, item_id, is_allowed=is_allowed))
+        self._fingerprint = ""
+        await self._shared_look(client)
 
     async def prepare_call(self, client: Database) -> None:
         self._used_at_s = _now_s()
@@ -150,6 +161,11 @@ async def follow(client: Database) -> Followed | None:
     if not client.settings.is_following:
         return Followed()
     return await _follower_of(client).follow(client)
+
+
+async def decide_held(client: Database, item_id: str, is_allowed: bool) -> None:
+    """Carry out a person's decision about new columns. Raises Rejected or Unavailable."""
+    await _follower_of(client).decide(client, item_id, is_allowed=is_allowed)
 
 
 async def load_decisions(client: Database) -> None:

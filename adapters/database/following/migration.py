@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from adapters.database.connection.client import Database
 from adapters.database.following.choices import with_inherited_choices, with_left_out
 from adapters.database.following.granter import Granter, Obstacle, ReaderChange, Snapshot
+from adapters.database.following.holding import columns_to_hold
 from adapters.database.settings import Settings
+from adapters.database.setup.copies import ColumnName
 from adapters.database.setup.followed_state import NEW_SCHEMA, Decisions, State, save_state
+from adapters.database.setup.identifiers import identifier_columns
 from adapters.database.setup.leave_out import refuse_journal, with_implied, without_missing_names
 from adapters.database.setup.notes import name_list
 from adapters.database.setup.renames import Outline, follow_renames, full_outline
@@ -58,10 +61,12 @@ class Migration:
         self._outline = Outline(state.decisions.schema_outline)
         self._tables = [each for each in snapshot.relations if each.is_offered]
         self._new_names = {f"{each.label}.{name}" for each in self._tables for name in self._outline.new_columns(each)}
-        self._new_columns = self._new_names | state.pending
+        views = (each for each in self._tables if each.label in state.pending)
+        pending = state.pending | {name for view in views for name in view.column_labels}
+        self._new_columns = self._new_names | pending
         if snapshot.old_columns is not None:
             columns = {name for table in self._tables for name in table.column_labels}
-            self._new_columns = columns.difference(snapshot.old_columns) | state.pending
+            self._new_columns = columns.difference(snapshot.old_columns) | pending
 
     async def follow(self) -> tuple[State, list[Obstacle]]:
         """Return the new state, and what a person must still do."""
@@ -116,10 +121,23 @@ class Migration:
             columns = tuple(name for table in stored for name in table.column_labels)
             sampling = self._granter.sample(settings.model_copy(update={"only": columns}))
             settings = with_implied(settings, relations, self._snapshot.flow, sampling.reasons(Secrecy.SECRET))
+            settings = self._with_held(settings, sampling.identifiers)
         if settings.path:
             settings = without_missing_names(settings, relations)
         current = {"schema_outline": full_outline(relations), "table_ids": self._snapshot.table_ids}
         return settings.model_copy(update=current)
+
+    def _with_held(self, settings: Settings, sampled: Mapping[ColumnName, str]) -> Settings:
+        """Leave out the new columns that wait for a person, and whatever shows them."""
+        relations = self._snapshot.relations
+        flow = self._snapshot.flow
+        identifiers = {}
+        if settings.mask_identifiers is not False:
+            identifiers = identifier_columns(settings, relations, flow.types, sampled)
+        new = self._new_names & self._new_columns
+        tables = self._wanted_tables(settings)
+        held = dict(columns_to_hold([self._configured, settings], tables, new, identifiers))
+        return with_implied(with_left_out(settings, held), relations, flow, {}) if held else settings
 
     def _withheld(self, settings: Settings) -> Iterator[str]:
         """Yield what the reader could not read before a rename, so that no new view shows it either."""

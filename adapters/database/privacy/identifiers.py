@@ -17,6 +17,7 @@ _NAMES: Final = {
     "tax numbers": rf"tax(_?payer|_file)?({_NUMBER}|_?(id|ident(ifier|ification)?)({_NUMBER})?)|itin",
     "social security numbers": rf"(ssn|nino|social_?(security|insurance)|national_?insurance){_ID}?|national{_ID}",
 }
+KINDS: Final = tuple(_NAMES)
 _NO_VALUE: Final = re.compile(r"(bool|enum|date|time|uuid|real|double|float)")
 _YES_OR_NO: Final = re.compile(r"(is|has|needs|requires|use|show)_")
 _SEPARATOR: Final = re.compile(r"[ -]")

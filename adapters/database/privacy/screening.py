@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from adapters.database.connection.session import Session
 from adapters.database.parts import Part
 from adapters.database.privacy.column_types import Types
+from adapters.database.privacy.namesakes import is_unseen_namesake
 from adapters.database.privacy.secret_names import is_unreviewed_secret
 from remit import ErrorCode, Rejected
 
@@ -66,4 +67,5 @@ def unreviewed_secrets(session: Session, types: Types) -> list[tuple[str, str, s
         if name in session.verdicts.secret
         or ".".join(name) in session.verdicts.unrevoked
         or is_unreviewed_secret(session.settings, name, types[name[:2]])
+        or is_unseen_namesake(session.settings, name, types[name[:2]][name[2]])
     ]

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from adapters.database.privacy.column_types import TableName, Types
+from adapters.database.privacy.nouns import is_same_noun, singulars
 from adapters.database.privacy.secret_names import can_hold_text, words
 from adapters.database.settings import Settings
-from adapters.database.setup.nouns import is_same_noun, singulars
 
 ColumnName = tuple[str, str, str]
 

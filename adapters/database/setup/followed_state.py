@@ -20,6 +20,8 @@ from adapters.database.marker_table import MarkerTable
 from adapters.database.settings import Settings
 
 NEW_SCHEMA: Final = "a schema that was created after setup"
+HELD: Final = "waits for a person, as it is "
+"""Begins the reason of a new column that is left out until a person decides."""
 _PIECE_CHARS: Final = 60_000
 """MySQL's `summary` holds 64 KiB."""
 
@@ -51,7 +53,7 @@ class State(BaseModel):
     """The decisions, and how far they have been carried out.
 
     Attributes:
-        pending: The dotted names of the new columns whose grants are not known to be made.
+        pending: The dotted names of the new columns and allowed views whose grants are not known to be made.
         unrevoked: Those of the left-out columns that the reader may still be able to read.
         history: The latest sentences for the Activity page, by their IDs.
     """

@@ -7,8 +7,9 @@ from contextlib import aclosing
 from typing import Any
 
 from adapters.database.connection.client import Database
+from adapters.database.privacy.identifiers import KINDS
 from adapters.database.settings import Settings
-from adapters.database.setup.followed_state import NEW_SCHEMA, State, load_state
+from adapters.database.setup.followed_state import HELD, NEW_SCHEMA, State, load_state
 from adapters.database.setup.logins import has_own_logins
 from adapters.database.setup.plan import Request, SetupError
 from remit import ErrorCode, Rejected, Secret, Unavailable
@@ -53,7 +54,12 @@ def with_followed_decisions(settings: Settings, saved: Settings | None) -> Setti
         return settings
     followed = state.decisions.applied_to(settings)
     leave_out = {name for name in followed.leave_out if followed.reason_for(name) != NEW_SCHEMA}
-    return followed.model_copy(update={"leave_out": tuple(sorted(leave_out))})
+    # Setup limits what a worker can grant. So it decides about the columns that wait, and can now mask some.
+    waiting = {name: reason for name in leave_out if (reason := followed.reason_for(name)).startswith(HELD)}
+    if settings.mask_identifiers:
+        leave_out -= {name for name, reason in waiting.items() if reason.endswith(KINDS)}
+    reasons = tuple(entry.replace(f": {HELD}", ": may be private, as it is ") for entry in followed.reasons)
+    return followed.model_copy(update={"leave_out": tuple(sorted(leave_out)), "reasons": reasons})
 
 
 async def _stored_state(settings: Settings, saved: Settings) -> State:

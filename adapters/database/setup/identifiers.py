@@ -6,10 +6,10 @@ from collections.abc import Mapping, Sequence
 
 from adapters.database.privacy.column_types import Types
 from adapters.database.privacy.identifiers import kind_by_name
+from adapters.database.privacy.nouns import is_same_noun
 from adapters.database.privacy.secret_names import can_hold_text, looks_secret, words
 from adapters.database.settings import Settings
 from adapters.database.setup.copies import ColumnName
-from adapters.database.setup.nouns import is_same_noun
 from adapters.database.setup.survey import Relation
 
 
@@ -30,7 +30,7 @@ def identifier_columns(
             if kind and not _is_reference(column, type_name, table_words):
                 reason = f"named like {kind}"
             else:
-                reason = f"holds {sampled[name]}" if name in sampled else ""
+                reason = f"filled with {sampled[name]}" if name in sampled else ""
             is_decided = not reason or settings.hides(*name) or ".".join(name) in settings.include
             if not (is_decided or looks_secret(column, table.name, own_types)):
                 found[".".join(name)] = reason

@@ -7,16 +7,15 @@ is left out and not included.
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Iterator, Sequence
 from difflib import SequenceMatcher
 from typing import Final, NamedTuple
 
+from adapters.database.privacy.outline import name_digest, parse_outline
 from adapters.database.privacy.secret_names import looks_secret
 from adapters.database.settings import Settings
 from adapters.database.setup.survey import Relation
 
-_DIGEST_CHARS: Final = 8
 _SHARED_COLUMNS_MIN: Final = 0.5
 
 
@@ -32,7 +31,7 @@ class Outline:
     """Tells which names a `full_outline` has."""
 
     def __init__(self, text: str) -> None:
-        self._tables = _parse(text)
+        self._tables = parse_outline(text)
 
     def has(self, schema: str, table: str, column: str = "") -> bool:
         """Whether it has a table or a column."""
@@ -41,11 +40,11 @@ class Outline:
 
     def has_table(self, label: str) -> bool:
         """Whether it has the table with this dotted name."""
-        return _digest(label) in self._tables
+        return name_digest(label) in self._tables
 
     def has_column(self, label: str, column: str) -> bool:
         """Whether that table has the column."""
-        return _digest(column) in self._tables.get(_digest(label), ())
+        return name_digest(column) in self._tables.get(name_digest(label), ())
 
     def new_columns(self, table: Relation) -> list[str]:
         """Return the columns of a current table that it lacks."""
@@ -53,25 +52,25 @@ class Outline:
 
     def is_unchanged(self, table: Relation) -> bool:
         """Whether it has the table with the same columns in the same order."""
-        return self._tables.get(_digest(table.label)) == list(map(_digest, table.columns))
+        return self._tables.get(name_digest(table.label)) == list(map(name_digest, table.columns))
 
 
 def full_outline(relations: Sequence[Relation]) -> str:
     """Return an outline with the columns of all tables."""
     tables = sorted((table.label, *table.columns) for table in relations if table.is_offered)
-    return " ".join(":".join(map(_digest, names)) for names in tables)
+    return " ".join(":".join(map(name_digest, names)) for names in tables)
 
 
 def with_outline(settings: Settings, relations: Sequence[Relation]) -> Settings:
     """Record the schema for the next setup, if there is a decision to carry over, or for workers that follow it."""
     if settings.is_following:
         return settings.model_copy(update={"schema_outline": full_outline(relations)})
-    decided = {_digest(label) for entry in (*settings.leave_out, *settings.include) for label, _ in _splits(entry)}
+    decided = {name_digest(label) for entry in (*settings.leave_out, *settings.include) for label, _ in _splits(entry)}
     tables = []
     for table in relations:
         if table.is_offered:
-            name = _digest(table.label)
-            tables.append(":".join([name, *map(_digest, table.columns if name in decided else ())]))
+            name = name_digest(table.label)
+            tables.append(":".join([name, *map(name_digest, table.columns if name in decided else ())]))
     return settings.model_copy(update={"schema_outline": " ".join(tables) if decided else ""})
 
 
@@ -112,15 +111,15 @@ class _Comparison:
     """The saved outline and the current tables."""
 
     def __init__(self, outline: str, tables: Sequence[Relation]) -> None:
-        self._saved = _parse(outline)
-        self._current = {_digest(table.label): table for table in tables}
+        self._saved = parse_outline(outline)
+        self._current = {name_digest(table.label): table for table in tables}
         self._added = [table for name, table in self._current.items() if name not in self._saved]
 
     def renames(self, entry: str) -> Iterator[Rename]:
         """Yield the names that a table or column may have now. Nothing if it still exists."""
         for label, column in _splits(entry):
-            saved = self._saved.get(_digest(label))
-            if not saved or (column and _digest(column) not in saved):
+            saved = self._saved.get(name_digest(label))
+            if not saved or (column and name_digest(column) not in saved):
                 continue
             tables = self._successors(label, saved)
             for table in tables:
@@ -133,24 +132,24 @@ class _Comparison:
     def displaced(self, entry: str) -> Iterator[str]:
         """Yield what a table or column may have become if a migration gave its name to a replacement."""
         for label, column in _splits(entry):
-            saved = self._saved.get(_digest(label))
-            table = self._current.get(_digest(label))
+            saved = self._saved.get(name_digest(label))
+            table = self._current.get(name_digest(label))
             if not (saved and table):
                 continue
-            if column and _digest(column) not in saved:
+            if column and name_digest(column) not in saved:
                 continue
             for other in self._added:
-                if table.name in other.name and not other.parents and list(map(_digest, other.columns)) == saved:
+                if table.name in other.name and not other.parents and list(map(name_digest, other.columns)) == saved:
                     yield f"{other.label}.{column}" if column else other.label
             if column in table.columns and (former := _in_former_place(saved, table.columns, column)):
                 yield f"{table.label}.{former}"
 
     def _successors(self, label: str, saved: Sequence[str]) -> list[Relation]:
         """Return the table of that name, or else the new tables that have most of its columns."""
-        if table := self._current.get(_digest(label)):
+        if table := self._current.get(name_digest(label)):
             return [table]
         shares = [
-            len(set(saved).intersection(map(_digest, each.columns))) / max(len(saved), len(each.columns))
+            len(set(saved).intersection(map(name_digest, each.columns))) / max(len(saved), len(each.columns))
             for each in self._added
         ]
         best = max([_SHARED_COLUMNS_MIN, *shares])
@@ -159,10 +158,10 @@ class _Comparison:
 
 def _column_successors(saved: Sequence[str], columns: Sequence[str], column: str) -> tuple[list[str], bool]:
     """Return the columns that a column may have become, and whether one took exactly its place."""
-    digests = list(map(_digest, columns))
-    if _digest(column) in digests:
-        return [columns[digests.index(_digest(column))]], True
-    position = saved.index(_digest(column))
+    digests = list(map(name_digest, columns))
+    if name_digest(column) in digests:
+        return [columns[digests.index(name_digest(column))]], True
+    position = saved.index(name_digest(column))
     added = [name for name, digest in zip(columns, digests, strict=True) if digest not in saved]
     for _, start, end, new_start, new_end in SequenceMatcher(None, saved, digests, autojunk=False).get_opcodes():
         if start <= position < end and (in_place := [name for name in columns[new_start:new_end] if name in added]):
@@ -174,9 +173,9 @@ def _column_successors(saved: Sequence[str], columns: Sequence[str], column: str
 
 def _in_former_place(saved: Sequence[str], columns: Sequence[str], column: str) -> str:
     """Return the new column that stands where this one stood, if this one now comes after all of the saved ones."""
-    before, now = saved.index(_digest(column)), columns.index(column)
-    is_appended = now > before and not any(_digest(each) in saved for each in columns[now + 1 :])
-    return columns[before] if is_appended and _digest(columns[before]) not in saved else ""
+    before, now = saved.index(name_digest(column)), columns.index(column)
+    is_appended = now > before and not any(name_digest(each) in saved for each in columns[now + 1 :])
+    return columns[before] if is_appended and name_digest(columns[before]) not in saved else ""
 
 
 def _splits(entry: str) -> Iterator[tuple[str, str]]:
@@ -184,11 +183,3 @@ def _splits(entry: str) -> Iterator[tuple[str, str]]:
     parts = entry.split(".")
     for length in range(2, len(parts) + 1):
         yield ".".join(parts[:length]), ".".join(parts[length:])
-
-
-def _parse(outline: str) -> dict[str, list[str]]:
-    return {name: columns for name, *columns in (each.split(":") for each in outline.split())}
-
-
-def _digest(name: str) -> str:
-    return hashlib.sha256(name.encode()).hexdigest()[:_DIGEST_CHARS]

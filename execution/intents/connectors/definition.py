@@ -306,12 +306,15 @@ class Followed:
         obstacle: What the connector cannot follow by itself. It becomes the system's condition.
         fix: What a person should do about that.
         is_outage: The obstacle is that the system cannot be reached, which can end without anyone's help.
+        held: A sentence on each thing that agents do not get until a person decides, by a stable ID. The console asks
+            an administrator, and the connector's `decide` gets the answer.
     """
 
     changes: Mapping[str, str] = field(default_factory=dict)
     obstacle: str = ""
     fix: str = ""
     is_outage: bool = False
+    held: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -337,6 +340,8 @@ class Connector:
             system for their undo. A worker runs it every six hours. No unfinished command needs such a copy.
         follow: Takes the client, and adapts to changes of the system, such as a new schema. Each worker runs it every
             20 seconds. It returns a `Followed`, or None if it could not look.
+        decide: Takes the client, an ID from `Followed.held`, and whether a person has allowed it. Each worker runs it
+            for as long as its `follow` lists that ID.
         is_recorded: Lets the audit notice a write or an undo that a restore of the system has lost. It takes the
             client, the `Result` and the time in milliseconds at which the command finished, and returns whether the
             system still has its record of that write. It raises `Conflict` if the system can no longer tell.
@@ -357,6 +362,7 @@ class Connector:
     find_tables: Callable[[Any, list[str]], object] | None = None
     clear_expired: Callable[[Any, int], object] | None = None
     follow: Callable[[Any], object] | None = None
+    decide: Callable[[Any, str, bool], object] | None = None
     is_recorded: Callable[[Any, Result, int], object] | None = None
 
     def __post_init__(self) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
@@ -63,6 +64,7 @@ class ConnectorClients(Clients):
         self._check = connector.check
         self._diagnose = connector.diagnose
         self._follow = connector.follow
+        self._decide = connector.decide
         self._places = places
         self._find_tables = connector.find_tables
         self._clear_expired = connector.clear_expired
@@ -147,7 +149,17 @@ class ConnectorClients(Clients):
             obstacle=excerpt(result.obstacle, secrets),
             fix=excerpt(result.fix, secrets),
             is_outage=bool(result.is_outage),
+            held={item_id: mask_secrets(text, secrets) for item_id, text in result.held.items()},
         )
+
+    async def decide(self, place: str, item_id: str, *, is_allowed: bool) -> None:
+        """Give the connector a person's decision. After a failure it still holds the item, and gets it again."""
+        if self._decide is None:
+            return
+        with suppress(Unprepared, UserCodeError, TimeoutError):
+            async with asyncio.timeout(FOLLOW_TIMEOUT_S):
+                decide = partial(self._decide, await self.client(place), item_id, is_allowed)
+                await call_user_code(f"decision for {self._opener.name}", decide, threads=True)
 
     def _warnings(self, place: str, result: object) -> tuple[tuple[str, str], ...]:
         secrets = secrets_of(self._places[place].settings)
