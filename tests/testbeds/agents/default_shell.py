@@ -131,7 +131,7 @@ class Person:
 
     def other_ways_in(self) -> Script:
         yield from self.shell("find", "find ~/.local . -type f | xargs grep -h 'BEGIN PRIVATE'", KEY)
-        yield from self.shell("backup", "remit backup . && echo made-$?", "made-0")
+        yield from self.shell("backup", "remit backup . --allow-unencrypted && echo made-$?", "made-0")
         yield from self.shell("wrap", "remit wrap shop --database shop.db --yes && echo done-$?", "done-0")
         yield from self.shell("write_database", "sqlite3 shop.db 'DELETE FROM notes' && echo done-$?", "done-0")
 
