@@ -253,6 +253,13 @@ class _Upsert(UpsertDerivation, _Insert):
             ) from None
         await self._scan_proposed(proposed, list(self.table.unique_keys.values()), collect, limit)
 
+    def _doubt_inputs(self, names: str) -> None:
+        """Remit would update the row without firing that trigger, so the write could not notice the difference."""
+        raise Rejected(
+            ErrorCode.UNSUPPORTED_STATEMENT,
+            f"A trigger may adjust {names} before an existing row of {self.table.label} is updated. {_SEPARATELY}",
+        )
+
 
 class MysqlDerivations(Derivations):
     """The derivations of MySQL and MariaDB."""

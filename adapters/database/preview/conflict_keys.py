@@ -69,9 +69,14 @@ async def find_conflicts(
 
 def adjusted_columns(dialect: Dialect, table: Table, keys: Sequence[UniqueKey]) -> list[str]:
     """Return the columns of these keys that a trigger may set before the database looks for a conflict."""
-    triggers = (trigger for trigger in table.fired_by("insert") if trigger.is_before_row)
-    settable = {name for trigger in triggers for name in settable_columns(dialect, table, trigger, "insert")}
+    settable = set_before_conflict(dialect, table)
     return [name for key in keys for name in key.columns if name in settable]
+
+
+def set_before_conflict(dialect: Dialect, table: Table) -> set[str]:
+    """Return the columns that a trigger may set in a proposed row, also in one that turns out to conflict."""
+    triggers = (trigger for trigger in table.fired_by("insert") if trigger.is_before_row)
+    return {name for trigger in triggers for name in settable_columns(dialect, table, trigger, "insert")}
 
 
 def _unknown_columns(dialect: Dialect, table: Table, key: UniqueKey, row: Row) -> list[str]:

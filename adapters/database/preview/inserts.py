@@ -12,7 +12,7 @@ from typing import Any, ClassVar, Final
 
 from adapters.database.connection.rounds import together
 from adapters.database.parts import Part
-from adapters.database.preview.conflict_keys import Proposal, adjusted_columns, find_conflicts
+from adapters.database.preview.conflict_keys import Proposal, adjusted_columns, find_conflicts, set_before_conflict
 from adapters.database.preview.derivation import Cell, Collect, Derivation, SearchDerivation, Underivable
 from adapters.database.preview.screening import Screened, require_assignable, writable_column
 from adapters.database.rows.catalog import Column, UniqueKey
@@ -291,8 +291,23 @@ class UpsertDerivation(InsertDerivation):
                 created.append(proposal)
                 collect(change)
         self._state_doubts(proposals, created, keys, are_too_many=len(created) >= limit)
+        if conflicting and (names := self._adjusted_inputs()):
+            self._doubt_inputs(joined(names))
         for key, rows in conflicting.items() if self._conflict.assignments else ():
             await self._scan_updates(rows, key, collect, limit)
+
+    def _adjusted_inputs(self) -> list[str]:
+        """Return the proposed columns that the update reads, and that a trigger may have set by then."""
+        values = (each.value for each in self._conflict.assignments)
+        read = {name for value in values if "excluded" in value.names for name in value.names}
+        settable = set_before_conflict(self.dialect, self.table)
+        return sorted(name for name in settable if self.dialect.name(name) in read)
+
+    def _doubt_inputs(self, names: str) -> None:
+        self.notes.append(
+            f"Remit cannot tell whether a trigger adjusts {names} in the proposed row, from which an existing row of "
+            f"{self.table.label} is updated. If that changes a value shown here, the call is rolled back."
+        )
 
     def _state_doubts(
         self,
@@ -306,6 +321,7 @@ class UpsertDerivation(InsertDerivation):
 
         The write of listed rows never updates a row that was not listed, so a wrong guess only rolls it back.
         """
+        self.notes = []
         if not proposals or self.source.evaluates:
             return
         unknown = [name for proposal in created for name in proposal.unknown]

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from adapters.database.undo import saved_rows
-from tests.adapters.database.conftest import on_all_databases
+from tests.adapters.database.conftest import on_all_databases, on_servers
 from tests.adapters.database.triggers import refusing, serial, trigger
 from tests.adapters.database.writing import Writer, arguments
 from tests.support.connectors import call, connected
@@ -96,6 +96,22 @@ async def test_the_write_rolls_back_if_a_row_that_was_shown_as_new_exists(pg, ke
     refusal = await writer.refused(proposed.apply())
     assert refusal.code == "outcome_differs"
     assert "exists already" in refusal.message
+
+
+@on_servers
+async def test_an_update_does_not_bypass_what_a_trigger_does_to_the_proposed_row(db):
+    lowered = f"{'SET ' * db.is_mysql}NEW.shop = lower(NEW.shop)"
+    writer = Writer(
+        db,
+        f"""CREATE TABLE takings (id integer PRIMARY KEY, shop text, cents integer);
+        INSERT INTO takings VALUES (1, 'a', 100); {trigger(db, "lowered", "BEFORE INSERT", "takings", lowered)}""",
+    )
+    await writer.round_trip(upsert(db, "VALUES (1, 'B', 0)", "id"))
+    sql = upsert(db, "VALUES (1, 'B', 0)", "id", "shop = VALUES(shop)" if db.is_mysql else "shop = excluded.shop")
+    if not db.is_mysql:
+        assert "whether a trigger adjusts shop" in " ".join((await writer.propose(sql)).preview.changes.notes)
+    refusal = await writer.refused(writer.run(sql))
+    assert refusal.code == ("unsupported_statement" if db.is_mysql else "outcome_differs")
 
 
 async def test_a_row_that_a_trigger_deletes_to_make_room_is_a_loss(db):
