@@ -5,7 +5,7 @@ import pytest
 from tests.adapters.database.batches.running import propose
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.triggers import trigger
-from tests.adapters.database.write.drawing import PREPARATION
+from tests.adapters.database.write.drawing import PREPARATION, child_collation
 from tests.adapters.database.writing import Writer, dump, numbers
 
 TAKE = "UPDATE product SET stock = stock - NEW.amount WHERE id = NEW.product"
@@ -52,7 +52,8 @@ async def test_a_cascade_follows_the_collation_of_the_parents_key(db):
     writer = Writer(
         db,
         f"""{PREPARATION + ";" if db.is_postgresql else ""} CREATE TABLE login (name text COLLATE nocase PRIMARY KEY);
-        CREATE TABLE post (id integer PRIMARY KEY, author text REFERENCES login ON DELETE CASCADE);
+        CREATE TABLE post (id integer PRIMARY KEY,
+          author text {child_collation(db)} REFERENCES login ON DELETE CASCADE);
         INSERT INTO login VALUES ('Bob'); INSERT INTO post VALUES (1, 'bob'), (2, 'Bob')""",
     )
     before = dump(db)

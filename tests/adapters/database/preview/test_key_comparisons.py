@@ -4,13 +4,12 @@ import pytest
 
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.triggers import trigger
+from tests.adapters.database.write.drawing import PREPARATION, child_collation
 from tests.adapters.database.writing import Writer
-
-IGNORING_CASE = "CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false);"
 
 
 def nocase(db):
-    return IGNORING_CASE if db.is_postgresql else ""
+    return f"{PREPARATION};" if db.is_postgresql else ""
 
 
 @pytest.mark.services
@@ -34,7 +33,8 @@ async def test_a_cascade_follows_the_collation_of_the_parents_key(db):
     writer = Writer(
         db,
         f"""{nocase(db)} CREATE TABLE login (name text COLLATE nocase PRIMARY KEY); INSERT INTO login VALUES ('Bob');
-        CREATE TABLE post (id integer PRIMARY KEY, author text REFERENCES login ON DELETE CASCADE);
+        CREATE TABLE post (id integer PRIMARY KEY,
+          author text {child_collation(db)} REFERENCES login ON DELETE CASCADE);
         INSERT INTO post VALUES (1, 'bob'), (2, 'BOB')""",
     )
     assert len((await writer.round_trip("DELETE FROM login")).changes) == 3

@@ -37,6 +37,12 @@ def century(db):
     return "substr(date('now'), 1, 2)" if db.is_sqlite else "substr(CAST(current_date AS char(10)), 1, 2)"
 
 
+def child_collation(db):
+    """Return what a reference to a key that ignores case must declare. PostgreSQL 18 requires the same collation."""
+    is_required = db.is_postgresql and int(db.read("SHOW server_version_num")[0][0]) >= 180000
+    return "COLLATE nocase" if is_required else ""
+
+
 def draw_schema(db, draw):
     parent_ignores_case = draw.random() < 0.4
     has_orphan = draw.random() < 0.3
@@ -45,9 +51,10 @@ def draw_schema(db, draw):
     constraints = [f"FOREIGN KEY (parent) REFERENCES parent (code) {rules}", *(["CHECK (n > 0)"] if check else [])]
     note_rule = draw.choice([*RULES[:4], "CASCADE" if db.is_mysql else "SET DEFAULT"])
     code = _text(db, ignores_case=parent_ignores_case)
+    # MySQL and PostgreSQL 18 refuse a child with another collation. PostgreSQL 15 leaves orphans ON UPDATE CASCADE.
     columns = [
         f"id {_serial(db)} PRIMARY KEY",
-        f"parent {code if db.is_mysql else _text(db, ignores_case=db.is_sqlite and draw.random() < 0.3)}",
+        f"parent {_text(db, ignores_case=draw.random() < 0.3) if db.is_sqlite else code}",
         f"name {_text(db, ignores_case=draw.random() < 0.3)} DEFAULT {draw.choice(NAMES)}",
         f"region varchar(9) DEFAULT {draw.choice(REGIONS)}",
         "n integer NOT NULL DEFAULT 1",

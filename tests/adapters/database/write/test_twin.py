@@ -30,7 +30,8 @@ COLUMNS = {
     "item": ("id", "parent", "name", "region", "n", "period", "low"),
     "note": ("id", "item"),
 }
-FAILED_CHECK_ERRORS = (3819, 4025)
+CONSTRAINT_ERRORS = (1452, 3819, 4025)
+"""MySQL's and MariaDB's numbers for a missing parent and a failed CHECK."""
 ANY = object()
 
 
@@ -160,6 +161,8 @@ async def play(db, writer, twin, statements):
             return "refused: an upsert that reaches a row twice"
         if db.is_mysql and "cannot tell which rows" in error.message:
             return "refused: an upsert with a computed unique key"
+        if db.is_mysql and "A trigger may adjust" in error.message:
+            return "refused: an upsert that copies what a trigger sets"
         raise AssertionError(error.message) from error
     assert rows_of(db.read) == before
     try:
@@ -171,6 +174,10 @@ async def play(db, writer, twin, statements):
     assert rows_of(db.read) == before
     if isinstance(expected, Exception):
         return "refused by the write and by the twin"
+    if "rows are unknown" in proposed.preview.warning and "conflicts with two rows" in message:
+        return "refused: an upsert that reaches a row twice"
+    if "rows are unknown" in proposed.preview.warning and "A trigger may adjust" in message:
+        return "refused: an upsert that copies what a trigger sets"
     assert "Remit cannot tell whether" in " ".join(proposed.preview.changes.notes), message
     return "rolled back, as the page said it might be"
 
@@ -180,7 +187,7 @@ async def check_write(db, written, before, expected):
     if isinstance(expected, Exception):
         # MySQL also tests a proposed row that it will not store. Remit writes only the approved ones there.
         assert db.is_mysql, expected
-        assert expected.args[0] in FAILED_CHECK_ERRORS, expected
+        assert expected.args[0] in CONSTRAINT_ERRORS, expected
     else:
         assert comparable(after) == comparable(expected)
     if "rows are unknown" in written.preview.warning:
