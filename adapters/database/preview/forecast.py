@@ -24,12 +24,13 @@ from adapters.database.preview.overwritten_columns import overwrite_notes
 from adapters.database.preview.pinning import Pinning
 from adapters.database.preview.prediction import Effect, Mode, counted
 from adapters.database.preview.reversibility import suspected_deletions
+from adapters.database.preview.screening import screen
 from adapters.database.preview.sequence import Requested, StatementSequence
 from adapters.database.preview.time_limit import query_timeout_s
 from adapters.database.preview.trigger_guard import change_guard
 from adapters.database.preview.trigger_scope import TriggerScope, trigger_scope
 from adapters.database.preview.undo_triggers import UndoTriggers, predicted_undo_triggers, untestable
-from adapters.database.privacy.probes.refusals import refuse_probes
+from adapters.database.privacy.probes.refusals import is_refused_unparsed, refuse_probes
 from adapters.database.privacy.probes.search import Inspected
 from adapters.database.privacy.secret_sources import finder_of
 from adapters.database.review.labels import Labels, labels_in
@@ -165,8 +166,12 @@ async def _forecast(
     async with database.reading(timeout_s) as session:
         catalog.queries.read_ahead(database, session, hash(frozenset(_WORD.findall(sql))))
         inspected = Inspected([each.sql for each in statements], database.settings.kind, is_write=True)
-        refuse_probes(await finder_of(database).learn(session, sql, catalog.secrets, inspected if is_new else None))
+        probes = await finder_of(database).learn(session, sql, catalog.secrets, inspected if is_new else None)
         source = RowSource(session, catalog, overlay, finds_patterns=for_page)
+        if is_refused_unparsed(probes):
+            for statement in statements:
+                await screen(source, statement.sql)
+        refuse_probes(probes)
         sequence = StatementSequence(database, source, statements, pinning)
         await sequence.predict()
         effects = sequence.effects

@@ -9,6 +9,7 @@ from adapters.database.connection.client import Database
 from adapters.database.connection.session import Session
 from adapters.database.privacy.known_secrets import KnownSecrets
 from adapters.database.privacy.masks import with_pseudonyms
+from adapters.database.privacy.probes.refusals import is_refused_unparsed
 from adapters.database.privacy.probes.search import Inspected
 from adapters.database.privacy.probes.shadows import with_shadows
 from adapters.database.privacy.secret_sources import finder_of
@@ -74,6 +75,8 @@ async def _result(reader: Reader, sql: str, explain: Explain | None, known: Know
     async with choice as chosen, chosen.database.reading() as session:
         query = explain.statement if explain else sql
         probes = await finder_of(reader.database).learn(session, sql, known, Inspected([query], reader.settings.kind))
+        if is_refused_unparsed(probes):
+            await _read(chosen, session, query, chosen.parse_explain(f"EXPLAIN {query}"))
         shadowed = with_shadows(reader.database.settings, query, probes)
         notes = [_SHADOWED.format(", ".join(shadowed.columns))] if shadowed.columns else []
         try:

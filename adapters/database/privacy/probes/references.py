@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any, Final
 
 from sqlglot import exp, parse
@@ -13,6 +14,7 @@ from sqlglot.errors import SqlglotError
 from adapters.database.privacy.value_flow import parser_dialect
 
 _SCOPES: Final = (exp.Select, exp.Update, exp.Delete, exp.Insert)
+_NEVER_RUN: Final = (exp.Create, exp.Alter, exp.Drop, exp.TruncateTable, exp.Merge, exp.Command)
 
 
 @dataclass(eq=False)
@@ -37,7 +39,7 @@ class Reference:
         """The name that its columns can have before them, in lower case."""
         return str(self.node.alias_or_name).lower()
 
-    @property
+    @cached_property
     def joined_names(self) -> set[str]:
         """The columns that USING may compare, or `*` after a natural join."""
         joins = list(self.scope.find_all(exp.Join))
@@ -46,12 +48,16 @@ class Reference:
 
 
 def parsed(statements: Sequence[str], kind: str) -> list[Any] | None:
-    """Return the statements' trees, or None if the parser does not understand one of them."""
+    """Return the statements' trees, or None if the parser does not understand one of them.
+
+    Other statements than queries and writes never run, so they are omitted.
+    """
     try:
         trees = [tree for sql in statements for tree in parse(sql, dialect=parser_dialect(kind))]
     except (SqlglotError, RecursionError):
         return None
     found = [tree for tree in trees if tree and not isinstance(tree, exp.Semicolon)]
+    found = [tree for tree in found if not isinstance(tree, _NEVER_RUN)]
     return found if all(isinstance(tree, (exp.Query, exp.Values, *_SCOPES)) for tree in found) else None
 
 

@@ -23,6 +23,11 @@ _ADVICE: Final = (
 )
 
 
+def is_refused_unparsed(probes: Iterable[Probe]) -> bool:
+    """Return whether they are refused for syntax that the parser rejects. The database may name a mistake in it."""
+    return any(probe.reference is None and probe.secrets for probe in probes)
+
+
 def refuse_probes(probes: Iterable[Probe]) -> None:
     """Raises Rejected if a function or a pattern can be applied to a secret."""
     for probe in probes:

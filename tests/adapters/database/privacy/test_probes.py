@@ -152,6 +152,17 @@ async def test_a_write_is_refused_only_if_it_can_probe_a_secret(db):
     assert json.loads(config) == {"mode": "off", "auth": {"password": "HUSH-3"}}
 
 
+@on_all_databases
+async def test_a_mistake_gets_its_own_error(db):
+    writer = Writer(db, SITE, **MASKING)
+    assert (await refusal(writer.client, "SELECT option_value FROM options WHERE id = = 1")).code == "invalid_sql"
+    for sql, code in {
+        "UPDATE options SET option_value = 'a' WHERE id = = 1": "invalid_sql",
+        "DROP TABLE options": "unsupported_statement",
+    }.items():
+        assert (await writer.refused(writer.propose(sql))).code == code
+
+
 async def test_a_write_that_was_accepted_earlier_still_runs(lite):
     writer = Writer(lite, SITE + "UPDATE options SET option_value = '' WHERE id > 2", **MASKING)
     proposed = await writer.propose("UPDATE options SET autoload = 'n' WHERE option_value LIKE 'My%'")
