@@ -38,8 +38,8 @@ def kind_by_name(table: str, column: str, type_name: str) -> str:
 
 def kind_by_values(values: Sequence[str]) -> str:
     """Return what most values of a sample are, by their form and their check digits, or an empty string."""
-    tests = {"card numbers": _is_card_number, "IBANs": _is_iban, "social security numbers": _SOCIAL_SECURITY.fullmatch}
-    return next((kind for kind, test in tests.items() if 2 * len(list(filter(test, values))) > len(values)), "")
+    tests = {"card numbers": _is_card_number, "IBANs": _is_iban, "social security numbers": _is_social_security}
+    return next((kind for kind, test in tests.items() if 2 * sum(map(test, values)) > len(values)), "")
 
 
 def _is_card_number(text: str) -> bool:
@@ -48,6 +48,10 @@ def _is_card_number(text: str) -> bool:
         return False
     weighted = (int(digit) * (1 + index % 2) for index, digit in enumerate(reversed(number)))
     return sum(sum(divmod(value, 10)) for value in weighted) % 10 == 0
+
+
+def _is_social_security(text: str) -> bool:
+    return _SOCIAL_SECURITY.fullmatch(text) is not None
 
 
 def _is_iban(text: str) -> bool:

@@ -5,8 +5,10 @@ from contextlib import asynccontextmanager
 from execution.store.access import changes
 from execution.store.fleet import conditions
 from server.jobs.schema_watch import SchemaWatch
-from tests.adapters.database.wrapping import change
+from tests.adapters.database.wrapping import change, rows_as
 from tests.support.connectors import ConnectorAgent
+
+HASH = "$2b$12$R9h/cIPz0gi.URNNX3kh2OPST9/PgBkqquzi.Ss7KIUgO2t0jWMUW"
 
 
 class FollowingAgent(ConnectorAgent):
@@ -50,3 +52,10 @@ async def audit(desk):
     """Return the code of each finding by its command."""
     report = (await desk.asks("audit")).document
     return {finding["command_id"]: finding["code"] for finding in report["findings"]}
+
+
+async def assert_hidden(agent, db, *queries):
+    for sql in queries:
+        assert await agent.rows(sql) in ("permission_denied", "left_out"), sql
+        if not db.is_sqlite:
+            assert rows_as(agent.desk, db, "reader", sql) == "denied", sql

@@ -45,3 +45,9 @@ async def refusal(client, sql):
 def client_of(desk, db):
     db.clients.append(Database(validated_places(load_config(desk.home), "shop", Settings)["default"].settings))
     return db.clients[-1]
+
+
+def member(db, key):
+    if db.is_postgresql:
+        return f"config ->> '{key}'"
+    return f"json_unquote(json_extract(config, '$.{key}'))" if db.is_mysql else f"config ->> '$.{key}'"

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from adapters.database.following.choices import chosen_names
 from adapters.database.following.granter import OTHER_GENERATION, REVISION
 from adapters.database.mysql.names import (
     database_name,
@@ -16,6 +15,7 @@ from adapters.database.mysql.names import (
 )
 from adapters.database.mysql.setup.scripts import own_account
 from adapters.database.mysql.setup.survey import Survey, owner_queries
+from adapters.database.privacy.namesakes import chosen_names
 from adapters.database.settings import Settings
 from adapters.database.setup.followed_state import generation
 

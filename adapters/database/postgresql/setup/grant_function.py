@@ -12,11 +12,11 @@ from typing import Any, Final
 
 import psycopg
 
-from adapters.database.following.choices import chosen_names
 from adapters.database.following.granter import OTHER_GENERATION, REVISION
 from adapters.database.postgresql.column_types import USER_SCHEMAS
 from adapters.database.postgresql.setup.grant_limits import IS_NEEDED, SHOWS_LEFT_OUT
 from adapters.database.postgresql.setup.masks import dollar_quoted
+from adapters.database.privacy.namesakes import chosen_names
 from adapters.database.settings import MARKER_TABLE, Settings, literal, quoted
 from adapters.database.setup.followed_state import generation
 from adapters.database.setup.survey import Relation

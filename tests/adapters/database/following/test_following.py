@@ -15,7 +15,7 @@ from remit import Unavailable
 from server.configuration.loader import load_config
 from server.intents.places import validated_places
 from tests.adapters.database.conftest import on_all_databases, on_servers
-from tests.adapters.database.migrating import running
+from tests.adapters.database.migrating import HASH, assert_hidden, running
 from tests.adapters.database.wrapping import doctors_warnings, rows_as, section, traces, unwrap, wrap, wrapped
 from tests.testbeds.mysql_server import run_script
 
@@ -28,15 +28,7 @@ INSERT INTO users VALUES (1, 'Ann', 'hidden', 'private');
 INSERT INTO orders VALUES (1, 'first');
 INSERT INTO payroll VALUES (1, 'private');
 """
-HASH = "$2b$12$R9h/cIPz0gi.URNNX3kh2OPST9/PgBkqquzi.Ss7KIUgO2t0jWMUW"
 CHOICES = ("--leave-out", "payroll", "--leave-out", "users.salary")
-
-
-async def assert_hidden(agent, db, *queries):
-    for sql in queries:
-        assert await agent.rows(sql) in ("permission_denied", "left_out"), sql
-        if not db.is_sqlite:
-            assert rows_as(agent.desk, db, "reader", sql) == "denied", sql
 
 
 @on_all_databases

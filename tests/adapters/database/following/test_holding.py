@@ -6,8 +6,7 @@ import pytest
 
 from server.console.app import console_app
 from tests.adapters.database.conftest import on_all_databases
-from tests.adapters.database.following.test_following import HASH, assert_hidden
-from tests.adapters.database.migrating import running
+from tests.adapters.database.migrating import HASH, assert_hidden, running
 from tests.adapters.database.wrapping import section, wrapped
 from tests.server.setup.wrapping.console import Operator
 

@@ -15,7 +15,7 @@ from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.wrapping import change, wrapped
 from tests.adapters.database.writing import Writer, dump, hiding, numbers
 from tests.support.connectors import connected, connector_home
-from tests.support.database.reads import query, refusal
+from tests.support.database.reads import member, query, refusal
 
 SITE = """
 CREATE TABLE site_settings (id integer PRIMARY KEY, name varchar(50), value text);
@@ -31,12 +31,6 @@ INSERT INTO integration VALUES (1, 'Pay', '{"mode": "live", "api_key": "HUSH, do
 INSERT INTO log VALUES (1, 'admin');
 """
 MASKING = {"mask_credentials": True, "settings_tables": ("site_settings.value=name",)}
-
-
-def member(db, key):
-    if db.is_postgresql:
-        return f"config ->> '{key}'"
-    return f"json_unquote(json_extract(config, '$.{key}'))" if db.is_mysql else f"config ->> '$.{key}'"
 
 
 @pytest.mark.parametrize("others", [0, 200])

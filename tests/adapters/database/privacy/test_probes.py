@@ -7,11 +7,10 @@ import pytest
 from adapters.database.privacy.probes import search
 from remit import CREDENTIAL_MASK as MASK
 from tests.adapters.database.conftest import on_all_databases
-from tests.adapters.database.privacy.test_known_secrets import member
 from tests.adapters.database.wrapping import change, wrapped
 from tests.adapters.database.writing import Writer, hiding
 from tests.support.connectors import connected
-from tests.support.database.reads import client_of, query, refusal
+from tests.support.database.reads import client_of, member, query, refusal
 
 MAIL = 'a:2:{s:4:"host";s:3:"old";s:7:"api_key";s:6:"HUSH-2";}'
 TOKEN = "sk_live_" + "HUSH7Lm2Xv9Rt4Bn8Kc3Wd6Z"
