@@ -89,9 +89,9 @@ class Reaches:
         for _, name, column, code, *_ in found.rows:
             if column:
                 continue
-            if not code and (query := views.get(name)):
+            if not code and (printed := views.get(name)):
                 columns = {each[2] for each in found.rows if each[1] == name and each[2]}
-                code = query if self._is_whole_view(query, columns) else None
+                code = printed if self._is_whole_view(printed, columns) else None
             self._code.setdefault(name.lower(), []).append(code)
 
     def _is_whole_view(self, query: str, columns: set[str]) -> bool:

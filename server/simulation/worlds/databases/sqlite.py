@@ -110,6 +110,10 @@ class _InlineDriver:
     async def execute(self, sql: str, parameters: Any = None) -> _InlineDriver:
         return _InlineDriver(self._target.execute(sql, parameters or ()))
 
+    async def __aiter__(self) -> AsyncIterator[Any]:
+        for row in self._target:
+            yield row
+
     def __getattr__(self, name: str) -> Any:
         attribute = getattr(self._target, name)
         if not callable(attribute):
