@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import cached_property
 from typing import Final
 
@@ -173,21 +173,21 @@ class Presenter:
         return None
 
 
-_REGISTERED: Final[dict[str, type[Presenter]]] = {}
+_REGISTERED: Final[dict[str, Callable[[], type[Presenter]]]] = {}
 
 
-def register_presenter(kind: str, presenter: type[Presenter]) -> None:
-    """Describe the commands on this kind of object with another class."""
-    _REGISTERED[kind] = presenter
+def register_presenter(kind: str, load: Callable[[], type[Presenter]]) -> None:
+    """Describe the commands on this kind of object with the class that `load` returns."""
+    _REGISTERED[kind] = load
 
 
 def presenter_of(saga: SagaState, wording: StatusWording | None = None, now_ms: int | None = None) -> Presenter:
     """Return the presenter for the saga's kind of object. Raises KeyError if this process has not registered it."""
     kind = saga.root.object_kind
-    presenter = _REGISTERED[kind] if kind_of(kind).has_own_presenter else Presenter
+    presenter = _REGISTERED[kind]() if kind_of(kind).has_own_presenter else Presenter
     return presenter(saga, wording, now_ms)
 
 
 def is_correctable(error_code: str | None) -> bool:
     """Whether corrected arguments can fix the error. A plan ends with its call's code, so every kind counts."""
-    return any(error_code in presenter.correctable for presenter in _REGISTERED.values())
+    return any(error_code in load().correctable for load in _REGISTERED.values())

@@ -93,7 +93,6 @@ from execution.views.summary import (
 )
 from execution.views.titles import command_title
 from execution.views.wait_reason import BLOCKER_EVENTS, RaisedBlocker, read_blockers, updated_ms, waiting_for
-from execution.views.waits.same_object import with_later_write
 
 _DIVERGED: Final = frozenset({ReviewKind.DRIFT, ReviewKind.DUPLICATE, ReviewKind.CONFLICT})
 PUBLISHED: Final = "published"
@@ -313,7 +312,10 @@ class StatusReader:
     def _with_call_details(self, conn: Connection, view: CommandView, saga: SagaState) -> CommandView:
         view = with_undo_status(conn, view, saga, self._catalog)
         view = _with_withdrawal(view, saga)
-        view = with_later_write(conn, view, saga)
+        if view.live and view.done:
+            from execution.views.waits.same_object import with_later_write
+
+            view = with_later_write(conn, view, saga)
         if is_connector_call(saga, self._catalog):
             from execution.views.results.connector_status import with_connector_status
 

@@ -16,7 +16,7 @@ from tests.system.e2e.http_world import http_agent, reachable
 from tests.system.e2e.real import fresh_name
 from tests.system.e2e.world import COMMAND_MAX_S, Home, answer
 from tests.system.editorial.steps import new_article
-from tests.upgrades.conftest import releases_since
+from tests.upgrades.conftest import releases_since, unpacked
 from tests.upgrades.connector_history import wrapped_home, write_history
 from tests.upgrades.site_home import home_for
 
@@ -145,7 +145,7 @@ async def test_a_rule_for_drafts_approves_a_plain_draft_and_nothing_more(release
                 assert (await agent.settled(command_id))["state"] == state, fields
 
 
-def test_a_removed_key_in_an_older_copy_of_the_settings_stops_the_start(release, tmp_path):
+def test_a_removed_key_in_an_older_copy_of_the_settings_stays_out(release, tmp_path):
     old, new = ReleasedHome(tmp_path / "home", release), Desk(tmp_path / "home")
     assert old.remit("init", "--operator", "olivia").code == 0
     with new.settings.open("a") as settings:
@@ -155,8 +155,9 @@ def test_a_removed_key_in_an_older_copy_of_the_settings_stops_the_start(release,
     new.settings.write_bytes(copy)
 
     assert new.remit("migrate").code == 0
-    assert new.remit("ls").error == "people_unconfirmed"
-    assert new.remit("people", "remove", "ann").code == 0
-    confirmed = new.remit("people", "confirm-restore", "--yes").document
-    assert [person["name"] for person in confirmed["people"]] == ["olivia"]
+    if release == unpacked("b2d8f313"):  # later releases record a removal outside the settings
+        assert new.remit("ls").error == "people_unconfirmed"
+        assert new.remit("people", "remove", "ann").code == 0
+        assert new.remit("people", "confirm-restore", "--yes").code == 0
+    assert [person["name"] for person in new.remit("people", "ls").document["people"]] == ["olivia"]
     assert new.remit("ls").code == 0

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
+from typing import TYPE_CHECKING
 
 from execution.admission.history import ObjectState
-from execution.articles.status.objects import ArticleView, article_state_of, recent_articles
-from execution.articles.status.presenter import ArticlePresenter
 from execution.core.command import SagaState
 from execution.core.follow_up import ADDED_STEPS, frozen_step_names, step_link_of
 from execution.core.identity import ARTICLE
@@ -16,10 +15,21 @@ from execution.proposal import (
     CommandView,
 )
 from execution.store.connection import Connection
-from execution.views.presenter import register_presenter
+from execution.views.presenter import Presenter, register_presenter
 from execution.views.status import StatusReader
 
-register_presenter(ARTICLE, ArticlePresenter)
+if TYPE_CHECKING:
+    from execution.articles.status.objects import ArticleView
+
+
+@cache
+def _load_presenter() -> type[Presenter]:
+    from execution.articles.status.presenter import ArticlePresenter  # many homes have no articles
+
+    return ArticlePresenter
+
+
+register_presenter(ARTICLE, _load_presenter)
 
 
 class ArticleStatusReader(StatusReader):
@@ -27,9 +37,15 @@ class ArticleStatusReader(StatusReader):
 
     async def articles(self, tenant: str, site: str | None = None, limit: int = 50) -> tuple[ArticleView, ...]:
         """Return the state of the most recently changed articles."""
+        from execution.articles.status.objects import recent_articles
+
         return await self._store.read(lambda conn: recent_articles(conn, self._catalog, tenant, site=site, limit=limit))
 
     def _object_content(self, conn: Connection, saga: SagaState, standing: ObjectState | None) -> str | None:
+        if saga.root.object_kind != ARTICLE:
+            return None
+        from execution.articles.status.objects import article_state_of
+
         return article_state_of(conn, saga, standing)
 
     def _with_added_steps(self, conn: Connection, view: CommandView, saga: SagaState) -> CommandView:

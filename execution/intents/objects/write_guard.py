@@ -21,7 +21,6 @@ from execution.ports import Ports
 from execution.store.commands import registry
 from execution.store.commands.saved_values import SavedValues, calls_while_waiting, load_saved_values
 from execution.store.connection import Connection
-from execution.store.objects.own_writes import session_of
 
 _PART_CHARS: Final = 12
 
@@ -81,6 +80,8 @@ async def _has_only_own_additions(ctx: AnyContext, ports: Ports, approved: Previ
 
 def _calls_to_follow(conn: Connection, root_id: str, approved: PreviewData) -> list[str]:
     """A write that brings its own values would undo what another session has written, of which it knows nothing."""
+    from execution.store.objects.own_writes import session_of  # only workers get here
+
     call_ids = calls_while_waiting(conn, root_id)
     if not supplies_values(approved.packed_values):
         return call_ids

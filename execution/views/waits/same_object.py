@@ -22,8 +22,8 @@ _NAMED_MAX: Final = 3
 
 
 def with_later_write(conn: Connection, view: CommandView, saga: SagaState) -> CommandView:
-    """A write is no longer `live` once a command with another key has changed its object."""
-    if not (view.live and view.done and overwritten_among(conn, [saga.root])):
+    """A finished write is no longer `live` once a command with another key has changed its object."""
+    if not overwritten_among(conn, [saga.root]):
         return view
     view = view.with_outcome("was carried out", "A later command has changed the same object.")
     return replace(view, live=False, verified_at_ms=None, external_version=None)

@@ -11,7 +11,6 @@ from jmespath.functions import Functions, signature
 
 from adapters.upstream.responses import parse_json
 from execution.core.events import canonical
-from server.intents.declared.functions.file_edits import apply_file_edits
 
 _SAME_PATH_TWICE: Final = re.compile(r"diff --git a/(.+) b/\1")
 
@@ -99,6 +98,8 @@ class StateFunctions(Functions):
     @signature({"types": ["string"]}, {"types": ["array-object"]})
     def _func_file_edited(self, text: str, edits: list[dict[str, str]]) -> str | None:
         """Apply the `edits` of the filesystem server's `edit_file`. Null if one finds nothing to replace."""
+        from server.intents.declared.functions.file_edits import apply_file_edits  # only workers get here
+
         if not all(isinstance(edit.get(key), str) for edit in edits for key in ("oldText", "newText")):
             return None
         return apply_file_edits(text, edits)

@@ -8,7 +8,6 @@ from typing import Any, Final
 from execution.core.calls.changes import Change, ChangeAction, ChangeList
 from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.readings import Reading
-from execution.intents.previews.change_results import stored_changes
 from execution.intents.redaction import secrets_of
 from execution.text.diffs.lost_text import describe_loss
 from server.intents.declared.expressions import BadValue, Scope, evaluate
@@ -22,6 +21,8 @@ _FOLDER_DIGEST: Final = Reading.of({"file": False}).digest
 
 def changes_field(ctx: DeclaredContext, changes: ChangeList | None) -> dict[str, str]:
     """Return a list as a field of a check's result."""
+    from execution.intents.previews.change_results import stored_changes  # only workers get here
+
     if changes is None:
         return {}
     return PreviewData(changes_json=stored_changes(changes, secrets_of(ctx.settings))).stored()
