@@ -27,8 +27,8 @@ from execution.text.phrases import join_phrases, naming_url_setting
 from execution.views.causes import explain_transport_error
 
 PLUGIN_REVISION: Final = 6
-_NO_USAGE_SEARCH_REVISION: Final = 5
-_LISTS_PICTURES_REVISION: Final = 4
+_NO_USAGE_SEARCH_REVISIONS: Final = (4, 5)
+_NO_USAGE_SEARCH: Final = "cannot search the site's database for the uses of a rejected picture"
 _TWO_SEO_PLUGINS_REVISION: Final = 3
 _MUST_USE_REVISION: Final = 2
 UPLOAD_LIMITS_MIB: Final = (1, 2, 8)
@@ -168,15 +168,12 @@ def _check_plugin_revision(about: JsonObject) -> list[Symptom]:
     revision = about.get("revision")
     if not about or (isinstance(revision, int) and revision >= PLUGIN_REVISION):
         return []
-    if revision == _NO_USAGE_SEARCH_REVISION:
-        detail = "the installed Remit plugin cannot search the site's database for the uses of a rejected picture"
+    if revision in _NO_USAGE_SEARCH_REVISIONS:
+        detail = f"the installed Remit plugin {_NO_USAGE_SEARCH}"
         return [Symptom(code="plugin_outdated", severity=Severity.NOTE, detail=detail, fix=_INSTALL_PLUGIN)]
-    if revision == _LISTS_PICTURES_REVISION:
-        detail = "the installed Remit plugin lets visitors list the pictures of articles that wait for approval"
-        return [Symptom(code="plugin_outdated", severity=Severity.WARNING, detail=detail, fix=_INSTALL_PLUGIN)]
     if revision == _TWO_SEO_PLUGINS_REVISION:
         lacks = _OUTDATED_BESIDE.get(str(about.get("seo_plugin")))
-        detail = f"the installed Remit plugin {lacks or 'lets visitors list waiting pictures'}"
+        detail = f"the installed Remit plugin {lacks or _NO_USAGE_SEARCH}"
         severity = Severity.WARNING if lacks else Severity.NOTE
         return [Symptom(code="plugin_outdated", severity=severity, detail=detail, fix=_INSTALL_PLUGIN)]
     if revision == _MUST_USE_REVISION:

@@ -4,6 +4,8 @@ An upload's slug is `remit-<marker>-<hash>`; WordPress appends `-2` to a duplica
 ends with part of the marker, so that a search finds the posts that show it. The request has an MD5 checksum, which
 WordPress checks before storing anything. It then writes the row, the alt text and the resized copies, in that order.
 
+A private upload has the status `private` from its first moment, until `media_moves` gives it to a post.
+
 An image is deleted only if nothing outside the trash is its parent, and `media_usage` finds no use of it.
 """
 
@@ -50,6 +52,8 @@ WRITE_S: Final = 2.0
 BYTES_PER_S: Final = 256 * 1024
 """The slowest upload speed allowed for."""
 TITLE_CHARS_MAX: Final = 100
+UNGUESSABLE_CHARS: Final = 16
+"""Of the marker, in the name of a private file. The web server gives the file to anyone who knows its URL."""
 _MARKER: Final = re.compile(r"[a-z2-7]{16,52}")
 _TAG: Final = re.compile(r"<[^>]*>")
 
@@ -62,7 +66,7 @@ class MediaAttachment:
     parent: the post it is attached to, or 0.
     processed: its sizes are known.
     missing: some sizes were not generated.
-    is_unlisted: Remit's plugin keeps it out of what visitors can list.
+    is_marked: Remit's plugin keeps it out of what visitors can list.
     """
 
     media_id: int
@@ -78,13 +82,20 @@ class MediaAttachment:
     processed: bool
     missing: bool
     large_url: str = ""
-    is_unlisted: bool = False
+    caption: str = ""
+    description: str = ""
+    is_marked: bool = False
 
     @property
     def version(self) -> str:
-        """The version to expect when deleting the item."""
+        """The version to expect when deleting the item. Moving it to a post changes its status and time, not this."""
+        texts = (self.title, self.alt, self.caption, self.description)
+        return f"m2.{digest_parts(self.slug, *texts, self.media_type, self.url)[:32]}"
+
+    def has_version(self, version: str) -> bool:
+        """Journals also hold versions of the first form, which covers the status and the time."""
         state = digest_parts(self.slug, self.status, self.title, self.alt, self.media_type, self.url)[:32]
-        return f"m1.{self.modified_gmt}.{state}"
+        return version in (self.version, f"m1.{self.modified_gmt}.{state}")
 
     @property
     def is_trashed(self) -> bool:
@@ -99,7 +110,7 @@ class MediaAttachment:
         }
         if self.large_url:
             data["large_url"] = self.large_url
-        if self.is_unlisted:
+        if self.is_marked or self.status == "private" or self.parent:
             data[UNLISTED] = True
         if difference:
             data["differs"] = ",".join(difference)
@@ -120,13 +131,20 @@ class WordPressMedia:
     """The media library adapter. Shares connections and account with the site's posts."""
 
     def __init__(
-        self, system: HttpSystem, public: PublicSite, *, own_posts_only: bool, downloads: ImageDownloads | None = None
+        self,
+        system: HttpSystem,
+        public: PublicSite,
+        *,
+        own_posts_only: bool,
+        downloads: ImageDownloads | None = None,
+        custom_bases: tuple[str, ...] = (),
     ) -> None:
         self._downloads = downloads or ImageDownloads((system.url,))
         self._system = system
         self._public = public
         self._read = WordPressReader(system)
         self._own_posts_only = own_posts_only
+        self._post_bases = ("posts", "pages", *custom_bases)
 
     async def image(self, media_id: str) -> LibraryImage | CannotTell | None:
         return await media_lookup.find_image_by_id(self._read, media_id)
@@ -148,8 +166,10 @@ class WordPressMedia:
             raise Unprepared(FailureClass.PERMANENT, "artifact_altered")
         name, alt = image_name(marker, image.sha256), normalize_alt_text(image.alt)
         query = urlencode({"slug": name, **({"alt_text": alt} if alt else {})})
+        if image.is_private:
+            query += "&status=private"
         if image.name:
-            name = f"{image.name}-{marker[:6]}"
+            name = f"{image.name}-{marker[: UNGUESSABLE_CHARS if image.is_private else 6]}"
             query += "&" + urlencode({"title": alt[:TITLE_CHARS_MAX] or image.name})
         headers = {
             "Content-Disposition": f'attachment; filename="{name}.{extension}"',
@@ -211,7 +231,7 @@ class WordPressMedia:
             return Present(receipt=_deleted_image_receipt(media_id))
         if found.is_trashed:
             return Present(receipt=found.receipt())
-        if found.version != expected_version:
+        if not found.has_version(expected_version):
             return Foreign(code=ErrorCode.CHANGED, receipt=found.receipt())
         sees = await self._can_see_all_content()
         used = await self._is_used(found) if sees is True else sees
@@ -246,12 +266,9 @@ class WordPressMedia:
 
     async def _is_used(self, found: MediaAttachment) -> bool | CannotTell:
         """Whether anything outside the trash needs this image."""
-        if found.parent:
-            parent = await self._read.by_id(str(found.parent))
-            if isinstance(parent, CannotTell):
-                return parent
-            if isinstance(parent, PostNotFound) or not parent.is_trashed:
-                return True  # the parent is not a post, but it exists, or WordPress would not name it
+        is_attached = await self._is_outside_trash(str(found.parent)) if found.parent else False
+        if is_attached is not False:
+            return is_attached
         search = UsageSearch(
             read=self._read,
             public=self._public,
@@ -261,6 +278,15 @@ class WordPressMedia:
             created=found.created,
         )
         return await search.is_used()
+
+    async def _is_outside_trash(self, post_id: str) -> bool | CannotTell:
+        for base in self._post_bases:
+            post = await self._read.read_object(base, post_id)
+            if isinstance(post, CannotTell):
+                return post
+            if isinstance(post, dict):
+                return post.get("status") != "trash"
+        return True  # it has another type, but it exists, or WordPress would not name it
 
     async def _can_see_all_content(self) -> Literal[True] | CannotTell:
         """Whether the account can see all content, which is required to prove an image absent or unused."""
@@ -290,8 +316,14 @@ def parse_attachment(value: JsonValue) -> MediaAttachment:
         processed=isinstance(details, dict) and bool(details.get("width")),
         missing=bool(value.get("missing_image_sizes")),
         large_url=media_lookup.large_url(value),
-        is_unlisted=value.get("remit_waiting") is True,
+        caption=_raw_text(value.get("caption")),
+        description=_raw_text(value.get("description")),
+        is_marked=value.get("remit_waiting") is True,
     )
+
+
+def _raw_text(field: JsonValue) -> str:
+    return str(field.get("raw", "")) if isinstance(field, dict) else ""
 
 
 def _differing_fields(found: MediaAttachment, image: Image) -> tuple[str, ...]:

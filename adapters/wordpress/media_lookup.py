@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from typing import Final
 from urllib.parse import unquote, urlsplit
 
@@ -14,6 +15,8 @@ from execution.core.outcomes import CannotTell
 from execution.ports.media import LibraryImage
 
 PAGES_MAX: Final = 5
+_STATUSES: Final = "inherit,private"
+_UPLOAD_SLUG: Final = re.compile(r"remit-[a-z2-7]{16,52}-[0-9a-f]{16}")
 _VARIANT: Final = re.compile(r"(?:-\d+x\d+|-scaled|-rotated){0,2}\.\w+\Z")
 _MONTH_FOLDER: Final = re.compile(r"/(\d{4}/\d\d/)[^/]+\Z")
 
@@ -31,7 +34,7 @@ def large_url(row: JsonValue) -> str:
 
 async def find_image_by_id(read: WordPressReader, media_id: str) -> LibraryImage | CannotTell | None:
     """A list is used because it omits an item that the account may not see, where a direct read is an error."""
-    rows = await read.list_objects("media", {"include": media_id, "context": "view"})
+    rows = await read.list_objects("media", {"include": media_id, "status": _STATUSES, "context": "view"})
     return (
         rows
         if isinstance(rows, CannotTell)
@@ -42,7 +45,7 @@ async def find_image_by_id(read: WordPressReader, media_id: str) -> LibraryImage
 async def find_image_by_url(read: WordPressReader, url: str) -> LibraryImage | CannotTell | None:
     """WordPress searches the stored path of the file. The results are then compared by URL."""
     month, stem = _MONTH_FOLDER.search(urlsplit(url).path), file_stem(url)
-    query = {"search": (month[1] if month else "") + stem, "context": "view", "orderby": "id"}
+    query = {"search": (month[1] if month else "") + stem, "status": _STATUSES, "context": "view", "orderby": "id"}
     for page in range(PAGES_MAX if stem else 0):
         rows = await read.list_objects("media", {**query, "offset": str(page * PER_PAGE)})
         if isinstance(rows, CannotTell):
@@ -74,8 +77,34 @@ async def find_upload_in_post(
     return None
 
 
+async def find_own_uploads(read: WordPressReader, media_ids: Sequence[str]) -> tuple[LibraryImage, ...] | CannotTell:
+    """Return those of the first page of these files that Remit has uploaded, and that the account may edit."""
+    query = {"include": ",".join(media_ids[:PER_PAGE]), "status": _STATUSES, "context": "edit"}
+    rows = await read.list_objects("media", query)
+    if isinstance(rows, CannotTell):
+        return rows
+    uploads = []
+    for row in filter(_is_own_upload, rows):
+        image = _first_image([row])
+        if isinstance(image, CannotTell):
+            return image
+        if image is not None and image.media_id in media_ids:
+            uploads.append(image)
+    return tuple(uploads)
+
+
+def _is_own_upload(row: JsonValue) -> bool:
+    return _UPLOAD_SLUG.match(str(_nested_value(row, "slug"))) is not None
+
+
+def _is_usable_image(row: JsonValue) -> bool:
+    """A private file of someone else is not for publishing."""
+    is_image = str(_nested_value(row, "mime_type")).startswith("image/")
+    return is_image and (_nested_value(row, "status") != "private" or _is_own_upload(row))
+
+
 def _first_image(rows: list[JsonValue]) -> LibraryImage | CannotTell | None:
-    row = next((row for row in rows if str(_nested_value(row, "mime_type")).startswith("image/")), None)
+    row = next(filter(_is_usable_image, rows), None)
     if not isinstance(row, dict):
         return None
     try:
@@ -83,7 +112,12 @@ def _first_image(rows: list[JsonValue]) -> LibraryImage | CannotTell | None:
     except UnreadableResponse:
         return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
     return LibraryImage(
-        media_id=media_id, url=url, large_url=large_url(row), alt=alt, post_id=str(row.get("post") or "")
+        media_id=media_id,
+        url=url,
+        large_url=large_url(row),
+        alt=alt,
+        post_id=str(row.get("post") or ""),
+        is_private=row.get("status") == "private",
     )
 
 

@@ -34,9 +34,10 @@ from adapters.wordpress import responses as answers
 from adapters.wordpress.browser import WordPressBrowser
 from adapters.wordpress.diagnostics import diagnose
 from adapters.wordpress.draft_deletion import DraftDeletion
-from adapters.wordpress.draft_uploads import TrashingAfterMoves
 from adapters.wordpress.host_checks import check_home_page
 from adapters.wordpress.media import WordPressMedia
+from adapters.wordpress.media_lookup import find_own_uploads
+from adapters.wordpress.media_moves import create_then_attach, publish_then_detach, trash_after_moves, write_after_moves
 from adapters.wordpress.named_fields import has_status, observe_edit, request_body, unmet_fields, with_written_stamps
 from adapters.wordpress.new_categories import with_created_categories, write_with_categories
 from adapters.wordpress.parts import WordPressParts
@@ -64,6 +65,7 @@ from adapters.wordpress.transport import WordPressHttp
 from adapters.wordpress.type_access import check_post_types
 from execution.articles.ports.categories import PRIMARY_CATEGORY
 from execution.articles.ports.post_fields import FURTHER_FIELDS, REDIRECTS_MOVES, TEXTS
+from execution.articles.ports.site_extras import Move
 from execution.articles.ports.wordpress import Article, PublicPage, Rendering
 from execution.core.events import canonical
 from execution.core.outcomes import (
@@ -80,6 +82,7 @@ from execution.core.outcomes import (
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import Listing, Symptom
+from execution.ports.media import LibraryImage
 
 _MARKER: Final = re.compile(r"[a-z2-7]{16,52}")
 _REDIRECT: Final = "remit_redirect"
@@ -140,7 +143,13 @@ class WordPressSite:
         )
         self.terms = WordPressTerms(self._system)
         downloads = ImageDownloads((url, public_url, *image_hosts), ca_file=ca_file, network=network)
-        self.media = WordPressMedia(self._system, self._public, own_posts_only=own_posts_only, downloads=downloads)
+        self.media = WordPressMedia(
+            self._system,
+            self._public,
+            own_posts_only=own_posts_only,
+            downloads=downloads,
+            custom_bases=tuple(post_types.values()),
+        )
 
     @property
     def bounds(self) -> Bounds:
@@ -234,8 +243,19 @@ class WordPressSite:
             raise Unprepared(FailureClass.TRANSIENT, rows.code, rows.retry_after_s)
         attached = [str(row.get("id")) for row in rows if isinstance(row, dict) and str(row.get("post")) == post_id]
         moved = [each for each in attached if each in media_ids]
-        assert isinstance(trash, HttpWrite)
-        return TrashingAfterMoves(self._system, moved, to_post_id, trash) if moved else trash
+        return trash_after_moves(self._system, moved, to_post_id, trash) if moved else trash
+
+    async def own_uploads(self, media_ids: Sequence[str]) -> tuple[LibraryImage, ...] | CannotTell:
+        return await find_own_uploads(self._read, media_ids)
+
+    def then_attach(self, creation: Prepared, media_ids: Sequence[str]) -> Prepared:
+        return create_then_attach(self._system, creation, media_ids)
+
+    def then_detach(self, write: Prepared, media_ids: Sequence[str]) -> Prepared:
+        return publish_then_detach(self._system, write, media_ids)
+
+    def after_moves(self, write: Prepared, moves: Sequence[Move]) -> Prepared:
+        return write_after_moves(self._system, moves, write)
 
     def delete_draft(self, *, post_id: str, expected_version: str) -> Prepared:
         _check_post_id(post_id)

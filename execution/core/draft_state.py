@@ -14,7 +14,7 @@ UNSAVED: Final = "unsaved_work"
 ADMIN_URL: Final = "admin_url"
 """In the receipt of a draft that a person must attend to: where the site's administration pages are."""
 UNLISTED: Final = "unlisted"
-"""In the receipt of an uploaded picture: visitors cannot list it until a public post uses it."""
+"""In the receipt of an uploaded picture: visitors cannot list it while its article waits."""
 SCHEDULED_POST: Final = "scheduled_post"
 """Among the facts of a review: the post that was found scheduled, and its time."""
 

@@ -18,8 +18,8 @@ PUBLISH: Final = "publish"
 """The subject of a rule for drafts."""
 DRAFTS_ONLY: Final = "it saves a new draft, uploads no picture, creates no term and notifies nobody"
 _DEFINITION: Final = "SEO_ARTICLE_PUBLISH"
-_SAVES_DRAFTS_LIKE: Final = {5: 4}
-"""Versions of the saga that save a new, unedited draft exactly as an earlier version does."""
+_SAVES_DRAFTS_LIKE: Final = {5: 4, 6: 4}
+"""Versions of the saga that save a new, unedited draft as an earlier version does, and expose no more."""
 _SIGNED_RISKS: Final = {"revision": RiskKind.CORRECTED, **SIGNED_IN_ARTICLES}
 
 

@@ -14,19 +14,21 @@ class Image:
     """An article image. `sha256` is the hex digest of its bytes, and `alt` its alternative text.
 
     `name` starts the file's name. Without it, the file is named like its slug.
+    `is_private`: visitors can neither list the image nor guess its URL.
     """
 
     sha256: str
     media_type: str
     alt: str
     name: str = ""
+    is_private: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LibraryImage:
     """An image that is already in the library. `large_url` is the size for use in content, if it has one.
 
-    `post_id` is the post that it is attached to, if any.
+    `post_id` is the post that it is attached to, if any. `is_private`: it is an upload that waits for its post.
     """
 
     media_id: str
@@ -34,6 +36,7 @@ class LibraryImage:
     large_url: str = ""
     alt: str = ""
     post_id: str = ""
+    is_private: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,7 +52,7 @@ class MediaLibrary(Protocol):
     """The media library of one site.
 
     An image of ours carries a slug made of our marker and the hash of its bytes. Receipts have
-    resource_id = media id, version = an opaque string over (modified_gmt, state), reference = address of the file, and
+    resource_id = media id, version = an opaque string over what people can edit, reference = address of the file, and
     data: status, slug, media_type, and large_url if the image has that size.
     """
 

@@ -97,7 +97,7 @@ def _built_in_intents(config: Config) -> list[_BuiltIn]:
     publish = describe(
         name="propose_publish",
         definition="SEO_ARTICLE_PUBLISH",
-        version=5,
+        version=6,
         systems=article_systems | {"github"},
         load=partial(_load_publishing, config),
     )

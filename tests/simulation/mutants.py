@@ -213,13 +213,13 @@ def believes_the_wall_clock(patch: Patch) -> None:
 
 
 def trashes_without_looking(patch: Patch) -> None:
-    whole = publish_article.SEO_ARTICLE_PUBLISH_V5
+    whole = publish_article.SEO_ARTICLE_PUBLISH_V6
     draft = whole.part("CREATE_WORDPRESS_DRAFT")
     assert isinstance(draft, StepDefinition)
     assert draft.compensation is not None
     blind = replace(draft, compensation=replace(draft.compensation, looks_first=False))
     parts = tuple(blind if part is draft else part for part in whole.parts)
-    patch.setattr(publish_article, "SEO_ARTICLE_PUBLISH_V5", replace(whole, parts=parts))
+    patch.setattr(publish_article, "SEO_ARTICLE_PUBLISH_V6", replace(whole, parts=parts))
 
 
 def gives_up_a_retry_without_a_read(patch: Patch) -> None:

@@ -68,16 +68,28 @@ function is_public_cover($id) {
 
 // Hiding
 
-add_filter('posts_where', function ($where, $query) {
-    global $wpdb;
+function may_show_files_to_visitor($query) {
     $types = array_filter((array) $query->get('post_type'));
     $may_have_files = !$types || array_intersect($types, ['any', 'attachment']) || $query->is_singular();
-    if (!$may_have_files || !did_action('init') || !is_visitor()) {
+    return $may_have_files && did_action('init') && is_visitor();
+}
+
+add_filter('posts_where', function ($where, $query) {
+    global $wpdb;
+    if (!may_show_files_to_visitor($query)) {
         return $where;
     }
     return "$where AND ($wpdb->posts.post_type <> 'attachment' OR NOT EXISTS (SELECT 1 FROM $wpdb->postmeta remit_mark"
         . " WHERE remit_mark.post_id = $wpdb->posts.ID AND remit_mark.meta_key = '" . WAITING . "'))";
 }, 10, 2);
+
+// get_posts() and get_children() skip that filter. A theme's links to the next and the previous image use them.
+add_action('pre_get_posts', function ($query) {
+    if ($query->get('suppress_filters') && may_show_files_to_visitor($query)) {
+        $unmarked = ['key' => WAITING, 'compare' => 'NOT EXISTS'];
+        $query->set('meta_query', array_values(array_filter([$query->get('meta_query'), $unmarked])));
+    }
+}, PHP_INT_MAX);
 
 // Without a result, WordPress would still redirect to the picture that was asked for, or name it in a feed's title.
 add_action('wp', function () {
@@ -183,6 +195,7 @@ function picture_ids_in_blocks($blocks) {
 
 /** A gallery without a list shows the pictures that are attached to a post. */
 function picture_ids_in_galleries($post) {
+    global $wpdb;
     $ids = [];
     preg_match_all('/' . get_shortcode_regex(['gallery']) . '/', $post->post_content, $galleries, PREG_SET_ORDER);
     foreach ($galleries as $gallery) {
@@ -190,7 +203,7 @@ function picture_ids_in_galleries($post) {
         $listed = wp_parse_id_list($settings['ids'] ?? $settings['include'] ?? '');
         $parent = (int) ($settings['id'] ?? $post->ID);
         if (!$listed && $parent) {
-            $listed = get_children(['post_parent' => $parent, 'post_type' => 'attachment', 'fields' => 'ids']);
+            $listed = $wpdb->get_col("SELECT ID FROM $wpdb->posts WHERE post_parent = $parent AND post_type = 'attachment'");
         }
         $ids = array_merge($ids, $listed);
     }
@@ -208,7 +221,27 @@ function release_pictures($ids, $text = '') {
         $ids = array_merge($ids, $wpdb->get_col("SELECT post_id FROM $wpdb->postmeta WHERE meta_key IN ($keys)"));
     }
     if ($ids) {
-        delete_waiting_marks('post_id IN (' . implode(',', array_map('intval', $ids)) . ')');
+        $condition = 'post_id IN (' . implode(',', array_map('intval', $ids)) . ')';
+        $marked = $wpdb->get_col("SELECT post_id FROM $wpdb->postmeta WHERE $condition AND meta_key = '" . WAITING . "'");
+        array_map('Remit\make_picture_public', $marked);
+        delete_waiting_marks($condition);
+    }
+}
+
+/** Remit also hides a picture by WordPress's own means: it is private, or attached to the waiting draft. */
+function make_picture_public($id) {
+    global $wpdb;
+    $picture = get_post($id);
+    if (!$picture) {
+        return;
+    }
+    $changes = $picture->post_status === 'private' ? ['post_status' => 'inherit'] : [];
+    if ($picture->post_parent && !is_shown_to_visitors($picture->post_parent)) {
+        $changes['post_parent'] = 0;
+    }
+    if ($changes) {
+        $wpdb->update($wpdb->posts, $changes, ['ID' => $picture->ID]);
+        clean_post_cache($picture);
     }
 }
 

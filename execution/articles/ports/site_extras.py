@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from dataclasses import dataclass
 from typing import Final, Protocol, runtime_checkable
 
 from execution.articles.ports.wordpress import WordPress
 from execution.core.outcomes import CannotTell, Receipt
 from execution.core.request import Prepared
+from execution.ports.media import LibraryImage
 
 DELETED: Final = "deleted"
 """A key in the `Receipt.data` of a draft that is known to be deleted permanently."""
@@ -30,6 +32,36 @@ class MovesUploads(Protocol):
         self, *, post_id: str, expected_version: str, media_ids: Collection[str], to_post_id: str
     ) -> Prepared:
         """Like `trash`. Those of these files that the post has are first given to the other. Raises Unprepared."""
+        ...
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Move:
+    """Where a file belongs. Visitors can list it if it is not private, and its post is public or it has none."""
+
+    media_id: str
+    post_id: str = ""
+    is_private: bool = False
+
+
+@runtime_checkable
+class HidesUploads(Protocol):
+    """A site that keeps a file from visitors' lists while it is private, or attached to a post that is not public."""
+
+    async def own_uploads(self, media_ids: Sequence[str]) -> tuple[LibraryImage, ...] | CannotTell:
+        """Return those of these files that Remit has uploaded, and that the account may change."""
+        ...
+
+    def then_attach(self, creation: Prepared, media_ids: Sequence[str]) -> Prepared:
+        """Extend the request that creates a draft, so that it also tries to attach these private files to it."""
+        ...
+
+    def then_detach(self, write: Prepared, media_ids: Sequence[str]) -> Prepared:
+        """Extend the request that publishes a post, so that it also tries to detach these files from it."""
+        ...
+
+    def after_moves(self, write: Prepared, moves: Sequence[Move]) -> Prepared:
+        """Extend a request, so that it is sent only once these files have been moved. Its digest stays the same."""
         ...
 
 

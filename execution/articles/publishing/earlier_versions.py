@@ -2,8 +2,8 @@
 
 Version 3 adds edits and drafts. Version 4 adds footnotes, undo and the parts of a site that are not posts. Unlike
 version 5, it does not archive or announce an editor's corrections, and the draft of an edit lacks the post's terms and
-featured image. The shared steps tell the versions apart by `PublishParams.exact` (from version 2) and
-`PublishParams.shared` (from version 3).
+featured image. Up to version 5, only Remit's plugin hides the uploads from visitors. The shared steps tell the versions
+apart by `PublishParams.exact` (from version 2) and `PublishParams.shared` (from version 3).
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from _remit.error_codes import ErrorCode
 from execution.articles.publishing.edits.steps import (
     APPROVE_POST_OR_PART,
     CREATE_DRAFT_OF_POST,
+    CREATE_EDITABLE_DRAFT_OF_POST,
     FIND_POST_OR_PART,
     PUBLISH_POST_OR_PART,
     TRASH_DRAFT_OF_POST,
@@ -27,6 +28,10 @@ from execution.articles.publishing.gates.pictures import PICTURE_GATES
 from execution.articles.publishing.site.links import CHECK_SITE_LINKS
 from execution.articles.publishing.site.target import FIND_EXISTING_POST
 from execution.articles.publishing.steps.cache_purge import PURGE_STEPS
+from execution.articles.publishing.steps.corrected_archive import (
+    ARCHIVE_CORRECTED_VERSION,
+    OPEN_CORRECTION_PULL_REQUEST,
+)
 from execution.articles.publishing.steps.draft_revision import draft_revision
 from execution.articles.publishing.steps.featured_image import UPLOAD_FEATURED_IMAGE
 from execution.articles.publishing.steps.git_archive import ARCHIVE_CONTENT_VERSION, OPEN_ARCHIVE_PULL_REQUEST
@@ -35,7 +40,7 @@ from execution.articles.publishing.steps.mail import SEND_NOTIFICATION
 from execution.articles.publishing.steps.monitoring import REGISTER_MONITORING
 from execution.articles.publishing.steps.records import RECORD_PUBLICATION, STAGE_PUBLICATION_RECORD
 from execution.articles.publishing.steps.terms import CHECK_TERMS, TAG_STEPS
-from execution.articles.publishing.steps.webhook import SEND_WEBHOOK
+from execution.articles.publishing.steps.webhook import SEND_WEBHOOK, SEND_WEBHOOK_WITH_CORRECTIONS
 from execution.articles.publishing.steps.wordpress import (
     CREATE_WORDPRESS_DRAFT,
     PUBLISH_WORDPRESS_POST,
@@ -154,5 +159,35 @@ SEO_ARTICLE_PUBLISH_V4: Final[SagaDefinition[Ports]] = replace(
         TRASH_DRAFT_OF_POST,
         SEND_NOTIFICATION,
         SEND_WEBHOOK,
+    ),
+)
+
+SEO_ARTICLE_PUBLISH_V5: Final[SagaDefinition[Ports]] = replace(
+    SEO_ARTICLE_PUBLISH_V1,
+    version=5,
+    parts=(
+        FIND_POST_OR_PART,
+        CHECK_POST_FIELDS,
+        CHECK_TERMS,
+        *PICTURE_GATES,
+        CHECK_SITE_LINKS,
+        ARCHIVE_CONTENT_VERSION,
+        OPEN_ARCHIVE_PULL_REQUEST,
+        UPLOAD_FEATURED_IMAGE,
+        *INLINE_IMAGE_STEPS,
+        CREATE_EDITABLE_DRAFT_OF_POST,
+        STAGE_PUBLICATION_RECORD,
+        VALIDATE_POST_OR_PART,
+        APPROVE_POST_OR_PART,
+        PUBLISH_POST_OR_PART,
+        *TAG_STEPS,
+        *PURGE_STEPS,
+        REGISTER_MONITORING,
+        RECORD_PUBLICATION,
+        TRASH_DRAFT_OF_POST,
+        ARCHIVE_CORRECTED_VERSION,
+        OPEN_CORRECTION_PULL_REQUEST,
+        SEND_NOTIFICATION,
+        SEND_WEBHOOK_WITH_CORRECTIONS,
     ),
 )

@@ -20,13 +20,12 @@ from execution.articles.publishing.earlier_versions import (
     SEO_ARTICLE_PUBLISH_V2,
     SEO_ARTICLE_PUBLISH_V3,
     SEO_ARTICLE_PUBLISH_V4,
+    SEO_ARTICLE_PUBLISH_V5,
 )
 from execution.articles.publishing.edits.calls import EDITS_IN_GROUPS
 from execution.articles.publishing.edits.steps import (
     APPROVE_POST_OR_PART,
-    CREATE_EDITABLE_DRAFT_OF_POST,
     FIND_POST_OR_PART,
-    PUBLISH_POST_OR_PART,
     TRASH_DRAFT_OF_POST,
     VALIDATE_POST_OR_PART,
 )
@@ -42,11 +41,12 @@ from execution.articles.publishing.steps.corrected_archive import (
     ARCHIVE_CORRECTED_VERSION,
     OPEN_CORRECTION_PULL_REQUEST,
 )
-from execution.articles.publishing.steps.featured_image import UPLOAD_FEATURED_IMAGE
+from execution.articles.publishing.steps.featured_image import UPLOAD_PRIVATE_FEATURED_IMAGE
 from execution.articles.publishing.steps.git_archive import ARCHIVE_CONTENT_VERSION, OPEN_ARCHIVE_PULL_REQUEST
-from execution.articles.publishing.steps.image_uploads import INLINE_IMAGE_STEPS
+from execution.articles.publishing.steps.image_uploads import PRIVATE_INLINE_IMAGE_STEPS
 from execution.articles.publishing.steps.mail import SEND_NOTIFICATION
 from execution.articles.publishing.steps.monitoring import REGISTER_MONITORING
+from execution.articles.publishing.steps.picture_visibility import CREATE_DRAFT_WITH_PICTURES, PUBLISH_WITH_PICTURES
 from execution.articles.publishing.steps.records import RECORD_PUBLICATION, STAGE_PUBLICATION_RECORD
 from execution.articles.publishing.steps.terms import CHECK_TERMS, TAG_STEPS
 from execution.articles.publishing.steps.webhook import SEND_WEBHOOK_WITH_CORRECTIONS
@@ -59,9 +59,9 @@ from execution.core.definition import SagaDefinition
 from execution.intents.manual_tasks import FINISH_BY_HAND, TAKE_AWAY_BY_HAND
 from execution.ports import Ports
 
-SEO_ARTICLE_PUBLISH_V5: Final[SagaDefinition[Ports]] = SagaDefinition(
+SEO_ARTICLE_PUBLISH_V6: Final[SagaDefinition[Ports]] = SagaDefinition(
     name="SEO_ARTICLE_PUBLISH",
-    version=5,
+    version=6,
     intent="propose_publish",
     operation="publish",
     past="published",
@@ -78,15 +78,15 @@ SEO_ARTICLE_PUBLISH_V5: Final[SagaDefinition[Ports]] = SagaDefinition(
         # Prepare the publication. Each of these steps has a compensation.
         ARCHIVE_CONTENT_VERSION,
         OPEN_ARCHIVE_PULL_REQUEST,
-        UPLOAD_FEATURED_IMAGE,
-        *INLINE_IMAGE_STEPS,
-        CREATE_EDITABLE_DRAFT_OF_POST,
+        UPLOAD_PRIVATE_FEATURED_IMAGE,
+        *PRIVATE_INLINE_IMAGE_STEPS,
+        CREATE_DRAFT_WITH_PICTURES,
         STAGE_PUBLICATION_RECORD,
         # Check what was prepared, and wait for its approval.
         VALIDATE_POST_OR_PART,
         APPROVE_POST_OR_PART,
         # The pivot.
-        PUBLISH_POST_OR_PART,
+        PUBLISH_WITH_PICTURES,
         # From here on, recovery only goes forward.
         *TAG_STEPS,
         *PURGE_STEPS,
@@ -117,6 +117,7 @@ def publish_intent(settings: PublishSettings) -> CatalogEntry:
             SEO_ARTICLE_PUBLISH_V3,
             SEO_ARTICLE_PUBLISH_V4,
             SEO_ARTICLE_PUBLISH_V5,
+            SEO_ARTICLE_PUBLISH_V6,
         )
     )
     return CatalogEntry(

@@ -51,7 +51,7 @@ def kept_pictures_note(saga: SagaState) -> str:
     urls = kept_picture_urls(saga)
     if not urls:
         return ""
-    stay = "picture stays public until it is" if len(urls) == 1 else f"{len(urls)} pictures stay public until they are"
+    stay = "picture stays until it is" if len(urls) == 1 else f"{len(urls)} pictures stay until they are"
     return phrase(
         "The draft's {stay} deleted from the media library: {urls}", stay=stay, urls=join_phrases(map(Link, urls))
     )

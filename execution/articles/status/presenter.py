@@ -154,7 +154,7 @@ _FAILURES: Final = {
 
 
 _STAYS_PUBLIC: Final = "Remit does not take it down: for that, set its status back to Draft in WordPress."
-_PICTURES_STAY: Final = "Its pictures stay public."
+_PICTURES_STAY: Final = "Its pictures stay in the media library."
 _CORRECTED_NAMED_MAX: Final = 6
 CACHE_UNKNOWN: Final = "cache state unknown"
 _GAPS: Final = {

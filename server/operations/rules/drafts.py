@@ -55,10 +55,7 @@ def public_effects(terms: RuleTerms) -> list[str]:
     """Say what becomes public without a person under these terms."""
     effects = []
     if terms.pictures:
-        effects.append(
-            "A draft's pictures stay public by their URLs, although nobody has seen them. Without the current version "
-            "of Remit's WordPress plugin, visitors can also list them with their alt texts."
-        )
+        effects.append("A draft's pictures stay public by their URLs, although nobody has seen them.")
     if terms.new_tags:
         effects.append("The names of new tags are public at once, although nobody has seen them. No undo removes them.")
     return effects

@@ -19,6 +19,7 @@ from server.simulation.sandbox.accounts import (
     RestError,
     forbidden_error,
     may_edit_image,
+    may_read,
     requested_image_statuses,
     require_permission,
 )
@@ -48,7 +49,7 @@ class MediaEndpoint:
         self._state, self._accounts, self._now = state, accounts, now
 
     def list(self, request: Request, account: Account | None, at: RequestFaults) -> Response:
-        """List media. The list is public unless context=edit is requested."""
+        """List media. Visitors get the public part of it, unless context=edit is requested."""
         statuses = requested_image_statuses(request, account)
         editing = request.query.get("context") == "edit"
         if editing:
@@ -62,7 +63,7 @@ class MediaEndpoint:
             if image.status in statuses
             and (wanted is None or image.slug in wanted)
             and _matches_query(image, request)
-            and (not editing or may_edit_image(account, image))
+            and (may_edit_image(account, image) if editing else self._may_read(account, image))
         ]
         if request.query.get("order", "desc") == "desc":
             rows.reverse()
@@ -74,7 +75,15 @@ class MediaEndpoint:
             raise invalid_id_error()
         if request.query.get("context") == "edit" and not may_edit_image(account, image):
             raise forbidden_error(account, "rest_forbidden_context", "not allowed to edit this post")
+        if not self._may_read(account, image):
+            raise forbidden_error(account, "rest_forbidden", "not allowed to do that")
         return json_response(200, self._image_json(image, request))
+
+    def _may_read(self, account: Account | None, image: StoredImage) -> bool:
+        """check_read_permission: an image that is not private is as visible as the post that it is attached to."""
+        parent = self._state.post(image.parent)
+        follows_parent = image.status == "inherit" and (parent is None or may_read(account, parent))
+        return follows_parent or may_edit_image(account, image)
 
     def upload(self, request: Request, account: Account | None, at: RequestFaults) -> Response:
         """create_item with the file as the body; fields come in the query."""
@@ -113,6 +122,7 @@ class MediaEndpoint:
             size=len(request.body),
             date=now,
             modified=now,
+            status=_stored_status(request.query.get("status", "")),
         )
 
     def update(self, media_id: int, request: Request, account: Account | None, at: RequestFaults) -> Response:
@@ -125,6 +135,7 @@ class MediaEndpoint:
             title=parse_text_field(fields, "title", image.title).strip(),
             slug=unique_slug(slugify(parse_text_field(fields, "slug", image.slug)), taken),
             alt=stored_line(parse_text_field(fields, "alt_text", image.alt)),
+            status=_stored_status(parse_text_field(fields, "status", image.status)),
             parent=parent if isinstance(parent, int) else image.parent,
             modified=int(self._now()),
         )
@@ -186,6 +197,11 @@ class MediaEndpoint:
         }
         missing: Mapping[str, JsonValue] = {"missing_image_sizes": [] if image.processed else ["thumbnail"]}
         return {**row, **missing} if editing else row
+
+
+def _stored_status(requested: str) -> str:
+    """wp_insert_post: any other status of an attachment becomes `inherit`."""
+    return requested if requested in ("private", "trash") else "inherit"
 
 
 def _matches_query(image: StoredImage, request: Request) -> bool:

@@ -1,15 +1,20 @@
-"""Every request that an adapter sends has its own committed attempt, whichever code sends it."""
+"""Every request that an adapter sends has its own committed attempt, whichever code sends it.
+
+Only the moves of an article's pictures share an attempt, with the write of their post.
+"""
 
 import contextlib
 import sqlite3
 import sys
 from collections import Counter
+from contextvars import ContextVar
 
 import pytest
 
 from adapters.http.chained_write import ChainedWrite
 from adapters.http.system import HttpSystem
 from execution.core.quiescence import Bounds
+from execution.core.request import WrappedRequest
 from execution.engine.performer import Performer
 from server.simulation.sandbox.faults import FaultKind
 from tests.support.intents.built_in import applied, opening
@@ -17,6 +22,7 @@ from tests.support.pictures import png
 from tests.system.integration.world import proposal, world_at
 
 pytestmark = pytest.mark.behaviour("incident.64")
+WRAPPED_DIGEST = ContextVar("wrapped_digest", default=None)
 
 
 class SendLog:
@@ -26,14 +32,34 @@ class SendLog:
         self.database = database
         self.sent = Counter()
         self.unfenced = []
+        self.beside_a_write = 0
+
+    def attempts(self, digest):
+        with contextlib.closing(sqlite3.connect(self.database)) as conn:
+            [(attempts,)] = conn.execute("SELECT count(*) FROM attempts WHERE request_digest = ?", (digest,))
+        return attempts
+
+    def wrap_wrapper(self, send):
+        """A wrapper has the digest of its write, whose attempt must be committed and unused before anything leaves."""
+
+        async def checked(request, deadline_s):
+            if self.sent[request.request_digest] >= self.attempts(request.request_digest):
+                self.unfenced.append(request)
+            outer = WRAPPED_DIGEST.set(request.request_digest)
+            try:
+                return await send(request, deadline_s)
+            finally:
+                WRAPPED_DIGEST.reset(outer)
+
+        return checked
 
     def wrap(self, send):
         async def checked(request, deadline_s):
             digest = request.request_digest
             self.sent[digest] += 1
-            with contextlib.closing(sqlite3.connect(self.database)) as conn:
-                [(attempts,)] = conn.execute("SELECT count(*) FROM attempts WHERE request_digest = ?", (digest,))
-            if self.sent[digest] > attempts:
+            if WRAPPED_DIGEST.get() not in (None, digest):
+                self.beside_a_write += 1
+            elif self.sent[digest] > self.attempts(digest):
                 self.unfenced.append(request)
             return await send(request, deadline_s)
 
@@ -59,7 +85,8 @@ async def world(tmp_path):
 def sends(world, monkeypatch):
     log = SendLog(world.database)
     for cls in request_classes():
-        monkeypatch.setattr(cls, "send", log.wrap(cls.send))
+        wrap = log.wrap_wrapper if issubclass(cls, WrappedRequest) else log.wrap
+        monkeypatch.setattr(cls, "send", wrap(cls.send))
     return log
 
 
@@ -71,7 +98,7 @@ async def test_publishing_updating_and_withdrawing_send_only_fenced_requests(wor
     await world.approve(withdrawal, "operator:pat")
     assert (await world.settle(withdrawal)).state == "SUCCESS"
     assert sends.sent
-    assert sends.unfenced == []
+    assert (sends.unfenced, sends.beside_a_write) == ([], 2)  # the cover is attached, and detached
 
 
 def test_the_digest_of_a_chained_write_covers_both_requests():
@@ -87,7 +114,7 @@ async def test_compensation_sends_only_fenced_requests(world, sends):
     await world.operations.cancel(command_id, operator="operator:olivia", reason="not needed")
     assert (await world.settle(command_id)).state == "COMPENSATED"
     assert sends.sent.total() > forward
-    assert sends.unfenced == []
+    assert (sends.unfenced, sends.beside_a_write) == ([], 1)
 
 
 async def test_provisioning_sends_only_fenced_requests(world, sends):

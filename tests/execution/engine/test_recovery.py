@@ -13,7 +13,7 @@ import pytest
 
 from execution.admission.intake import Intake
 from execution.articles.publishing.gates.gates import APPROVAL
-from execution.articles.publishing.saga import SEO_ARTICLE_PUBLISH_V5
+from execution.articles.publishing.saga import SEO_ARTICLE_PUBLISH_V6
 from execution.articles.publishing.steps.mail import NOTIFY
 from execution.catalog import Catalog
 from execution.core.definition import CheckFinding, CheckGate
@@ -369,11 +369,11 @@ async def test_a_check_that_kills_its_worker_again_and_again_is_quarantined(worl
         raise Killed
 
     parts = tuple(
-        replace(part, check=kills) if isinstance(part, CheckGate) else part for part in SEO_ARTICLE_PUBLISH_V5.parts
+        replace(part, check=kills) if isinstance(part, CheckGate) else part for part in SEO_ARTICLE_PUBLISH_V6.parts
     )
     env = world.first.worker.env
-    intent = env.catalog.intents[SEO_ARTICLE_PUBLISH_V5.intent]
-    poisoned = Catalog([replace(intent, definition=replace(SEO_ARTICLE_PUBLISH_V5, parts=parts))])
+    intent = env.catalog.intents[SEO_ARTICLE_PUBLISH_V6.intent]
+    poisoned = Catalog([replace(intent, definition=replace(SEO_ARTICLE_PUBLISH_V6, parts=parts))])
     world.first.worker.env = replace(env, catalog=poisoned)
     command_id = await world.accepted()
     for _ in range(world.settings.claims_max + 2):

@@ -74,10 +74,10 @@ async def test_running_commands_keep_their_definition_and_new_ones_use_the_lates
     assert await world.saga(latest) == before
     waits = (await world.view(latest)).waiting_for
     assert waits is not None
-    assert waits.what == "a worker whose release has SEO_ARTICLE_PUBLISH v6"
+    assert waits.what == "a worker whose release has SEO_ARTICLE_PUBLISH v7"
     ended = [await finished(world, command_id, new) for command_id in (*begun, latest)]
     assert [(view.state, view.live) for view, _ in ended] == [("SUCCESS", True)] * 5
-    assert [saga.root.definition_version for _, saga in ended] == [5, 5, 5, 5, 6]
+    assert [saga.root.definition_version for _, saga in ended] == [6, 6, 6, 6, 7]
     assert [saga.find_part(RESERVE) is not None for _, saga in ended] == [False, False, False, False, True]
     assert len(world.reality().posts) == 5
     assert world.passage.sent.count(CREATE) == world.passage.sent.count(PUBLISH) == 5

@@ -168,7 +168,8 @@ async def test_each_network_fault_during_an_upload_leaves_one_image(
                     assert (await writer.settled(commands[road]))["state"] == "AWAITING_APPROVAL", road
         for road in AT_UPLOAD:
             fences = home.fences(commands[road], UPLOADING)
-            found = (len(libraries[road].images()), libraries[road].files(), proxies[road].landed(UPLOAD), len(fences))
+            uploads = proxies[road].landed(f"{UPLOAD}?")
+            found = (len(libraries[road].images()), libraries[road].files(), uploads, len(fences))
             assert found == (1, 1, 1, 2 if road in LOST_BEFORE else 1), road
             if road in LOST_BEFORE:
                 assert (fences[-1] - fences[0]) / 1000.0 >= quiescence_s(wordpress)

@@ -241,12 +241,13 @@ async def test_a_future_date_on_the_draft_is_named_and_does_not_schedule_the_pos
     assert (done["live"], "editor_changes" in done, (await site.stored(draft))["status"]) == (True, False, "publish")
 
 
-async def test_an_edit_that_waits_on_the_previous_saga_version_finishes_on_it(chain, monkeypatch):
+async def test_an_edit_that_waits_on_an_earlier_saga_version_finishes_on_it(chain, monkeypatch):
     tag = (await chain.write("tags", name="plums"))["id"]
     post = await chain.post(content="<p>You recieve plums.</p>", tags=[tag])
     with monkeypatch.context() as released:
         intent = chain.room.at.catalog.intents["propose_publish"]
-        released.setitem(chain.room.at.catalog.intents, intent.name, replace(intent, definition=intent.older[-1]))
+        version_4 = chain.room.at.catalog.definition(intent.definition.name, 4)
+        released.setitem(chain.room.at.catalog.intents, intent.name, replace(intent, definition=version_4))
         proposed = await chain.edit(post, **swap("plums", "pears"))
     saga = await chain.room.at.status.saga(proposed["command_id"])
     assert saga.root.definition_version == publishing.SEO_ARTICLE_PUBLISH_V4.version

@@ -11,10 +11,15 @@ from tests.support.pictures import data_url, png
 from tests.support.wordpress.editing import Site
 from tests.support.wordpress.hosting import hosted_with
 from tests.support.wordpress.plugins import with_plugins
+from tests.support.wordpress.visitors import routes_that_show, visit
 from tests.system.e2e.real import fresh_name
 from tests.system.editorial.steps import new_article
 
-LISTED = "Visitors can already list the new picture"
+NEXT_IMAGE = """add_action('template_redirect', function () {
+    if (!isset($_GET['after'])) return;
+    $GLOBALS['post'] = get_post((int) $_GET['after']);
+    next_image_link();
+    exit; });"""
 COUNT_QUERIES = "add_action('shutdown', fn() => print('<queries>' . get_num_queries() . '</queries>'));"
 _WIDTHS = itertools.count(300)
 
@@ -42,42 +47,11 @@ class Upload:
         self.url = row["source_url"]
 
     def routes_that_show_it(self):
-        site = self.wordpress.url
-        routes = [
-            "/wp-json/wp/v2/media",
-            f"/wp-json/wp/v2/media?search={self.name[:-1]}",
-            f"/wp-json/wp/v2/media?include={self.id}",
-            f"/wp-json/wp/v2/media/{self.id}",
-            f"/?rest_route=/WP/v2/Media/1&id={self.id}",
-            f"/?attachment_id={self.id}",
-            f"/?p={self.id}",
-            f"/?page_id={self.id}",
-            f"/?attachment={self.slug}",
-            f"/{self.slug}/",
-            f"/{self.slug}/embed/",
-            f"/{self.slug}/feed/",
-            f"/?attachment_id={self.id}&feed=rss2",
-            f"/?attachment_id={self.id}&embed=true",
-            "/?feed=rss2&post_type=attachment",
-            f"/?s={self.name[:-1]}&post_type=attachment",
-            f"/wp-json/oembed/1.0/embed?url={site}/?attachment_id={self.id}",
-            f"/wp-json/oembed/1.0/embed?url={site}/{self.slug}/",
-        ]
-        found = []
-        for route in routes:
-            response = visit(self.wordpress, route)
-            shown = response.text + str(response.headers)
-            if self.name in shown or (self.slug in shown and self.slug not in route):
-                found.append(route)
-        return found
+        return routes_that_show(self.wordpress, self.id, self.name, self.slug)
 
     @property
     def is_listed(self):
         return bool(visit(self.wordpress, f"/wp-json/wp/v2/media?include={self.id}").json())
-
-
-def visit(wordpress, route):
-    return httpx.get(wordpress.url + route, trust_env=False, timeout=60)
 
 
 def embedded_cover(wordpress, post_id):
@@ -99,14 +73,6 @@ def run_php(wordpress, code):
 def site(wordpress):
     with with_plugins(wordpress):
         yield wordpress
-
-
-async def test_the_page_says_when_visitors_can_list_a_picture(room):
-    with_cover, without = await room.propose(**new_article(**cover())), await room.propose(**new_article())
-    page, _ = await Site(room).screens(with_cover)
-    assert LISTED in page
-    assert "Check before approving" not in page
-    assert LISTED not in (await Site(room).screens(without))[0]
 
 
 @pytest.mark.services
@@ -134,9 +100,30 @@ async def test_the_cover_is_there_once_remit_publishes(site, real_room):
     proposed = await real_room.propose(**new_article(**cover()))
     post_id = await editor.draft(proposed)
     assert visit(site, f"/wp-json/wp/v2/media/{site.featured_image(post_id)}").status_code == 404
-    assert LISTED not in (await editor.screens(proposed))[0]
     await editor.approve(proposed)
     assert embedded_cover(site, post_id)
+
+
+@pytest.mark.services
+def test_the_link_to_the_next_image_skips_a_waiting_picture(site):
+    parent = write_post(site)
+    first, waiting = Upload(site), Upload(site)
+    for picture in (first, waiting):
+        site.rest("POST", f"/wp/v2/media/{picture.id}", {"post": parent})
+    write_post(site, featured_media=first.id)
+    with hosted_with(site, NEXT_IMAGE):
+        assert waiting.name not in visit(site, f"/?after={first.id}").text
+        write_post(site, featured_media=waiting.id)
+        assert waiting.name in visit(site, f"/?after={first.id}").text
+
+
+@pytest.mark.services
+@pytest.mark.parametrize("is_private", [False, True], ids=["attached to a draft", "private"])
+def test_a_public_use_also_ends_what_hides_a_picture_without_the_plugin(site, is_private):
+    picture = Upload(site)
+    hiding = {"status": "private"} if is_private else {"post": write_post(site, status="draft")}
+    assert site.rest("POST", f"/wp/v2/media/{picture.id}", hiding).status == 200
+    assert embedded_cover(site, write_post(site, featured_media=picture.id)) == picture.url
 
 
 @pytest.mark.services
@@ -229,10 +216,10 @@ def test_many_waiting_pictures_cost_no_queries_and_no_scan(site):
 
 
 @pytest.mark.services
-async def test_doctor_names_a_plugin_that_lets_visitors_list_pictures(site, real_room):
+async def test_doctor_names_a_plugin_that_cannot_search_for_uses(site, real_room):
     older = """add_filter('rest_post_dispatch', function ($response, $server, $request) {
         if ($request->get_route() === '/remit/v1/plugin') $response->data['revision'] = 4;
         return $response; }, 10, 3);"""
     assert "plugin_outdated" not in (await real_room.desk.asks("doctor")).stdout
     with hosted_with(site, older):
-        assert "lets visitors list the pictures" in (await real_room.desk.asks("doctor")).stdout
+        assert "uses of a rejected picture" in (await real_room.desk.asks("doctor")).stdout

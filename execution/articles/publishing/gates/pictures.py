@@ -62,7 +62,11 @@ async def _find_picture(slot: str, ports: Ports, context: StepContext) -> _Resul
 async def _is_hidden_from_agent(ports: Ports, context: StepContext, item: LibraryImage) -> bool | CannotTell:
     """A file is as private as the post that it is attached to. The agent has read the post that it edits."""
     structure, own = site_of(ports, context).structure, context.params["post_id"]
-    if not context.params.get("public_media_only") or structure is None or item.post_id in ("", own):
+    if not context.params.get("public_media_only"):
+        return False
+    if item.is_private:
+        return True
+    if structure is None or item.post_id in ("", own):
         return False
     public = await structure.is_public(item.post_id)
     return public if isinstance(public, CannotTell) else not public

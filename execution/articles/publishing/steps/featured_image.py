@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 from execution.articles.publishing.params import IMAGE
@@ -30,4 +31,5 @@ _UPLOAD: Final = ImageUpload(
     image=_featured_image,
 )
 UPLOAD_FEATURED_IMAGE: Final = _UPLOAD.step()
+UPLOAD_PRIVATE_FEATURED_IMAGE: Final = replace(_UPLOAD, is_private=True).step()
 look_at_image: Final = _UPLOAD.find

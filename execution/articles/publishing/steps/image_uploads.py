@@ -1,14 +1,14 @@
 """Steps that upload an image before the draft that uses it, and delete it if the saga is compensated.
 
-Anyone can read the file before the article is approved, and without Remit's plugin also list it. Each image has its own
-step and marker, and is reconciled separately.
+Anyone who knows its URL can read the file before the article is approved. `picture_visibility` says when visitors can
+list it. Each image has its own step and marker, and is reconciled separately.
 If a gate found the image in the library, the step writes and deletes nothing.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
@@ -69,6 +69,7 @@ class ImageUpload:
     operation: str
     summary: str
     image: Callable[[Mapping[str, Any]], Image | None]
+    is_private: bool = False
 
     def step(self) -> StepDefinition[Ports]:
         """Return the saga step with its compensation."""
@@ -148,7 +149,7 @@ class ImageUpload:
     async def _prepare_upload(self, ports: Ports, context: StepContext) -> Prepared:
         if self._reuses_existing_image(context):
             return NoRequest()
-        image = self._image_to_upload(context)
+        image = replace(self._image_to_upload(context), is_private=self.is_private)
         content = await ports.artifacts.get(artifact_ref(image.sha256))
         return library_of(ports, context).upload(marker=context.marker, image=image, content=content)
 
@@ -196,4 +197,6 @@ def _inline_upload(number: int) -> ImageUpload:
     )
 
 
-INLINE_IMAGE_STEPS: Final = tuple(_inline_upload(number).step() for number in range(1, INLINE_IMAGES_MAX + 1))
+_INLINE_UPLOADS: Final = tuple(_inline_upload(number) for number in range(1, INLINE_IMAGES_MAX + 1))
+INLINE_IMAGE_STEPS: Final = tuple(upload.step() for upload in _INLINE_UPLOADS)
+PRIVATE_INLINE_IMAGE_STEPS: Final = tuple(replace(upload, is_private=True).step() for upload in _INLINE_UPLOADS)

@@ -139,7 +139,7 @@ class ApprovalScreen(RequestScreen):
         return [replace(risk, text=_collapsed(risk.text)) for risk in risks]
 
     def describe_listed_pictures(self) -> str:
-        """Each upload's receipt says whether Remit's plugin has marked it."""
+        """Each upload's receipt says whether it is hidden. One of an earlier saga version may not be."""
         from execution.core.draft_state import UNLISTED  # a home without a site does not need it
 
         uploads = (row for row in self.saga.members if row.command_type.startswith("UPLOAD_") and row.receipt)
@@ -147,10 +147,8 @@ class ApprovalScreen(RequestScreen):
         count = sum("media_type" in data and not data.get(UNLISTED) for data in receipts)
         if not count or not self.writes_post:
             return ""
-        return (
-            f"Visitors can already list {'the new picture' if count == 1 else f'{count} new pictures'} in the site's "
-            "media library. The current version of Remit's WordPress plugin prevents that for later uploads."
-        )
+        pictures = "the new picture" if count == 1 else f"{count} new pictures"
+        return f"Visitors can already list {pictures} in the site's media library."
 
     def _signed_risks(self) -> Iterator[Risk]:
         for name, kind in SIGNED_IN_ARTICLES.items():

@@ -40,8 +40,8 @@ async def test_upgrade_check_lists_commands_the_release_cannot_finish(world: Wor
     said = await office.asks("upgrade", "--check")
     assert (said.code, said.document["ok"]) == (1, False)
     assert said.document["definitions"] == [
-        {"name": NAME, "version": 5, "finishes": True, "commands": [begun]},
-        {"name": NAME, "version": 6, "finishes": False, "commands": [later]},
+        {"name": NAME, "version": 6, "finishes": True, "commands": [begun]},
+        {"name": NAME, "version": 7, "finishes": False, "commands": [later]},
     ]
     assert "Enable that version of the intent again" in said.document["fixes"][0]
     shown = (await office.asks("upgrade", "--check", as_json=False)).stdout
@@ -49,7 +49,7 @@ async def test_upgrade_check_lists_commands_the_release_cannot_finish(world: Wor
     assert later in shown
     assert begun not in shown
     assert (
-        "a worker whose release has SEO_ARTICLE_PUBLISH v6" in (await office.asks("why", later, as_json=False)).stdout
+        "a worker whose release has SEO_ARTICLE_PUBLISH v7" in (await office.asks("why", later, as_json=False)).stdout
     )
 
 
@@ -131,6 +131,6 @@ async def test_due_command_with_a_missing_definition_triggers_an_alert(world: Wo
             async with asyncio.timeout(20):
                 await alert_about_stranded(at, Notifier())
     (alert,) = told.value.args
-    assert (alert.kind, alert.lines[0]) == ("definition.missing", f"{NAME} v6: {later}")
+    assert (alert.kind, alert.lines[0]) == ("definition.missing", f"{NAME} v7: {later}")
     symptoms = {s["code"]: s for s in (await office.asks("doctor", "--offline")).document["symptoms"]}
-    assert f"1 of {NAME} v6" in symptoms["definition_missing"]["detail"]
+    assert f"1 of {NAME} v7" in symptoms["definition_missing"]["detail"]
