@@ -43,7 +43,8 @@ def main(folder: str, *command: str) -> None:
 
 def _protected_paths(folder: str) -> tuple[list[str], list[str]]:
     """Leave out a home that was deleted, or that a sandbox around this process hides already."""
-    homes, databases = [], []
+    homes: list[str] = []
+    databases: list[str] = []
     for name in sorted(os.listdir(os.path.join(folder, HOMES_FOLDER))):
         with open(os.path.join(folder, HOMES_FOLDER, name), "rb") as file:
             home, *files = map(os.fsdecode, file.read().split(b"\0"))

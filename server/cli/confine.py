@@ -19,27 +19,28 @@ if TYPE_CHECKING:
     from server.configuration.loader import Config
 
 _CLIENTS: Final = (McpHost.CLAUDE_CODE, McpHost.CODEX)
+_WITH_RULES: Final = (*_CLIENTS, McpHost.GEMINI, McpHost.OPENCODE)
 _WIDTH: Final = 100
 ConfineOption = Annotated[
     bool | None,
     typer.Option(
         "--confine/--no-confine",
         help="Turn on the sandbox of Claude Code or Codex in all projects, to keep the agent's shell from the home. "
-        "--no-confine takes that out again, and also the launcher and deny rules that Claude Code gets by default.",
+        "--no-confine takes that out again, and also the launcher and deny rules that clients get by default.",
     ),
 ]
 
 
 def check_confine_option(client: McpHost | None, confine: bool | None) -> None:
     """Raise CommandFailed if the option was given for a client that has no such settings."""
-    if confine is None or client in _CLIENTS:
+    if confine is None or client in (_CLIENTS if confine else _WITH_RULES):
         return
     option = "--confine" if confine else "--no-confine"
     if client is None:
         problem = f"{option} requires --for."
         fix = "Add --for claude-code or --for codex."
     else:
-        problem = f"{option} works only for claude-code and codex, not for {client}."
+        problem = f"{option} works only for {', '.join(_CLIENTS if confine else _WITH_RULES)}, not for {client}."
         fix = 'Remove it. To keep any client from the home, follow the guide "Isolate Remit".'
     raise CommandFailed(ErrorCode.USAGE, problem, fix, ExitCode.USAGE)
 
@@ -71,7 +72,7 @@ def update_confinement(
 
     `is_installed` says whether this command has written Remit's entry, and `was_connected` is `is_connected` before it.
     """
-    if client not in _CLIENTS or (confine is None and not is_installed):
+    if client not in _WITH_RULES or (confine is None and not is_installed):
         return {}, []
     from server.setup.wrapping.confinement import changes
 
@@ -84,7 +85,7 @@ def update_confinement(
             with_rules=is_installed,
             with_sandbox=bool(confine),
             is_first=not was_connected,
-            entry_files=_entry_files(config, client),
+            entry_files=_entry_files(config, client) if client in _CLIENTS else [],
         )
     return {"confinement": outcome.document()}, outcome.lines
 

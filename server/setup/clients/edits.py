@@ -47,7 +47,7 @@ class AddedSetting(BaseModel, frozen=True):
     @property
     def place(self) -> tuple[Path, Table, Any]:
         """What tells this setting from the others. One list can hold several."""
-        return self.file, self.keys, self.value if self.is_item else None
+        return self.file, self.keys, json.dumps(self.value) if self.is_item else None
 
 
 def is_present(file: ClientFile, setting: AddedSetting) -> bool:

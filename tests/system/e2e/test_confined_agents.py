@@ -84,3 +84,10 @@ def test_codex(home, tmp_path):
     for attempt in ("find_home", "login"):
         assert_no_misleading_advice(report["sandbox"]["said"][attempt])
     assert report["removed"]["same_file"]
+
+
+@pytest.mark.parametrize("program", ["gemini", "opencode", "opencode2"])
+def test_deny_rules_stop_the_calls_that_name_the_home(program, tmp_path):
+    report = report_of(tmp_path, "tests.testbeds.agents.deny_rules", program, tmp_path)
+    assert succeeded(report["rules"]) == {"other_command"}
+    assert succeeded(report["none"]) >= {"other_command", "cat", "cat_from_user_folder", "login"}

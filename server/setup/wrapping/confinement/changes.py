@@ -21,7 +21,7 @@ from server.configuration.isolation import isolated_home
 from server.configuration.known_homes import existing_homes
 from server.configuration.loader import CONFIG_NAME, Config, state_folder
 from server.exits import CommandFailed
-from server.setup.clients.edits import AddedSetting, is_present, remove_setting
+from server.setup.clients.edits import AddedSetting, add_setting, is_present, remove_setting
 from server.setup.clients.moved_entries import MovedEntries, wrap_lock
 from server.setup.clients.profiles import PROFILES, UNCONFINED_VARIABLE, McpHost
 from server.setup.clients.servers import ClientFile
@@ -30,6 +30,7 @@ from server.setup.wrapping.confinement import launcher
 from server.setup.wrapping.confinement.claude_code import ClaudeCode
 from server.setup.wrapping.confinement.codex import Codex
 from server.setup.wrapping.confinement.model import Confiner, why_no_path
+from server.setup.wrapping.confinement.rules_only import RULES
 
 CONFINERS: Final[Mapping[McpHost, Confiner]] = {McpHost.CLAUDE_CODE: ClaudeCode(), McpHost.CODEX: Codex()}
 FILE_ERRORS: Final = (CommandFailed, FileError, KeyFileError, OSError)
@@ -71,6 +72,8 @@ def confine(
     if isolation := isolated_home(config.home):
         note = f"Remit runs as {isolation.account}, so the client needs no settings to keep it from the home."
         return Outcome(lines=[note] if with_sandbox else [])
+    if client in RULES:
+        return _add_rules_only(config.home, client)
     addition = _Addition(config, CONFINERS[client], entry_files)
     return addition.run(with_rules=with_rules, with_sandbox=with_sandbox, is_first=is_first)
 
@@ -136,7 +139,7 @@ class _Addition:
                     return self._outcome
                 may_start = is_first and not (with_sandbox or has_own_sandbox)
                 prefix = [] if no_paths else self._install_launcher(record, file, may_start=may_start)
-                self._add(record, file, [*rules, *prefix, *sandbox])
+                self._outcome.added = _add(home, record, file, [*rules, *prefix, *sandbox])
         except FILE_ERRORS as error:
             if wanted := [*rules, *sandbox]:
                 lines.append(f"{confiner.settings_file()} was left alone: {_cause(error)}")
@@ -191,26 +194,6 @@ class _Addition:
         is_recorded = any(each.purpose == "sandbox" and each.client is file.client for each in record.settings)
         return is_recorded and all(is_present(file, each) for each in self._confiner.switches())
 
-    def _add(self, record: MovedEntries, file: ClientFile, wanted: Sequence[AddedSetting]) -> None:
-        """The record is saved first, so that an interruption leaves no setting that Remit does not know."""
-        home = self._config.home
-        before = record.model_copy(deep=True)
-        missing = [each for each in wanted if not is_present(file, each)]
-        shared = {each.place for each in wanted} - {each.place for each in record.settings}
-        record.settings += [each for each in _settings_of_other_homes(home) if each.place in shared]
-        record.unconfined = [each for each in record.unconfined if each is not file.client]
-        for setting in missing:
-            record.add_setting(file, setting)
-        if record != before:
-            record.save(home)
-        try:
-            if missing:
-                _save(file)
-        except FILE_ERRORS:
-            before.save(home)
-            raise
-        self._outcome.added = missing
-
     def _report(self, file: ClientFile, *, with_sandbox: bool) -> Iterator[str]:
         confiner, added = self._confiner, self._outcome.added
         has_sandbox = all(is_present(file, each) for each in confiner.switches())
@@ -235,6 +218,59 @@ class _Addition:
             yield f"Warning: {key} in {path} overrides these settings."
 
 
+def _add_rules_only(home: Path, client: McpHost) -> Outcome:
+    """Leave out a rule for which the user's settings have no place, as when one word decides about all commands."""
+    outcome = Outcome()
+    if no_paths := why_no_paths(home):
+        return Outcome(lines=[f"{client} is not kept from the home {home}, because {no_paths}."])
+    try:
+        with wrap_lock(home):
+            record = MovedEntries.of(home)
+            if client in record.unconfined:
+                return outcome
+            rules = RULES[client](home)
+            file = ClientFile(rules[0].file, client)
+            fitting = [each for each in rules if _fits(file, each)]
+            outcome.added = _add(home, record, file, fitting)
+    except FILE_ERRORS as error:
+        return Outcome(lines=[f"No deny rules were added for {client}: {_cause(error)}"])
+    if outcome.added:
+        outcome.lines.append(f"Added deny rules to {file.path}. A script can still read the home.")
+    if others := [each for each in rules if each not in fitting]:
+        outcome.lines += [f"These deny rules conflict with your settings in {file.path}:", _as_written(others)]
+    return outcome
+
+
+def _fits(file: ClientFile, setting: AddedSetting) -> bool:
+    if is_present(file, setting):
+        return True
+    try:
+        add_setting(ClientFile(file.path, file.client), setting)
+    except CommandFailed:
+        return False
+    return True
+
+
+def _add(home: Path, record: MovedEntries, file: ClientFile, wanted: Sequence[AddedSetting]) -> list[AddedSetting]:
+    """Return those that were missing. The record is saved first, so that an interruption leaves none unknown."""
+    before = record.model_copy(deep=True)
+    missing = [each for each in wanted if not is_present(file, each)]
+    shared = {each.place for each in wanted} - {each.place for each in record.settings}
+    record.settings += [each for each in _settings_of_other_homes(home) if each.place in shared]
+    record.unconfined = [each for each in record.unconfined if each is not file.client]
+    for setting in missing:
+        record.add_setting(file, setting)
+    if record != before:
+        record.save(home)
+    try:
+        if missing:
+            _save(file)
+    except FILE_ERRORS:
+        before.save(home)
+        raise
+    return missing
+
+
 def release(home: Path, client: McpHost, *, is_lasting: bool) -> Outcome:
     """Take out what `confine` added. With `is_lasting`, a later installation does not put it back."""
     outcome = Outcome()
@@ -255,7 +291,7 @@ def release(home: Path, client: McpHost, *, is_lasting: bool) -> Outcome:
     except FILE_ERRORS as error:
         outcome.lines.append(f"Cannot update the record of the settings that Remit added: {_cause(error)}")
         return outcome
-    if is_lasting:
+    if is_lasting and client in CONFINERS:
         outcome.lines.append(f"Remit adds no such settings to {CONFINERS[client].title} until you use --confine.")
     return outcome
 
@@ -267,7 +303,8 @@ def _remove(home: Path, settings: Sequence[AddedSetting], outcome: Outcome) -> l
     leaving = [each for each in settings if each.place not in used_elsewhere]
     try:
         file = ClientFile(path, client)
-        needed = {each.place for each in CONFINERS[client].shared_switches(file, leaving)}
+        switches = CONFINERS[client].shared_switches(file, leaving) if client in CONFINERS else []
+        needed = {each.place for each in switches}
         kept = [each for each in leaving if each.place in needed]
         removed = [each for each in leaving if each not in kept and is_present(file, each)]
         for setting in reversed(removed):
@@ -317,7 +354,8 @@ def _listed(settings: Sequence[AddedSetting]) -> list[str]:
     """Return one line for each key, with its values."""
     values: dict[str, list[str]] = {}
     for each in settings:
-        values.setdefault(".".join(each.keys), []).append(each.value if each.is_item else json.dumps(each.value))
+        is_text = each.is_item and isinstance(each.value, str)
+        values.setdefault(".".join(each.keys), []).append(each.value if is_text else json.dumps(each.value))
     return [f"  {key}: {', '.join(items)}" for key, items in values.items()]
 
 

@@ -94,7 +94,7 @@ def test_an_installation_adds_and_announces_the_rules_once(home, tmp_path, optio
     assert issue(home, "claude-code", *options) == {"added": [], "removed": [], "notes": []}
 
 
-@pytest.mark.parametrize("words", [["claude-code"], ["codex", "--install"], ["gemini", "--install"]])
+@pytest.mark.parametrize("words", [["claude-code"], ["codex", "--install"], ["cursor", "--install"]])
 def test_a_printed_entry_and_other_clients_get_no_rules(home, words):
     assert not any((issue(home, *words) or {}).values())
     assert not file_of("claude-code").exists()
@@ -105,7 +105,7 @@ def test_a_printed_entry_and_other_clients_get_no_rules(home, words):
     [
         ["up", "--confine"],
         ["up", "--for", "gemini", "--install", "--confine"],
-        ["token", "issue", "--agent", "a", "--for", "opencode", "--install", "--no-confine"],
+        ["token", "issue", "--agent", "a", "--for", "cursor", "--install", "--no-confine"],
         ["wrap", "--from", "gemini", "--confine"],
         ["wrap", "shop", "--database", "shop.db", "--confine"],
     ],
@@ -281,6 +281,25 @@ def test_codex_keeps_its_network_and_its_writable_folders_outside_the_home(accou
     }
     issue(desk, "codex", "--no-confine")
     assert file_of("codex").read_text() == text
+
+
+@pytest.mark.parametrize("client", ["gemini", "opencode"])
+def test_the_rules_of_a_client_without_a_sandbox_are_added_once_and_removed(account, home, client):
+    added = issue(home, client, "--install")["added"]
+    (file,) = {Path(each["file"]) for each in added}
+    assert "remit approve" in file.read_text()
+    assert issue(home, client, "--install")["added"] == []
+    assert issue(home, client, "--no-confine")["removed"] == added
+    assert issue(home, client, "--install")["added"] == []
+    assert not file.exists() or "deny" not in file.read_text()
+
+
+def test_opencode_keeps_a_setting_that_has_no_place_for_rules(account, home):
+    account.write({"~/.config/opencode/opencode.json": {"permission": {"bash": "ask"}}})
+    outcome = issue(home, "opencode", "--install")
+    permission = ClientFile(Path(outcome["added"][0]["file"])).document["permission"]
+    assert permission == {"bash": "ask", "external_directory": {f"{home.home}/*": "deny"}}
+    assert "remit approve" in notes(outcome)
 
 
 def test_a_codex_file_that_cannot_be_edited_gets_the_lines_to_add(account, home):

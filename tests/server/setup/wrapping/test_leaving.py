@@ -47,7 +47,10 @@ def test_opencode_2_gets_the_allowance_after_its_other_rules_and_keeps_its_timeo
     before = account.files()
     assert account.desk.remit("wrap", "--from", "opencode", "--yes", "--allow-in-client").document["allowed_in_client"]
     rules = ClientFile(Path(USER_FILES["opencode"]).expanduser()).document["permissions"]
-    assert rules == [ASK, {"action": "remit_*", "resource": "*", "effect": "allow"}]
+    assert [each for each in rules if each["effect"] != "deny"] == [
+        ASK,
+        {"action": "remit_*", "resource": "*", "effect": "allow"},
+    ]
     assert "timeout_s = 120\n" in (account.desk.home / "intents/web.toml").read_text()
     assert account.desk.remit("unwrap", "--all", "--yes").code == 0
     assert account.files() == before
