@@ -21,9 +21,9 @@ from server.doctor.confinement import check_confinement
 from server.setup.clients.servers import ClientFile
 from server.setup.pending_defaults import pending_defaults
 from tests.server.setup.wrapping.client_account import new_account  # noqa: F401 (a fixture)
+from tests.server.setup.wrapping.confined_clients import SETTINGS, file_of, findings, issue, new_home, notes, settings
 from tests.support.desk import Desk
 
-SETTINGS = {"claude-code": "~/.claude/settings.json", "codex": "~/.codex/config.toml"}
 CODEX_ENTRY = '[mcp_servers.other]\ncommand = "other"'
 
 
@@ -44,35 +44,6 @@ def programs(account, tmp_path, monkeypatch):
 @pytest.fixture
 def home(tmp_path):
     return new_home(tmp_path / "café [1]")
-
-
-def new_home(path):
-    desk = Desk(path)
-    assert desk.remit("init", "--operator", "olivia").code == 0
-    return desk
-
-
-def issue(desk, client, *options):
-    """Return what was done to the client's settings."""
-    done = desk.remit("token", "issue", "--agent", "writer", "--intent", "publish", "--for", client, *options)
-    assert done.code == 0, done.stderr
-    return done.document.get("confinement")
-
-
-def notes(outcome):
-    return "\n".join(outcome["notes"])
-
-
-def file_of(client):
-    return Path(SETTINGS[client]).expanduser()
-
-
-def settings(client="claude-code"):
-    return ClientFile(file_of(client)).document
-
-
-def findings(desk):
-    return [(each.code, each.detail) for each in check_confinement(load_config(desk.home))]
 
 
 def test_no_test_has_the_home_of_the_account_that_runs_it(monkeypatch):

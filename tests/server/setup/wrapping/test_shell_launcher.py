@@ -18,7 +18,7 @@ from server.configuration.loader import load_config
 from server.setup.pending_defaults import pending_defaults
 from server.setup.wrapping.confinement import launcher
 from tests.server.setup.wrapping.client_account import new_account  # noqa: F401 (a fixture)
-from tests.server.setup.wrapping.test_confinement import file_of, findings, issue, new_home, notes, settings
+from tests.server.setup.wrapping.confined_clients import file_of, findings, issue, new_home, notes, settings
 from tests.support.availability import require_service
 
 pytestmark = pytest.mark.services
