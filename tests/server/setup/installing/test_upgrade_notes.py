@@ -136,7 +136,7 @@ def test_a_check_gives_the_notes_of_the_schema_and_the_same_ones_after_the_migra
     printed = desk.remit("upgrade", "--check", as_json=False).stdout
     assert [note for note in before.document["notes"] if note["text"] not in printed] == []
     assert desk.remit("upgrade", "--check", "--all").document["from"] == "0.1.0"
-    assert systems_in(desk.remit("upgrade", "--from", "0.1.0", "--all")) == set(System) - {"wrapped"}
+    assert systems_in(desk.remit("upgrade", "--from", "0.1.0", "--all")) == set(System)
 
     assert announced_releases(desk.home, desk.remit("migrate").stderr) == ["0.9.0"]
     assert desk.remit("upgrade", "--check").document["notes"] == []
@@ -167,7 +167,7 @@ def test_a_removed_system_in_the_journal_or_an_archive_gets_the_notes_of_every_k
     add_read(desk.home / journal, RECHECK[0])
     assert systems_in(desk.remit("upgrade", "--check")) == {"wordpress"}
     add_read(desk.home / journal, "shop")
-    assert systems_in(desk.remit("upgrade", "--check")) == {"wordpress", "database", "kubernetes", "custom"}
+    assert systems_in(desk.remit("upgrade", "--check")) == set(System)
 
 
 @pytest.mark.parametrize("file", ["remit.toml", "remit.db"])
