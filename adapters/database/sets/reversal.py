@@ -77,7 +77,9 @@ class SetReversal:
 
     async def _insert_all(self) -> None:
         """Insert the deleted rows, parents first."""
-        given = {table: only(rows, _assignable(table, rows)) for table, rows in self._deleted.items()}
+        given: dict[Table, Columns] = {
+            table: only(rows, _assignable(table, rows)) for table, rows in self._deleted.items()
+        }
         for table, rowids in self._rowids.items():
             given[table] = await self._storage.with_rowids(table, given[table], rowids)
         sorter = TopologicalSorter({child: [each for each in given if _keys_between(child, each)] for child in given})

@@ -1,6 +1,6 @@
 """Draws a schema with its rows, and statements for it, in the SQL of one database. A seed repeats exactly."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from tests.adapters.database.triggers import trigger
 
@@ -30,6 +30,7 @@ class Statement:
 
     sql: str
     count: str
+    has_adjusted_key: bool = False
 
 
 def century(db):
@@ -138,7 +139,9 @@ def draw_call(db, draw, schema):
 def _statement(db, draw, schema):
     kind = draw.choice(["upsert"] * 4 + ["insert", "update", "update", "delete", "delete", "parent"])
     if kind in ("insert", "upsert"):
-        return _insert(db, draw, schema.targets if kind == "upsert" else [])
+        statement = _insert(db, draw, schema.targets if kind == "upsert" else [])
+        is_by_name = kind == "upsert" and any("name" in target for target in schema.targets)
+        return replace(statement, has_adjusted_key=is_by_name and "TRIGGER lowered" in schema.script)
     if kind == "parent":
         table = "parent"
         condition = f"code = {draw.choice(PARENTS[:3])}"

@@ -163,6 +163,9 @@ async def play(db, writer, twin, statements):
             return "refused: an upsert with a computed unique key"
         if db.is_mysql and "A trigger may adjust" in error.message:
             return "refused: an upsert that copies what a trigger sets"
+        # As a new row it is invalid, and if the trigger makes it conflict, the write would be rolled back.
+        if error.code == "constraint_violated" and any(each.has_adjusted_key for each in statements):
+            return "refused: an upsert whose key a trigger sets"
         raise AssertionError(error.message) from error
     assert rows_of(db.read) == before
     try:
