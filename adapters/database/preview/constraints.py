@@ -171,9 +171,10 @@ async def _violation_on_return(source: RowSource, table: Table, restored: Sequen
         parent = parents[key.parent]
         if key.is_deferred and any(map(source.overlay.covers, (table, parent))):
             continue  # an earlier statement may have broken the reference, and its undo then repairs it
-        # A row that an earlier statement has written may refer to one that its trigger has made.
+        # A row that an earlier statement has inserted may refer to one that its trigger has made.
         doubtful = source.overlay.rows[table.root] if source.overlay.is_disturbed(parent) else {}
-        tested = (change for change in restored if change.id not in doubtful)
+        stored = source.overlay.removed[table.root]
+        tested = (change for change in restored if change.id not in doubtful or change.id in stored)
         if set(key.columns) <= set(table.visible) and (values := _new_values(tested, key.columns)):
             tests.append(_missing_parent(source, table, key, values))
     found = next(filter(None, await together(source.session, tests)), "")

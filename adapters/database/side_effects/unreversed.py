@@ -128,7 +128,17 @@ class TriggerComparison:
         )
         # The amounts can cancel out across rows, if someone has moved the changed row to another parent.
         is_moved = {each.id for each in of_write} != {each.id for each in of_undo}
-        return counts_changes or (is_moved and _are_opposite(first, second))
+        return counts_changes or (is_moved and _are_opposite(first, second) and not self._moves_rows_between(table))
+
+    def _moves_rows_between(self, parent: Table) -> bool:
+        """Whether the undo itself gives rows another parent in this table."""
+        updates = (change for change in self.own_changes if change.action == "update")
+        return any(
+            change.alters(key.columns)
+            for change in updates
+            for key in change.table.references
+            if key.parent == (parent.schema, parent.name)
+        )
 
     def _must_cancel(self, write: RowChange | None, undo: RowChange, name: str) -> bool:
         if write is not None and write.action != "update":

@@ -90,3 +90,15 @@ async def test_the_undo_rolls_back_if_the_cancellation_sets_off_another_change(d
     )
     writer = Writer(db)
     assert (await writer.refused((await writer.run(DELETE)).undo())).code == "outcome_differs"
+
+
+async def test_moving_a_row_back_does_not_change_a_parent_that_the_write_left_alone(db):
+    moved = "UPDATE product SET stock = stock + OLD.amount - NEW.amount WHERE id = NEW.product"
+    writer = Writer(
+        db,
+        f"""CREATE TABLE product (id integer PRIMARY KEY, stock integer); INSERT INTO product VALUES (1, 70), (2, 70);
+        CREATE TABLE line (id integer PRIMARY KEY, product integer REFERENCES product, amount integer);
+        INSERT INTO line VALUES (1, 1, 30); {trigger(db, "moved", "AFTER UPDATE", "line", moved)}""",
+    )
+    await (await writer.run("UPDATE line SET product = 2, amount = 20")).undo()
+    assert db.sql("SELECT stock FROM product WHERE id = 1") == [(70,)]
