@@ -31,6 +31,7 @@ from execution.articles.publishing.edits.steps import (
 )
 from execution.articles.publishing.gates.fields import CHECK_POST_FIELDS
 from execution.articles.publishing.gates.pictures import PICTURE_GATES
+from execution.articles.publishing.picture_visibility import CREATE_DRAFT_WITH_PICTURES, PUBLISH_WITH_PICTURES
 from execution.articles.publishing.planning.plan import plan_publication, publishing_policy_hash, risk_minimum
 from execution.articles.publishing.site.draft_state import read_draft_state
 from execution.articles.publishing.site.links import CHECK_SITE_LINKS
@@ -46,7 +47,6 @@ from execution.articles.publishing.steps.git_archive import ARCHIVE_CONTENT_VERS
 from execution.articles.publishing.steps.image_uploads import PRIVATE_INLINE_IMAGE_STEPS
 from execution.articles.publishing.steps.mail import SEND_NOTIFICATION
 from execution.articles.publishing.steps.monitoring import REGISTER_MONITORING
-from execution.articles.publishing.steps.picture_visibility import CREATE_DRAFT_WITH_PICTURES, PUBLISH_WITH_PICTURES
 from execution.articles.publishing.steps.records import RECORD_PUBLICATION, STAGE_PUBLICATION_RECORD
 from execution.articles.publishing.steps.terms import CHECK_TERMS, TAG_STEPS
 from execution.articles.publishing.steps.webhook import SEND_WEBHOOK_WITH_CORRECTIONS
