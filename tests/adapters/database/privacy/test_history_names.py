@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from adapters.database.following.choices import _contains
+from adapters.database.privacy.namesakes import contains_name
 from adapters.database.setup.copies import Originals
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.wrapping import doctors_warnings, wrapped
@@ -35,9 +35,9 @@ def test_a_history_is_named_after_its_table_in_either_number(form):
 
 
 def test_a_migrations_copy_is_recognized_by_the_same_forms():
-    assert [one for one, many in NOUNS.items() if not _contains(f"{one}_new", many)] == []
-    assert [one for one, many in NOUNS.items() if not _contains(f"tmp_{many}", one)] == []
-    assert [table for table, other in UNRELATED.items() if _contains(f"{other}_new", table)] == []
+    assert [one for one, many in NOUNS.items() if not contains_name(f"{one}_new", many)] == []
+    assert [one for one, many in NOUNS.items() if not contains_name(f"tmp_{many}", one)] == []
+    assert [table for table, other in UNRELATED.items() if contains_name(f"{other}_new", table)] == []
 
 
 @on_all_databases
