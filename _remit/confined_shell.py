@@ -20,9 +20,14 @@ _LOCKED_FLAGS = 2 | 4 | 8
 _SSH_FILES_MAX = 200
 
 
+def is_linux() -> bool:
+    """Whether this is the system for which the launcher is made."""
+    return sys.platform == "linux"
+
+
 def method_for(home: str) -> str:
     """Return `mount` or `rules`, as `hide_home.py` describes them, or an empty string if neither works."""
-    if not sys.platform.startswith("linux"):
+    if not is_linux():
         return ""
     if hide_home.can_mount(home):
         return "mount"

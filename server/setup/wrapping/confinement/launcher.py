@@ -180,7 +180,7 @@ def _bash() -> str | None:
 
 def _working_method(home: Path) -> str:
     """The trial forks, which a process with threads must not do."""
-    if sys.platform != "linux":
+    if not confined_shell.is_linux():
         return ""
     root = Path(confined_shell.__file__).parents[1]
     command = [sys.executable, "-I", "-S", "-c", f"{_IMPORT}; {_PRINT_METHOD}", str(root), str(home)]
