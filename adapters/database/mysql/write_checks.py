@@ -17,12 +17,14 @@ from adapters.database.mysql.names import quoted
 from adapters.database.mysql.values.json_values import warn_of_typed_values
 from adapters.database.mysql.values.long_values import unrestorable
 from adapters.database.mysql.writing.row_order import require_valid_order
+from adapters.database.preview.conflict_keys import adjusted_columns, computed_defaults, conflict_doubt
 from adapters.database.preview.deletion_order import check_deletion_order
 from adapters.database.preview.prediction import Effect, Mode
 from adapters.database.preview.reversibility import REVERSE
 from adapters.database.preview.undo_triggers import needs_update
 from adapters.database.preview.write_checks import WriteChecks
 from adapters.database.rows.catalog import Name, Table, Trigger
+from adapters.database.rows.dialect import Dialect
 from adapters.database.rows.display import joined
 from adapters.database.rows.source import RowSource
 from adapters.database.statement.clauses import Action
@@ -60,7 +62,11 @@ class MysqlWriteChecks(WriteChecks):
         if effect.mode is Mode.LISTED:
             await require_valid_order(self._source, table, [each for each in effect.changes if not each.cause])
         await check_deletion_order(self._source, effect, partial(first_failure, rules=self._catalog.cascades))
-        effect.notes += [*_timestamp_notes(effect), *_cascade_notes(effect)]
+        effect.notes += [
+            *_timestamp_notes(effect),
+            *_cascade_notes(effect),
+            *_conflict_notes(self._source.dialect, effect),
+        ]
         if _can_cascade(effect) and not inventory.owner.allows_everywhere("trigger"):
             effect.notes.append(_OTHER_DATABASES)
 
@@ -149,6 +155,16 @@ def _timestamp_notes(effect: Effect) -> Iterator[str]:
     for name, column in effect.table.columns.items():
         if assigned and column.on_update and name not in assigned:
             yield f"The database also sets {effect.table.label}.{name} to the current time in each row that changes."
+
+
+def _conflict_notes(dialect: Dialect, effect: Effect) -> Iterator[str]:
+    """The writer looks for conflicts itself, so it cannot find those in values that the server sets in the INSERT."""
+    if effect.mode is not Mode.UNKNOWN or not effect.updated:
+        return
+    table = effect.table
+    keys = list(table.unique_keys.values())
+    if names := [*adjusted_columns(dialect, table, keys), *computed_defaults(dialect, table, keys, effect.written)]:
+        yield conflict_doubt(table, joined(list(dict.fromkeys(names))))
 
 
 def _cascade_notes(effect: Effect) -> Iterator[str]:

@@ -6,6 +6,7 @@ from adapters.database.preview.prediction import Effect, Mode
 from adapters.database.preview.trigger_adjustments import settable_columns, skips_row
 from adapters.database.rows.changes import Unknown
 from adapters.database.rows.dialect import Dialect
+from adapters.database.statement.clauses import Action
 from adapters.database.statement.routine_code import Reach
 from remit import RiskKind
 
@@ -16,6 +17,7 @@ def announce(dialect: Dialect, effect: Effect) -> None:
     if effect.rows:
         _announce_skipped_rows(dialect, effect)
         _announce_adjustments(dialect, effect)
+        _announce_adjustments_of_unknown_rows(dialect, effect)
 
 
 def _announce_left_out_columns(effect: Effect) -> None:
@@ -55,7 +57,7 @@ def _announce_skipped_rows(dialect: Dialect, effect: Effect) -> None:
 
 
 def _announce_adjustments(dialect: Dialect, effect: Effect) -> None:
-    """The write finds rows by their keys and compares them one by one, so it can allow this only for listed rows."""
+    """The write finds rows by their keys and compares them one by one, so it cannot allow this for counted rows."""
     table = effect.table
     own = [change for change in effect.changes if not change.cause and change.after is not None]
     for action, written in dict.fromkeys((change.action, change.written) for change in own):
@@ -76,3 +78,17 @@ def _announce_adjustments(dialect: Dialect, effect: Effect) -> None:
                 )
             if strict := [name for name in names if name not in allowed]:
                 effect.notes.append(f"{subject} may adjust {', '.join(strict)}. If it does, the call is rolled back.")
+
+
+def _announce_adjustments_of_unknown_rows(dialect: Dialect, effect: Effect) -> None:
+    """The page shows no values, so what a trigger makes of them is no difference."""
+    if effect.mode is not Mode.UNKNOWN or effect.action == "delete":
+        return
+    table = effect.table
+    events: list[tuple[Action, tuple[str, ...]]] = [(effect.action, effect.written), ("update", effect.updated)]
+    for action, written in events:
+        for trigger in table.fired_by(action, written):
+            settable = settable_columns(dialect, table, trigger, action)
+            if names := [name for name in written if name in settable and name not in table.key]:
+                effect.adjusted.update(names)
+                effect.notes.append(f"The trigger {trigger.name} on {table.label} may adjust {', '.join(names)}.")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -71,6 +71,25 @@ def adjusted_columns(dialect: Dialect, table: Table, keys: Sequence[UniqueKey]) 
     """Return the columns of these keys that a trigger may set before the database looks for a conflict."""
     settable = set_before_conflict(dialect, table)
     return [name for key in keys for name in key.columns if name in settable]
+
+
+def computed_defaults(dialect: Dialect, table: Table, keys: Sequence[UniqueKey], written: Collection[str]) -> list[str]:
+    """Return the columns of these keys that are left to a default which no search knows, and which may repeat."""
+    names = []
+    for column in (table.columns[name] for key in keys for name in key.columns if name not in written):
+        text = tokens_of(column.default, dialect.kind)
+        is_unknown = dialect.is_computed_default(text, column) and not varies_only_with_time(dialect, text)
+        if text and is_unknown and not any(map(_GIVES_NEW_VALUES.fullmatch, text.calls)):
+            names.append(column.name)
+    return names
+
+
+def conflict_doubt(table: Table, names: str) -> str:
+    """Return the note for a conflict that the write would not turn into an update."""
+    return (
+        f"Remit cannot tell whether an existing row of {table.label} conflicts with a new one in {names}. "
+        "If one does, the call is rolled back."
+    )
 
 
 def set_before_conflict(dialect: Dialect, table: Table) -> set[str]:

@@ -10,9 +10,10 @@ from contextlib import suppress
 from adapters.database.connection.rounds import both, together
 from adapters.database.preview.row_tests import UntestableRows, as_table, attempt, columns_in, failing_row, with_values
 from adapters.database.rows.catalog import Check, ExpressionIndex, Table
-from adapters.database.rows.changes import Row, RowChange, pick
+from adapters.database.rows.changes import Row, RowChange, RowId, pick
 from adapters.database.rows.display import row_name
 from adapters.database.rows.source import RowSource
+from adapters.database.settings import quoted
 from remit import ErrorCode, Rejected
 
 
@@ -43,14 +44,14 @@ async def require_unique_expression(
     source: RowSource, table: Table, index: ExpressionIndex, changes: Sequence[RowChange], certain: Collection[str]
 ) -> None:
     """Raises Rejected if two rows would have the same entry in the index. The overlay must have the changes."""
-    columns = columns_in(source, table, " ".join((*index.keys, index.condition)))
+    columns = _used_columns(source, table, index)
     if not set(columns) <= set(certain):
         return
     rows = with_values([change.row for change in changes if change.alters(columns)], columns)
     if not rows:
         return
     planned = _repeats_planned_row(source, table, index, columns)
-    stored = _repeats_stored_row(source, table, index, columns, rows)
+    stored = _repeats_stored_row(source, table, index, rows)
     if any(await both(source.session, planned, stored)):
         where = "" if index.condition == "true" else f" where {index.condition}"
         raise Rejected(
@@ -84,22 +85,43 @@ async def _repeats_planned_row(source: RowSource, table: Table, index: Expressio
     return not isinstance(result, Rejected) and bool(result)
 
 
-async def _repeats_stored_row(
-    source: RowSource, table: Table, index: ExpressionIndex, columns: Sequence[str], rows: Sequence[Row]
-) -> bool:
-    key = source.key(table)
+async def _repeats_stored_row(source: RowSource, table: Table, index: ExpressionIndex, rows: Sequence[Row]) -> bool:
     removed = source.overlay.removed[table.root]
-    stored = _entries(index, f"{'ONLY ' if table.is_inherited else ''}{table.sql}", source.select_list(table, key))
-    selected = ", ".join([*(f"existing.remit_{position}" for position in range(len(key))), "1"])
+    relation = f"{'ONLY ' if table.is_inherited else ''}{table.sql}"
+    holders = await _holders(source, table, index, rows, relation, limit=len(removed) + 1)
+    return any(holder not in removed for _, holder in holders or ())
+
+
+async def may_meet_other_rows(
+    source: RowSource, table: Table, index: ExpressionIndex, rows: Sequence[Row], expected: Sequence[Collection[RowId]]
+) -> bool:
+    """Whether a row's entry in the index may belong to an existing row besides those that are expected for it."""
+    if len(with_values(rows, _used_columns(source, table, index))) < len(rows):
+        return True
+    relation = f"({source.overlaid(table)}) AS {quoted(table.name)}" if source.overlay.covers(table) else table.sql
+    holders = await _holders(source, table, index, rows, relation, limit=len(rows))
+    return holders is None or any(holder not in expected[position] for position, holder in holders)
+
+
+def _used_columns(source: RowSource, table: Table, index: ExpressionIndex) -> list[str]:
+    return columns_in(source, table, " ".join((*index.keys, index.condition)))
+
+
+async def _holders(
+    source: RowSource, table: Table, index: ExpressionIndex, rows: Sequence[Row], relation: str, *, limit: int
+) -> list[tuple[int, RowId]] | None:
+    """Pair positions in `rows` with the rows of `relation` that have the same entry. None if the query fails."""
+    key = source.key(table)
+    planned = _entries(index, as_table(source, table, rows, _used_columns(source, table, index)), ["remit_row"])
+    stored = _entries(index, relation, source.select_list(table, key))
+    selected = ", ".join([*(f"existing.remit_{position}" for position in range(len(key))), "planned.remit_0"])
     is_same = " AND ".join(
         index.comparison.condition(f"existing.{name}", f"planned.{name}", position, may_be_null=True)
         for position, name in enumerate(_key_names(index))
     )
     result = await attempt(
-        source,
-        f"SELECT {selected} FROM {_entries(index, as_table(source, table, rows, columns))} AS planned "
-        f"JOIN {stored} AS existing ON {is_same} LIMIT {len(removed) + 1}",
+        source, f"SELECT {selected} FROM {planned} AS planned JOIN {stored} AS existing ON {is_same} LIMIT {limit}"
     )
     if isinstance(result, Rejected):
-        return False
-    return any(pick(source.decode(key, found), key) not in removed for found in result)
+        return None
+    return [(int(found[-1]), pick(source.decode(key, found), key)) for found in result]

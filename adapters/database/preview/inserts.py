@@ -12,8 +12,15 @@ from typing import Any, ClassVar, Final
 
 from adapters.database.connection.rounds import together
 from adapters.database.parts import Part
-from adapters.database.preview.conflict_keys import Proposal, adjusted_columns, find_conflicts, set_before_conflict
+from adapters.database.preview.conflict_keys import (
+    Proposal,
+    adjusted_columns,
+    conflict_doubt,
+    find_conflicts,
+    set_before_conflict,
+)
 from adapters.database.preview.derivation import Cell, Collect, Derivation, SearchDerivation, Underivable
+from adapters.database.preview.expression_constraints import may_meet_other_rows
 from adapters.database.preview.screening import Screened, require_assignable, writable_column
 from adapters.database.rows.catalog import Column, UniqueKey
 from adapters.database.rows.changes import LISTED_ROWS_MAX, Budget, Row, RowChange, RowId, Unknown, Value
@@ -291,10 +298,20 @@ class UpsertDerivation(InsertDerivation):
                 created.append(proposal)
                 collect(change)
         self._state_doubts(proposals, created, keys, are_too_many=len(created) >= limit)
+        if conflicting and self._conflict.assignments and not self._conflict.target:
+            await self._require_no_other_conflicts(proposals)
         if conflicting and (names := self._adjusted_inputs()):
             self._doubt_inputs(joined(names))
         for key, rows in conflicting.items() if self._conflict.assignments else ():
             await self._scan_updates(rows, key, collect, limit)
+
+    async def _require_no_other_conflicts(self, proposals: Sequence[Proposal]) -> None:
+        """Without a target, the database may update the row that it finds in a partial or expression index instead."""
+        rows = [proposal.row for proposal in proposals]
+        found = [proposal.stored for proposal in proposals]
+        for index in self.table.expression_indexes:
+            if await may_meet_other_rows(self.source, self.table, index, rows, found):
+                raise Underivable(f"only the write will tell which rows conflict with them in the index {index.name}")
 
     def _adjusted_inputs(self) -> list[str]:
         """Return the proposed columns that the update reads, and that a trigger may have set by then."""
@@ -334,10 +351,7 @@ class UpsertDerivation(InsertDerivation):
             return
         if are_too_many or (unknown and self._conflict.assignments):
             raise Underivable(f"only the write will tell whether existing rows conflict with them in {names}")
-        self.notes = [
-            f"Remit cannot tell whether an existing row of {self.table.label} conflicts with a new one in {names}. "
-            "If one does, the call is rolled back."
-        ]
+        self.notes = [conflict_doubt(self.table, names)]
 
     async def _proposed(self, is_slim: bool) -> list[RowChange]:
         """Return the rows that would be inserted if none conflicted."""

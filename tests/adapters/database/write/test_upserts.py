@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from adapters.database.undo import saved_rows
-from tests.adapters.database.conftest import on_all_databases, on_servers
+from tests.adapters.database.conftest import MYSQL_PRODUCTS, on_all_databases, on_servers
 from tests.adapters.database.triggers import refusing, serial, trigger
 from tests.adapters.database.writing import Writer, arguments
 from tests.support.connectors import call, connected
@@ -137,6 +137,51 @@ async def test_without_a_target_each_row_is_updated_through_the_key_in_which_it_
     )
     sql = "INSERT INTO takings VALUES (1, 'x', 5), (9, 'b', 6) ON CONFLICT DO UPDATE SET cents = excluded.cents"
     assert [name for _, name, _, _ in (await writer.round_trip((sql, 2))).shown] == ["takings 1", "takings 2"]
+
+
+@pytest.mark.parametrize("earlier", [[], ["UPDATE takings SET cents = 7 WHERE id = 2"]])
+async def test_without_a_target_a_partial_index_may_lead_to_another_row(lite, earlier):
+    writer = Writer(
+        lite,
+        """CREATE TABLE takings (id integer PRIMARY KEY, code text UNIQUE, shop text, cents integer);
+        CREATE UNIQUE INDEX open ON takings (shop) WHERE cents > 0;
+        INSERT INTO takings VALUES (1, 'x', 'a', 0), (2, 'y', 'a', 5)""",
+    )
+    sql = "INSERT INTO takings VALUES (9, '{}', 'a', 1) ON CONFLICT DO UPDATE SET cents = 4500"
+    assert (await writer.round_trip(*earlier, sql.format("y"))).shown[-1][1] == "takings 2"
+    written = await writer.run(*earlier, sql.format("x"))
+    assert "conflict with them in the index open" in written.preview.warning
+    assert lite.sql("SELECT id, cents FROM takings ORDER BY id") == [(1, 0), (2, 4500)]
+
+
+@pytest.mark.parametrize("db", MYSQL_PRODUCTS, indirect=True)
+@pytest.mark.parametrize("is_set_by_trigger", [False, True])
+async def test_unknown_rows_warn_of_a_conflict_that_the_writer_cannot_find(db, is_set_by_trigger):
+    default = "'a'" if is_set_by_trigger else "(char(96 + cents))"
+    lowered = trigger(db, "lowered", "BEFORE INSERT", "takings", "SET NEW.shop = lower(NEW.shop)")
+    writer = Writer(
+        db,
+        f"""CREATE TABLE takings (id integer PRIMARY KEY, cents integer, shop varchar(9) DEFAULT {default} UNIQUE);
+        INSERT INTO takings VALUES (1, 100, 'a'); {lowered * is_set_by_trigger}""".strip(),
+    )
+    proposed = await writer.propose(upsert(db, "(id, cents) VALUES (2, 1)", "shop"))
+    assert "in shop. If one does, the call is rolled back." in " ".join(proposed.preview.changes.notes)
+    assert "Duplicate entry" in (await writer.refused(proposed.apply())).message
+
+
+@on_servers
+@pytest.mark.parametrize(("event", "number"), [("INSERT", 2), ("UPDATE", 1)])
+async def test_a_trigger_may_adjust_rows_that_the_page_called_unknown(db, event, number):
+    lowered = f"{'SET ' * db.is_mysql}NEW.shop = lower(NEW.shop)"
+    writer = Writer(
+        db,
+        f"""CREATE TABLE takings (id integer PRIMARY KEY, shop text); INSERT INTO takings VALUES (1, 'a');
+        {trigger(db, "lowered", f"BEFORE {event}", "takings", lowered)}""",
+    )
+    key = f"{number} + 0 * {'rand' if db.is_mysql else 'random'}()"
+    written = await writer.run(upsert(db, f"VALUES ({key}, 'B')", "id", "shop = 'B'"))
+    assert "lowered on takings may adjust shop" in " ".join(written.preview.changes.notes)
+    assert db.sql(f"SELECT shop FROM takings WHERE id = {number}") == [("b",)]
 
 
 @pytest.fixture
