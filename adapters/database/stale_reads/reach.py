@@ -13,6 +13,7 @@ from adapters.database.privacy.relations import SecretSources
 from adapters.database.privacy.statement_reach import Reach
 from adapters.database.rows.catalog import Catalog
 from adapters.database.stale_reads.syntax import parse
+from remit import Rejected
 
 _VIEW_DEPTH_MAX: Final = 8
 
@@ -82,9 +83,13 @@ class Reaches:
         if not unknown:
             return
         query = SecretSources.of(self._kind)().relations(self._database.settings, unknown)
-        async with self._database.reading() as session:
-            views = await self._catalog.hidden_views(session)
-            found, _ = await both(session, ask(session, query), ask_all(session, session.rollback_statements))
+        try:
+            async with self._database.reading() as session:
+                views = await self._catalog.hidden_views(session)
+                found, _ = await both(session, ask(session, query), ask_all(session, session.rollback_statements))
+        except Rejected:  # a view may have been broken since the read, and can then use anything
+            self._code |= {name.lower(): [None] for name in unknown}
+            return
         self._code |= {name.lower(): [] for name in unknown}
         for _, name, column, code, *_ in found.rows:
             if column:

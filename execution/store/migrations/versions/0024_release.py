@@ -10,7 +10,11 @@ down_revision = "0023"
 
 
 def upgrade() -> None:
-    op.add_column("reads", sa.Column("session", sa.Text(), nullable=True))
-    op.add_column("reads", sa.Column("digests", sa.Text(), nullable=True))
+    present = {column["name"] for column in sa.inspect(op.get_bind()).get_columns("reads")}
+    for name in ("session", "digests"):
+        if name not in present:
+            op.add_column("reads", sa.Column(name, sa.Text(), nullable=True))
     where = sa.text("digests IS NOT NULL")
-    op.create_index("ix_reads_digests", "reads", ["created_at_ms"], sqlite_where=where, postgresql_where=where)
+    op.create_index(
+        "ix_reads_digests", "reads", ["created_at_ms"], sqlite_where=where, postgresql_where=where, if_not_exists=True
+    )
