@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 SERVER_BYTES_MAX: Final = 8 * 1024 * 1024
 GROUP: Final = "remit.intents"
 BUNDLED: Final[dict[str, str]] = {
-    "order": "server.intents.orders:intent",
+    "order": "server.intents.orders:order_intent",
 }
 """Intents that ship with Remit, in the syntax of entry points. One may be a function of the `Config`."""
 SHIPPED: Final[dict[str, str]] = {

@@ -27,8 +27,8 @@ def number(release):
 
 
 def notes_for(release, systems, desk):
-    """A home needs no note on a setting that it has, nor on one for single sign-on if it lacks that."""
-    needless = {"sign_in_every_s", *re.findall(r"(?m)^(\w+) = ", desk.settings.read_text())}
+    """A home needs no note on a setting that it has, nor on one for single sign-on or PostgreSQL without those."""
+    needless = {"sign_in_every_s", "limit_functions", *re.findall(r"(?m)^(\w+) = ", desk.settings.read_text())}
     texts = []
     for section in WRITTEN.values():
         for note in section["notes"]:

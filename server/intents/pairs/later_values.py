@@ -32,7 +32,8 @@ def endangered_fields(earlier: ObjectState, now: ObjectState, results: Iterable[
     unchanged_by_write = [label for label in present if f"`{label}`" not in data.get(REMARK, "")]
     gained = [label for label in unchanged_by_write if label not in before]
     if LOST_VALUES in data:
-        return gained + [label for label in present if label in before and f'"{label}"' in data[LOST_VALUES]]
+        named_as_lost = [label for label in present if label in before and f'"{label}"' in data[LOST_VALUES]]
+        return gained + [label for label in named_as_lost if plain_name(label) not in ID_KEYS]
 
     unsent = _unsent_arguments(earlier)
     kept = [label for label in unchanged_by_write if label in before]

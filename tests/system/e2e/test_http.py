@@ -269,7 +269,7 @@ def test_no_secret_reaches_the_log_of_a_gateway(shared: Home) -> None:
 
 FAILING = """
 import sys
-from server import gateway
+from server.gateway import gateway
 async def broken(self, *arguments):
     raise RuntimeError("canary-of-a-crash")
 gateway.Gateway.authorize = broken

@@ -102,7 +102,7 @@ def check_that_an_update_names_its_notes(root, installed, monkeypatch):
 @pytest.mark.behaviour("readme.isolation")
 async def test_the_agents_account_can_only_read_and_propose_until_the_service_is_removed(person, monkeypatch):
     upstream, client = await asyncio.to_thread(move_in, person)
-    root = Desk(person.root / "anna/remit-home")
+    root = Desk(person.root / "anna/.local/share/remit/home")
     installed, port = await asyncio.to_thread(install_after_two_failures, person, root)
     browser = Browser(f"http://remit.localhost:{port}")
     await browser.joins(installed["invitation"])

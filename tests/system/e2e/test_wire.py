@@ -130,7 +130,7 @@ def test_proposal_is_deduplicated_after_its_call_is_cancelled(home: Home) -> Non
 
 STRAY = """
 import os, subprocess, sys
-from server import gateway
+from server.gateway import gateway
 inspect = gateway.Gateway.refuse_leaked_tokens
 async def noisy(self, *arguments):
     print("stray print")

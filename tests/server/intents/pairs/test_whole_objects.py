@@ -85,7 +85,9 @@ async def test_a_loss_beyond_the_page_is_reported_and_the_earlier_object_is_kept
         link = re.search(r'href="([^"]*/deleted)"', (await operator.get(f"/commands/{done['command_id']}")).text)
         assert [each["name"] for each in (await operator.get(link[1])).json()["labels"]] == ["bug", "docs"]
         undone = await undo(agent, done)
-        assert (undone["verified"], "`labels`" in undone["say_to_user"]) == (False, True), undone
+        assert undone["error_code"] == "changed_since", "repeating the write could lose the other label too"
+        assert "has set `labels` since" in undone["untrusted"]["messages"][0]["text"]
+        assert tracker.issue(1)["body"] == "New"
 
         tracker.set(edits_during_write={"3": {"labels": []}})
         planned = await plan(agent, "Edit", [update(3, body="New"), update(4, body="New")])
