@@ -17,11 +17,12 @@ from execution.core.command import Command, SagaState, parse_params
 from execution.core.decisions.schedules import PARAMETER, LongSchedule
 from execution.core.definition import StepDefinition
 from execution.core.events import FactType, canonical
-from execution.core.follow_up import STEP_LINK, StepLink
+from execution.core.follow_up import StepLink
 from execution.core.frozen import fast_replace
 from execution.core.identity import BusinessKey, resource_name, workflow_id
 from execution.core.person import PERSON_PARAMETER, SIGNERS_PARAMETER
-from execution.core.plans.groups import LINK, GroupLink
+from execution.core.plans.groups import GroupLink
+from execution.core.root_kinds import LINK, STEP_LINK
 from execution.core.stale_reads.sessions import SESSION
 from execution.core.states import Blocker, CommandKind, EffectClass, Phase, State
 from execution.core.transitions import Trigger

@@ -24,9 +24,9 @@ from execution.admission.stored_files import with_stored_files
 from execution.catalog import Catalog, CatalogEntry, Plan, PreviousVersion
 from execution.core.calls.attachments import REQUEST_ID
 from execution.core.calls.objects import stored_objects
-from execution.core.calls.undo import UNDOES
 from execution.core.follow_up import ADDED_STEPS, SKIP_STEPS
 from execution.core.identity import BusinessKey, workflow_id
+from execution.core.root_kinds import UNDOES
 from execution.ports import Clock
 from execution.proposal import IntakeRefused, Proposal, Proposer
 from execution.store.batches.jobs import PrefetchingWork

@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from execution.core.events import canonical
 from execution.core.frozen import fast_init
 from execution.core.outcomes import PENDING, Receipt
+from execution.core.root_kinds import LINK, UNDOES, Kind, Role, derive_kind, derive_role
 from execution.core.states import (
     IN_DOUBT,
     TERMINAL,
@@ -116,6 +117,32 @@ class Command:
     @property
     def is_root(self) -> bool:
         return self.parent_id is None
+
+    @property
+    def saga_kind(self) -> Kind:
+        """On a root, what the command is. `kind` is the row's place in its saga."""
+        return derive_kind(self.command_type, self.object_kind)
+
+    @property
+    def role(self) -> Role:
+        """On a root, on whose behalf the command runs."""
+        return derive_role(parse_params(self.params)) if self.params else Role.STANDALONE
+
+    @property
+    def is_undo(self) -> bool:
+        """On a root, whether the command reverses another one. A plan of undos is not one itself."""
+        return UNDOES in self.params and bool(parse_params(self.params)["plan"].get(UNDOES))
+
+    @property
+    def plan_id(self) -> str | None:
+        """On a root, the plan that admitted the command."""
+        link = parse_params(self.params).get(LINK) if self.params else None
+        return link["group_id"] if link else None
+
+    @property
+    def job_id(self) -> str:
+        """On a root, the command that was proposed: its plan, or else the command itself."""
+        return self.plan_id or self.command_id
 
     @property
     def removes(self) -> bool:
@@ -274,6 +301,11 @@ class SagaState:
     reviews: tuple[Review, ...] = ()
     sealed: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
     """The erasable documents that the rows refer to, by hash. See `attachments`."""
+
+    @property
+    def kind(self) -> Kind:
+        """What the command is."""
+        return self.root.saga_kind
 
     def member(self, command_id: str) -> Command:
         """The row with that id (the root included); KeyError when it is not of this saga."""

@@ -11,18 +11,15 @@ from enum import StrEnum
 from typing import Final
 
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
+from execution.core.root_kinds import STEP_LINK, STEP_RUN
 from execution.core.states import EffectClass, State
 
 ADDED_STEPS: Final = "added_steps"
 """The key of the steps in a frozen plan, in an approval's subject and in the preview of a plan's call."""
 SKIP_STEPS: Final = "skip_steps"
 """The argument with which an agent leaves steps out."""
-STEP_LINK: Final = "step_of"
-"""The key in a root's parameters that names the command which admitted it as a step."""
 STEP_NOTICE: Final = "step_notice"
 """The key in the subject of a step's own approval that says what has happened to its article."""
-STEP_RUN: Final = "ARTICLE-STEPS"
-"""The type of the command with which a person runs steps (`execution.core.plans.step_runs`)."""
 STEP_RUN_INTENT: Final = "run_article_steps"
 STEPS_FINISHED: Final = "steps_finished"
 """The ID in a root's receipt once all of its added steps have ended."""

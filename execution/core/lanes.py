@@ -9,7 +9,7 @@ from enum import IntEnum
 from typing import NamedTuple
 
 from execution.core.command import SagaState
-from execution.core.root_kinds import stands_alone
+from execution.core.root_kinds import Role
 from execution.core.states import AttemptSettlement, CommandKind, State
 
 
@@ -56,7 +56,7 @@ def _kind_of(saga: SagaState) -> WorkKind:
     if any(attempt.settlement is AttemptSettlement.OPEN for attempt in saga.attempts):
         return WorkKind.RECOVERY
     # A plan's call and an article's added step are approved before they exist.
-    if saga.approvals or not stands_alone(root):
+    if saga.approvals or root.role is not Role.STANDALONE:
         return WorkKind.APPROVED
     return WorkKind.PROPOSAL
 

@@ -16,7 +16,7 @@ from execution.core.calls.batches import has_stopped_early, runs_in_batches
 from execution.core.calls.undo import undoes
 from execution.core.command import Command, Review, SagaState, parse_params
 from execution.core.next_action import UNSTARTED, WAITING
-from execution.core.root_kinds import stands_alone
+from execution.core.root_kinds import Role
 from execution.core.states import Blocker, CommandKind, EffectClass, Phase, ReviewKind
 
 STOPPING: Final = "stopping"
@@ -40,7 +40,7 @@ def is_stopping(root: Command) -> bool:
 def is_own_saga(root: Command) -> bool:
     """Whether it runs an author's intent by itself, unlike an article's steps, provisioning, a plan or an undo."""
     has_intent = "arguments" in parse_params(root.params).get("plan", {})
-    return has_intent and stands_alone(root) and not undoes(root)
+    return has_intent and root.role is Role.STANDALONE and not undoes(root)
 
 
 def has_steps_to_stop(saga: SagaState) -> bool:

@@ -16,7 +16,7 @@ from execution.core.command import Approval, Command, Review, SagaState, StepCon
 from execution.core.definition import CheckFinding, CheckGate
 from execution.core.next_action import Next
 from execution.core.outcomes import CannotTell, Receipt, Refused
-from execution.core.root_kinds import stands_alone
+from execution.core.root_kinds import Role
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.policy.size_limits import CallSize
 from execution.ports import Ports
@@ -127,7 +127,7 @@ class Hooks(Generic[Leased_contra, Context_contra]):
 
     def approval_source(self, root: Command) -> ApprovalSource[Leased_contra] | None:
         """Return None if the command stands alone, and is therefore approved by people or by a rule."""
-        if stands_alone(root):
+        if root.role is Role.STANDALONE:
             return None
         for source in self.approval_sources:
             if source.claims(root):

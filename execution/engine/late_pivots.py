@@ -10,7 +10,7 @@ from execution.core.decisions.late_pivot import adopt_late_pivot
 from execution.core.decisions.recheck import failed_pivot
 from execution.core.events import FactType
 from execution.core.outcomes import LookupResult, Present
-from execution.core.root_kinds import stands_alone
+from execution.core.root_kinds import Role
 from execution.core.saga_outcome import is_authors_saga
 from execution.core.states import Phase, State
 from execution.core.transitions import Trigger
@@ -50,7 +50,7 @@ async def is_late_pivot(leased: LeasedSaga, command_id: str, result: LookupResul
     if not root.is_terminal:  # it still holds its lock, so no other command has written to the object
         return True
     # A plan or an article has already acted on the failure, so a person must decide about the effect.
-    if not stands_alone(root):
+    if root.role is not Role.STANDALONE:
         return False
     return not await leased.env.store.hot(partial(_has_other_written_since, root))
 

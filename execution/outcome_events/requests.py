@@ -9,10 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from execution.core.calls.requests import request_id_of
-from execution.core.calls.undo import UNDOES, undoes
+from execution.core.calls.undo import undoes
 from execution.core.command import Command, SagaState
 from execution.core.plans.groups import is_group, link_of, listed_calls
 from execution.core.plans.selection import is_work_undo
+from execution.core.root_kinds import UNDOES
 from execution.outcome_events.work_undos import work_undo_of
 from execution.store.commands import outcome_queue, registry, requests
 from execution.store.commands.groups import load_documents

@@ -10,9 +10,8 @@ from capabilities import base64url
 from capabilities.keys import OperatorPublicKey, _is_valid_signature
 from capabilities.passkeys import PREFIX, Passkey
 from execution.core.command import Command, SagaState, parse_params
-from execution.core.follow_up import STEP_RUN
 from execution.core.plans.groups import is_group, listed_calls
-from execution.core.root_kinds import WITHDRAWAL
+from execution.core.root_kinds import STEP_RUN, WITHDRAWAL
 
 _BUILT_IN_INTENTS: Final = {
     "SEO_ARTICLE_PUBLISH": "publish",

@@ -20,7 +20,7 @@ from execution.core.follow_up import step_link_of
 from execution.core.identity import ARTICLE
 from execution.core.person import requester_of
 from execution.core.plans.groups import is_group, link_of, progress_of
-from execution.core.root_kinds import is_withdrawal
+from execution.core.root_kinds import Kind
 from execution.policy.people import Approvers
 from execution.policy.permissions import Action, refusal
 from execution.policy.signed_acts import act_refusal
@@ -110,7 +110,7 @@ def _is_inverse(undo: Command, original: Command) -> bool:
 def _takes_post_down(undo: Command) -> bool:
     if undo.object_kind != ARTICLE:
         return False
-    return is_withdrawal(undo) or HIDES_POST in parse_params(undo.params)["arguments"]
+    return undo.saga_kind is Kind.WITHDRAWAL or HIDES_POST in parse_params(undo.params)["arguments"]
 
 
 def without_agents_access(scopes: Iterable[str]) -> tuple[str, ...]:

@@ -11,7 +11,7 @@ from execution.core.calls.tools import wrapped_tool_name
 from execution.core.command import SagaState, parse_receipt
 from execution.core.editor_changes import corrected_title
 from execution.core.identity import ARTICLE
-from execution.core.root_kinds import is_withdrawal
+from execution.core.root_kinds import Kind
 from execution.core.states import CommandKind
 from execution.text.titles import shorten_title
 
@@ -25,7 +25,7 @@ def article_verb(saga: SagaState) -> str:
     plan = full_params(saga).get("plan", {})
     if plan.get("undoes"):
         return f"Undo the {undone_noun(plan)} of"
-    if is_withdrawal(saga.root):
+    if saga.kind is Kind.WITHDRAWAL:
         return "Withdraw"
     if plan.get("edit"):
         return "Edit"

@@ -16,7 +16,8 @@ from capabilities.details import GrantAction
 from execution.articles.settings import PublishSettings, SiteRules
 from execution.catalog import AddedStepSettings, AddedStepSupport, Catalog, CatalogEntry, DeferredIntent, ToolServer
 from execution.core.definition import UnsafeDefinition
-from execution.core.follow_up import STEP_RUN, STEP_RUN_INTENT
+from execution.core.follow_up import STEP_RUN_INTENT
+from execution.core.root_kinds import STEP_RUN
 from execution.policy.risk import RiskMinimum
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError, SecretScriptError
 from server.configuration.policy import risk_minimum_of

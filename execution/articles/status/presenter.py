@@ -19,13 +19,13 @@ from execution.articles.status.kept_drafts import (
     public_duplicate,
 )
 from execution.articles.text.advice import INSTALL_PLUGIN, NOT_A_DRAFT, layout_notes
-from execution.core.calls.undo import UNDOES
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.definition import AGENT_ADVICE, REMEDY
 from execution.core.editor_changes import as_of_the_proposal, corrected_fields, corrected_title, latest_revision
 from execution.core.events import FactType
 from execution.core.host_obstacles import FIREWALL, HOST_ADVICE, UNSTORABLE
 from execution.core.kinds import DESCRIPTION_DROPPED
+from execution.core.root_kinds import UNDOES
 from execution.core.states import IN_DOUBT, CommandKind, EffectClass, Phase, State
 from execution.proposal import IntakeRefused, StatusMessage
 from execution.store.commands import journal

@@ -27,7 +27,8 @@ from execution.articles.settings import PublishSettings
 from execution.articles.withdrawal.redirect import redirect_target
 from execution.bundled.frozen_params import frozen_fields, frozen_json, params_digest
 from execution.catalog import Plan, PreviousVersion
-from execution.core.calls.undo import NOTHING_TO_UNDO, UNDOES
+from execution.core.calls.undo import NOTHING_TO_UNDO
+from execution.core.root_kinds import UNDOES
 from execution.proposal import IntakeRefused, Proposal
 
 REASON_CHARS_MAX: Final = 500

@@ -6,8 +6,8 @@ from typing import Final
 
 from _remit.error_codes import ErrorCode
 from execution.core.calls.tools import SETS_STATE
-from execution.core.calls.undo import UNDOES
 from execution.core.command import Attempt, Command, SagaState, parse_params
+from execution.core.root_kinds import UNDOES
 from execution.core.states import AttemptSettlement, CommandKind, State
 
 _REFUSED_BEFORE_WRITING: Final = (

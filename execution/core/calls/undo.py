@@ -6,8 +6,8 @@ from typing import Final
 
 from _remit.error_codes import ErrorCode
 from execution.core.command import Command, parse_params
+from execution.core.root_kinds import UNDOES
 
-UNDOES: Final = "undoes"
 ORIGINAL_DIGEST: Final = "original_sha256"
 """In the frozen plan of an undo, the digest of the arguments and results of the command that it reverses."""
 HIDES_POST: Final = "hides_post"

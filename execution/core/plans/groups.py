@@ -36,17 +36,14 @@ from execution.core.next_action import steps_to_compensate
 from execution.core.outcomes import Receipt
 from execution.core.plans.selection import CANDIDATE, SELECTION, SORTING
 from execution.core.principals import RULE
+from execution.core.root_kinds import GROUP, LINK, Kind, Role
 from execution.core.states import Blocker, CompensationState, State
 
-GROUP: Final = "REMIT-PLAN"
-"""The definition's name. The hyphen keeps it apart from every name that an intent can have."""
 GROUP_INTENT: Final = "propose_remit-plan"
 GROUP_KIND: Final = "plan"
 PREVIEW_GATE, APPROVAL_GATE, CALLS_GATE = "PLAN_PREVIEW", "PLAN_APPROVAL", "PLAN_CALLS"
 CALLS_MAX: Final = 200
 BYTES_MAX: Final = 4 * 1024 * 1024
-LINK: Final = "group"
-"""The key in a root's parameters that names the group which admitted it."""
 APPROVAL_SUFFIX: Final = "-plan"
 """Ends the ID of an approval that a group gave to one of its commands."""
 RESTORED: Final = ErrorCode.JOURNAL_RESTORED
@@ -187,8 +184,7 @@ def is_under_rules(group: SagaState) -> bool:
 
 def is_call_under_rules(root: Command) -> bool:
     """Whether the command is a call of such a group."""
-    link = link_of(root)
-    return link is not None and link.is_under_rules and not link.rollback
+    return root.role is Role.CALL_UNDER_RULES
 
 
 def is_group(root: Command) -> bool:
@@ -200,6 +196,11 @@ def link_of(root: Command) -> GroupLink | None:
     """Return the link of a command that a group admitted, or None."""
     found = parse_params(root.params).get(LINK) if root.params else None
     return GroupLink(**found) if found else None
+
+
+def call_link_of(root: Command) -> GroupLink | None:
+    """Like `link_of`, but return None for a command that rolls a call back."""
+    return None if root.role is Role.ROLLBACK else link_of(root)
 
 
 def listed_calls(root: Command) -> list[Mapping[str, str]]:
@@ -264,6 +265,16 @@ def progress_of(saga: SagaState) -> Progress:
         "signatures": tuple(map(tuple, data["signatures"])),
     }
     return Progress(**{**data, **parsed})
+
+
+def call_ids(saga: SagaState) -> tuple[str, ...]:
+    """Return the commands that make the saga's writes: the calls that a plan has admitted, or else the saga itself."""
+    return progress_of(saga).commands if saga.kind is Kind.PLAN else (saga.root.command_id,)
+
+
+def is_started_plan(saga: SagaState) -> bool:
+    """Whether the saga is a plan that has admitted a call."""
+    return saga.kind is Kind.PLAN and bool(progress_of(saga).calls)
 
 
 def is_awaiting_restore_review(saga: SagaState) -> bool:

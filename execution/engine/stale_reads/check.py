@@ -19,13 +19,12 @@ from execution.catalog import CatalogEntry
 from execution.core.calls.attachments import opened_receipt, seal_receipt
 from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.refusals import BASED_ON_UNUSABLE, CHANGED_SINCE_READ, READ_AGAIN, based_on
-from execution.core.calls.undo import UNDOES
 from execution.core.command import Command, StepContext
 from execution.core.definition import CheckFinding, CheckGate
 from execution.core.outcomes import CannotTell, Receipt
 from execution.core.plans.groups import is_call_under_rules, link_of
 from execution.core.principals import PERSON
-from execution.core.root_kinds import stands_alone
+from execution.core.root_kinds import UNDOES, Role
 from execution.core.stale_reads.own_writes import pack_changes
 from execution.core.stale_reads.planned_writes import PlannedWrites
 from execution.core.stale_reads.replacements import ReplacedValue, Replacements, collecting_replacements
@@ -170,7 +169,7 @@ class ReadCheck:
         """A signed plan's calls were checked with the plan, and no agent proposes an added step."""
         if is_call_under_rules(self._root):
             return True
-        return stands_alone(self._root)
+        return self._root.role is Role.STANDALONE
 
     async def _named_reads(self) -> Sequence[KeptRead] | None:
         if not self._based_on:

@@ -10,12 +10,13 @@ from typing import Any, Final
 from _remit.error_codes import ErrorCode
 from execution.catalog import CatalogEntry, UndoOutlook
 from execution.core.calls.check_fields import PreviewData
-from execution.core.calls.undo import CHANGED_SINCE, NOTHING_TO_UNDO, SAVED_DAYS, UNDOES
+from execution.core.calls.undo import CHANGED_SINCE, NOTHING_TO_UNDO, SAVED_DAYS
 from execution.core.calls.written_values import NOT_KEPT, WrittenValue, cannot_compare
 from execution.core.command import Command, SagaState, StepContext
 from execution.core.decisions.outage import is_outage
 from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, FailureClass, Receipt, Unprepared, require_value
+from execution.core.root_kinds import UNDOES
 from execution.intents import planning
 from execution.intents.connectors.calls import (
     CHANGED,

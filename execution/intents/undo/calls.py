@@ -20,7 +20,7 @@ from execution.core.calls.readings import (
     to_document,
 )
 from execution.core.calls.risk_kinds import RiskKind
-from execution.core.calls.undo import CHANGED_SINCE, UNDOES
+from execution.core.calls.undo import CHANGED_SINCE
 from execution.core.command import SagaState, StepContext
 from execution.core.definition import Action, CheckFinding
 from execution.core.events import canonical
@@ -35,6 +35,7 @@ from execution.core.outcomes import (
     require_value,
 )
 from execution.core.plans.undo_projection import active_undo_projection
+from execution.core.root_kinds import UNDOES
 from execution.intents.calls import AnyContext, BoundIntent, _failed_lookup, _seal_if_erasable
 from execution.intents.model import Check, Compensation, Result, Step
 from execution.intents.objects.restored_calls import read_for_restore

@@ -31,13 +31,13 @@ from execution.core.calls.undo import (
     ORIGINAL_DIGEST,
     SAVED_DAYS,
     STILL_PENDING,
-    UNDOES,
     undo_object_id,
 )
 from execution.core.command import Command, SagaState, StepContext, parse_receipt
 from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, Receipt
 from execution.core.request import Prepared
+from execution.core.root_kinds import UNDOES
 from execution.core.saga_outcome import StepOutcome, command_outcome
 from execution.core.states import AttemptSettlement, State
 from execution.core.stop_here import was_stopped_here

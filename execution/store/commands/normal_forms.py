@@ -11,7 +11,7 @@ from typing import Final
 from sqlalchemy import Connection, bindparam, delete, insert, literal_column, or_, select, update
 
 from execution.core.command import Command
-from execution.core.plans.groups import GROUP
+from execution.core.root_kinds import GROUP
 from execution.core.states import TERMINAL, State
 from execution.store import schema
 from execution.store.columns import text_constant

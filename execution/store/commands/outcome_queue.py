@@ -29,7 +29,7 @@ from sqlalchemy import (
 )
 
 from _remit.error_codes import ErrorCode
-from execution.core.calls.undo import UNDOES
+from execution.core.root_kinds import UNDOES
 from execution.core.states import TERMINAL
 from execution.store.schema import (
     APPROVALS,

@@ -106,6 +106,24 @@ def find(conn: Connection, command_id: str) -> Command | None:
     return None if row is None else COMMAND.load(row)
 
 
+def find_plan(conn: Connection, root: Command) -> Command | None:
+    """Return the plan that admitted the command, if the journal has one."""
+    plan_id = root.plan_id
+    return find(conn, plan_id) if plan_id else None
+
+
+def is_in_unfinished_plan(conn: Connection, root: Command) -> bool:
+    """Whether the command's plan may still undo it, or use its result."""
+    plan = find_plan(conn, root)
+    return plan is not None and not plan.is_terminal
+
+
+def load_job(conn: Connection, saga: SagaState) -> SagaState:
+    """Load the plan of a call, or return any other saga as it is. Raises CommandNotFound."""
+    plan_id = saga.root.plan_id
+    return load_saga(conn, plan_id) if plan_id else saga
+
+
 def find_by_key(conn: Connection, tenant: str, key: str) -> Command | None:
     """The command that holds that idempotency key."""
     found = statements.fetch(conn, statements.for_connection(conn).command_by_key, (tenant, key))

@@ -12,7 +12,8 @@ from sqlalchemy import Connection, func, or_, select, text
 
 from execution.core.calls.attachments import AttachmentKind
 from execution.core.calls.undo import undo_object_id, undoes, undone_id
-from execution.core.plans.groups import GROUP, is_group, listed_calls, progress_of
+from execution.core.plans.groups import is_group, listed_calls, progress_of
+from execution.core.root_kinds import GROUP
 from execution.store import schema
 from execution.store.commands import artifacts, attachments, registry
 from execution.store.commands.registry import ROOTS, UNFINISHED, C

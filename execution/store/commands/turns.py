@@ -42,7 +42,7 @@ from execution.core.calls.objects import is_title_hash, objects_of, stored_objec
 from execution.core.calls.order import WriteOrder, proposal_order
 from execution.core.command import Approval, Command, DueSaga
 from execution.core.events import FactType
-from execution.core.plans.groups import GROUP
+from execution.core.root_kinds import GROUP
 from execution.core.states import TERMINAL, ApprovalState, AttemptSettlement, Blocker, CommandKind, Phase, State
 from execution.store import schema
 from execution.store.commands import journal, registry

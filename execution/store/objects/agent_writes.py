@@ -6,9 +6,9 @@ from collections.abc import Collection
 
 from sqlalchemy import Connection, Select, and_, case, func, or_, select
 
-from execution.core.plans.groups import GROUP
 from execution.core.plans.selection import SELECTION, Selection
 from execution.core.principals import PERSON
+from execution.core.root_kinds import GROUP
 from execution.core.states import EffectClass
 from execution.store import schema
 from execution.store.commands.registry import ROOTS, UNFINISHED, C

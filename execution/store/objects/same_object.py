@@ -10,7 +10,8 @@ from sqlalchemy import ColumnElement, Connection, Select, or_, select, true
 from execution.core.calls.objects import is_title_hash, objects_of, stored_objects
 from execution.core.calls.readings import from_document, is_same_state
 from execution.core.command import Command
-from execution.core.plans.groups import GROUP, link_of
+from execution.core.plans.groups import link_of
+from execution.core.root_kinds import GROUP
 from execution.core.states import TERMINAL, State
 from execution.store import schema
 from execution.store.commands.registry import ROOTS, C

@@ -8,9 +8,10 @@ from typing import Final
 from sqlalchemy import Connection, select
 
 from execution.core.command import Command
-from execution.core.follow_up import STEP_LINK, frozen_step_names, step_link_of
+from execution.core.follow_up import frozen_step_names, step_link_of
 from execution.core.plans.added_steps import StepProgress
 from execution.core.plans.step_runs import article_workflow
+from execution.core.root_kinds import STEP_LINK
 from execution.core.stale_reads.own_writes import OwnWrite
 from execution.store.commands import registry
 from execution.store.commands.registry import ROOTS, C

@@ -8,7 +8,7 @@ from typing import Final
 from sqlalchemy import Connection, bindparam, exists, func, literal_column, or_, select, text
 
 from execution.core.command import Command, parse_params
-from execution.core.plans.groups import GROUP
+from execution.core.root_kinds import GROUP
 from execution.core.states import IN_DOUBT, TERMINAL, ApprovalState, AttemptSettlement, State
 from execution.store import schema
 from execution.store.columns import text_constant

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from execution.core.command import Command, SagaState, parse_params
-from execution.core.follow_up import STEP_LINK
 from execution.core.plans.added_steps import StepProgress
-from execution.core.plans.groups import GROUP_KIND, LINK, is_group, link_of, listed_calls, progress_of
+from execution.core.plans.groups import GROUP_KIND, is_group, link_of, listed_calls, progress_of
+from execution.core.root_kinds import LINK, STEP_LINK
 from execution.core.states import Blocker
 from execution.store.commands import registry
 from execution.store.commands.attachments import readable_params

@@ -17,7 +17,6 @@ from execution.core.calls.call_risks import STATUS_WARNINGS, SignedCall, call_ri
 from execution.core.calls.member_order import ordered_arguments
 from execution.core.calls.risk_kinds import Gravity, RiskKind, risks_of_kind
 from execution.core.calls.tools import wrapped_tool_name
-from execution.core.calls.undo import UNDOES
 from execution.core.command import SagaState
 from execution.core.plans.groups import (
     Outcome,
@@ -36,6 +35,7 @@ from execution.core.plans.groups import (
 from execution.core.plans.readiness import startup_in
 from execution.core.plans.same_finding import has_only_own_fields
 from execution.core.plans.selection import is_work_undo
+from execution.core.root_kinds import UNDOES
 from execution.core.states import IN_DOUBT, Blocker, ReviewKind
 from execution.plans.preview import Preview
 from execution.proposal import CallView, GroupView

@@ -9,8 +9,9 @@ from typing import Final
 
 from execution.core.command import Command
 from execution.core.person import is_own_change
-from execution.core.plans.groups import GROUP, link_of
+from execution.core.plans.groups import link_of
 from execution.core.principals import PERSON
+from execution.core.root_kinds import GROUP
 from execution.core.states import Blocker, ReviewKind
 from execution.store.approvals import attention, pending
 from execution.store.approvals.attention import WaitingRequest

@@ -12,9 +12,9 @@ from execution.admission.groups import StoredCall, has_unreproducible_call
 from execution.catalog import Catalog, CatalogEntry
 from execution.core.calls.attachments import SEALED
 from execution.core.calls.member_order import describe_order
-from execution.core.calls.undo import UNDOES
 from execution.core.command import parse_params, parse_receipt
 from execution.core.plans.groups import GROUP_INTENT
+from execution.core.root_kinds import UNDOES
 from execution.store.commands.groups import load_documents
 from execution.store.commands.registry import frozen_params, stored_receipts
 from execution.store.connection import Connection

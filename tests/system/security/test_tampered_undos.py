@@ -8,8 +8,8 @@ from dataclasses import replace
 
 import pytest
 
-from execution.core.follow_up import STEP_LINK
 from execution.core.plans.groups import link_of
+from execution.core.root_kinds import STEP_LINK
 from execution.intents.undo import requests
 from execution.policy.signed_acts import signed_act
 from execution.store.commands import acts

@@ -25,10 +25,11 @@ from execution.articles.publishing.planning.edit_summary import describe_change,
 from execution.articles.publishing.site.target import PUBLISH
 from execution.articles.text.escaping import escape_text
 from execution.catalog import Plan, PreviousVersion
-from execution.core.calls.undo import HIDES_POST, NOT_UNDOABLE, UNDOES
+from execution.core.calls.undo import HIDES_POST, NOT_UNDOABLE
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.kinds import STAMPS
 from execution.core.outcomes import Receipt
+from execution.core.root_kinds import UNDOES
 from execution.ports.reads import PARTS_SCOPE
 from execution.proposal import IntakeRefused, Proposal
 from execution.store.commands import artifacts

@@ -44,8 +44,8 @@ from execution.articles.text.json_ld.claims import claim_warnings
 from execution.articles.text.slugs import explain_refused_slug, is_slug, slugify
 from execution.articles.text.titles import TEXT_BEFORE_TITLE
 from execution.catalog import Plan, PreviousVersion
-from execution.core.calls.undo import UNDOES
 from execution.core.events import canonical
+from execution.core.root_kinds import UNDOES
 from execution.policy.risk import NOTHING, RiskMinimum
 from execution.proposal import IntakeRefused, Proposal
 from execution.text.images import image_type

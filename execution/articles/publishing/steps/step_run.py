@@ -20,10 +20,11 @@ from execution.core.calls.attachments import document_digest
 from execution.core.command import StepContext
 from execution.core.definition import ApprovalGate, CheckFinding, CheckGate, SagaDefinition
 from execution.core.events import canonical
-from execution.core.follow_up import STEP_RUN, STEP_RUN_INTENT
+from execution.core.follow_up import STEP_RUN_INTENT
 from execution.core.kinds import ARTICLE_LIVE
 from execution.core.outcomes import CannotTell, Receipt, require_value
 from execution.core.plans.step_runs import RUN_KIND
+from execution.core.root_kinds import STEP_RUN
 from execution.ports import Ports
 from execution.proposal import IntakeRefused, Proposal
 

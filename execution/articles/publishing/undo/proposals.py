@@ -20,11 +20,12 @@ from execution.articles.publishing.site.target import PUBLISH
 from execution.articles.publishing.undo.lasting_effects import lasting_effects, outdated_records
 from execution.articles.publishing.undo.replacement import reversal_of_replacement
 from execution.catalog import UndoOutlook
-from execution.core.calls.undo import NOT_UNDOABLE, NOT_YET, UNDOES
+from execution.core.calls.undo import NOT_UNDOABLE, NOT_YET
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.identity import generation_suffix
 from execution.core.outcomes import Receipt
 from execution.core.plans.groups import link_of
+from execution.core.root_kinds import UNDOES
 from execution.core.states import Phase, State
 from execution.proposal import IntakeRefused, Proposal
 from execution.store.commands import registry

@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from execution.admin import move
-from execution.core.plans.groups import GROUP
+from execution.core.root_kinds import GROUP
 from execution.store.commands.registry import load_saga
 from server.machine import SystemClock
 from tests.support.engine.tampering import alter
