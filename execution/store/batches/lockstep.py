@@ -49,7 +49,7 @@ def _fetch(conn: Connection | _ItemConnection, queries: Sequence[Statement]) -> 
 
 
 class _Reader(Generic[Item, T]):
-    """One item's function. It runs in a greenlet, as it would on aiosqlite, so that it can wait inside a query."""
+    """One item's function. It runs in a greenlet, so that it can wait inside a query."""
 
     result: T
 

@@ -25,6 +25,7 @@ from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
 from sqlalchemy.pool import StaticPool
 
 from execution.store.connection import READING
+from execution.store.drivers.buffered_cursors import BufferedConnection
 from execution.store.errors import StoreUnavailable, StoreUnusable
 from execution.store.sql import statements
 from execution.store.sql.driver_errors import corruption_error
@@ -111,7 +112,8 @@ def snapshot_engine(url: URL) -> Engine:
 
         engine = postgresql.writer_engine(url, READERS_MAX)
     else:
-        engine = create_engine(url.set(drivername="sqlite+pysqlite"), connect_args={"check_same_thread": False})
+        options = {"check_same_thread": False, "factory": BufferedConnection}
+        engine = create_engine(url.set(drivername="sqlite+pysqlite"), connect_args=options)
         event.listen(engine, "connect", _reader_pragmas)
         event.listen(engine, "begin", _begin_transaction)
     engine.update_execution_options(**{READING: True})

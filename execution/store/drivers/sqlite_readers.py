@@ -1,86 +1,95 @@
 """The aiosqlite connections that read a SQLite journal.
 
-Every switch to aiosqlite's thread costs more than a query does. So a connection stays checked out, and waits for its
-next read inside a deferred transaction, which has no snapshot and holds no lock until its first query.
+A switch to aiosqlite's thread costs more than a query does. So a whole function runs there, with its BEGIN and its
+ROLLBACK, just as it runs on a reader's thread on PostgreSQL.
 """
 
 from __future__ import annotations
 
-import asyncio
 import sqlite3
 from collections.abc import Callable
 from contextlib import suppress
+from contextvars import copy_context
 from typing import Any, TypeVar
 
-from sqlalchemy import URL, Connection
-from sqlalchemy.exc import SQLAlchemyError
-from sqlalchemy.ext.asyncio import AsyncConnection
+import aiosqlite
+from sqlalchemy import URL, Connection, Engine
+from sqlalchemy.exc import DBAPIError, SQLAlchemyError
 
-from execution.store.drivers.engine import READERS_MAX, reader_engine
+from execution.store.drivers.engine import snapshot_engine
 
 T = TypeVar("T")
 
 
 class SqliteReaders:
-    """Runs each function in its own snapshot, on one of `READERS_MAX` connections that are opened on demand."""
+    """Runs each function in its own snapshot. Connections are opened on demand, and the caller limits their number."""
 
     def __init__(self, url: URL) -> None:
-        self._engine = reader_engine(url)
-        self.engine = self._engine.sync_engine
-        self._idle = asyncio.LifoQueue[AsyncConnection | None]()
-        self._resetting: set[asyncio.Task[None]] = set()
-        for _ in range(READERS_MAX):
-            self._idle.put_nowait(None)
+        self.engine = snapshot_engine(url)
+        self._idle: list[_Reader] = []
 
     async def read(self, work: Callable[[Connection], T]) -> T:
-        """Return the function's result. Its snapshot is released while the caller continues."""
-        conn = await self._idle.get()
+        """Return the function's result."""
+        reader = self._idle.pop() if self._idle else await _Reader(self.engine).open()
+        is_usable = True
         try:
-            if conn is None:
-                conn = await self._engine.connect()
-                await conn.begin()
-            return await conn.run_sync(work)
+            return await reader.read(work)
+        except DBAPIError:
+            is_usable = False
+            raise
         finally:
-            task = asyncio.create_task(self._reset(conn), name="end a journal read")
-            self._resetting.add(task)
-            task.add_done_callback(self._resetting.discard)
+            if is_usable:
+                self._idle.append(reader)
+            else:
+                await reader.discard()
 
     async def close(self) -> None:
         """Close the connections. No read may be running."""
-        if self._resetting:
-            await asyncio.wait(self._resetting)
-        while not self._idle.empty():
-            await _discard(self._idle.get_nowait())
-        await self._engine.dispose()
-
-    async def _reset(self, conn: AsyncConnection | None) -> None:
-        reusable = None
-        try:
-            if conn is not None and await _begin_next_transaction(conn):
-                reusable = conn
-            else:
-                await _discard(conn)
-        except asyncio.CancelledError:  # the event loop is ending without `close`
-            await _discard(conn)
-            raise
-        finally:
-            self._idle.put_nowait(reusable)
+        while self._idle:
+            await self._idle.pop().discard()
+        self.engine.dispose()
 
 
-async def _begin_next_transaction(conn: AsyncConnection) -> bool:
-    """Return whether the connection can be used again."""
-    if conn.invalidated or not conn.in_transaction():
-        return False
-    try:
-        driver: Any = (await conn.get_raw_connection()).driver_connection
-        await driver.executescript("BEGIN")  # a script first ends the open transaction
-    except (sqlite3.Error, SQLAlchemyError, ValueError):  # aiosqlite raises ValueError once it is closed
-        return False
-    return True
+class _Reader(aiosqlite.Connection):
+    """An aiosqlite connection that is also a connection of SQLAlchemy's engine.
 
+    aiosqlite has no public way to run a function on its thread, so `pyproject.toml` bounds its version.
+    """
 
-async def _discard(conn: AsyncConnection | None) -> None:
-    if conn is not None:
+    _journal: Connection
+
+    def __init__(self, engine: Engine) -> None:
+        super().__init__(self._open_on_thread, iter_chunk_size=64)
+        self._thread.daemon = True  # as in SQLAlchemy's dialect, so that an open store cannot keep a process alive
+        self._engine = engine
+
+    async def open(self) -> _Reader:
+        await self
+        return self
+
+    async def read(self, work: Callable[[Connection], T]) -> T:
+        return await self._on_thread(lambda: self._in_snapshot(work))
+
+    async def discard(self) -> None:
         with suppress(SQLAlchemyError):
-            await conn.invalidate()
-            await conn.close()
+            await self._on_thread(self._journal.invalidate)
+        await self.close()
+
+    async def _on_thread(self, function: Callable[[], T]) -> T:
+        result: T = await self._execute(copy_context().run, function)  # type: ignore[no-untyped-call]
+        return result
+
+    def _open_on_thread(self) -> sqlite3.Connection:
+        self._journal = self._engine.connect()
+        driver: Any = self._journal.connection.dbapi_connection
+        assert isinstance(driver, sqlite3.Connection)
+        return driver
+
+    def _in_snapshot(self, work: Callable[[Connection], T]) -> T:
+        try:
+            self._journal.begin()
+            return work(self._journal)
+        except StopIteration as error:  # a future cannot hold it, so the caller would wait forever
+            raise RuntimeError("a read raised StopIteration") from error
+        finally:
+            self._journal.rollback()

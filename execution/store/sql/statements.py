@@ -432,8 +432,6 @@ def fetch(conn: Connection, statement: str, values: Sequence[Any] = ()) -> Seque
     """All rows of a query, as plain tuples."""
     if _is_pipelined(conn):
         return _call_pipeline(conn, pipeline_of(conn).fetch, [(statement, tuple(values))])[0]
-    if conn.dialect.driver == "aiosqlite":
-        return _fetch_at_once(conn, conn.connection.dbapi_connection, statement, values)
     cursor = conn.connection.cursor()
     try:
         cursor.execute(statement, values)
@@ -442,14 +440,6 @@ def fetch(conn: Connection, statement: str, values: Sequence[Any] = ()) -> Seque
         raise _wrap_driver_error(conn, statement, error) from error
     finally:
         cursor.close()
-
-
-def _fetch_at_once(conn: Connection, driver: Any, statement: str, values: Sequence[Any]) -> Sequence[Any]:
-    """Switch to aiosqlite's thread once, where a cursor needs four switches."""
-    try:
-        return list(driver.run_async(lambda connection: connection.execute_fetchall(statement, values)))
-    except _driver_error(conn) as error:
-        raise _wrap_driver_error(conn, statement, error) from error
 
 
 def fetch_each(conn: Connection, queries: Sequence[Statement]) -> Iterator[Sequence[Any]]:

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import sqlite3
+import threading
 from contextlib import closing
 from functools import partial
 from pathlib import Path
+from unittest.mock import patch
 
+import aiosqlite
 import pytest
+from sqlalchemy import text
 
 from execution.store import incarnation
 from execution.store.batches import readers
@@ -71,3 +75,36 @@ async def test_readers_cannot_write_and_still_work_after_errors(database):
             await store.read(lambda conn: statements.execute_one(conn, "UPDATE authority SET revision = 1"))
     assert await store.read(lambda conn: statements.fetch(conn, "SELECT revision FROM authority")) == [(0,)]
     await store.close()
+
+
+async def test_a_whole_read_takes_one_switch_to_the_thread_of_aiosqlite(store):
+    def five_queries(conn):
+        for _ in range(5):
+            statements.fetch(conn, "SELECT revision FROM authority")
+        return threading.current_thread()
+
+    await store.read(five_queries)
+    execute = aiosqlite.Connection._execute
+    with patch.object(aiosqlite.Connection, "_execute", autospec=True, side_effect=execute) as switches:
+        thread = await store.read(five_queries)
+    assert switches.call_count == 1
+    assert thread is switches.call_args.args[0]._thread
+    assert thread.daemon
+
+
+async def test_a_partly_fetched_result_does_not_keep_its_snapshot(store, database):
+    def first_of_many(conn):
+        names = conn.execute(text("SELECT name FROM sqlite_master"))
+        names.fetchone()
+        return names
+
+    unfinished = await store.read(first_of_many)
+    with closing(sqlite3.connect(database)) as other, other:
+        other.execute("UPDATE authority SET revision = 7")
+    assert await store.read(lambda conn: statements.fetch(conn, "SELECT revision FROM authority")) == [(7,)]
+    assert unfinished.fetchall()
+
+
+async def test_a_read_that_raises_stop_iteration_fails_instead_of_hanging(store):
+    with pytest.raises(RuntimeError, match="StopIteration"):
+        await store.read(lambda conn: next(iter(())))

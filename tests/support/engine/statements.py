@@ -4,11 +4,11 @@ import contextlib
 from contextvars import ContextVar
 from unittest.mock import patch
 
-import aiosqlite
 import psycopg
 
 from execution.store.batches.jobs import StoreJob
 from execution.store.batches.postgresql_writer import PostgresqlWriter
+from execution.store.drivers.buffered_cursors import BufferedCursor
 from execution.store.drivers.round_trip import RoundTrip
 
 _IS_OF_BLOCK = ContextVar("is_of_block", default=False)
@@ -35,8 +35,7 @@ def recorded_queries():
     with (
         _marked(is_of_block=True),
         _marking_reader_threads(),
-        recording(aiosqlite.Connection, "execute_fetchall"),
-        recording(aiosqlite.Cursor, "execute"),
+        recording(BufferedCursor, "execute"),
         recording(psycopg.Cursor, "execute"),
         recording(RoundTrip, "_add"),
     ):

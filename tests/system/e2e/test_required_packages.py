@@ -9,8 +9,9 @@ from tests.system.e2e.real import fresh_name, rows_of
 from tests.system.e2e.world import REMIT, Home, agent
 
 OBSERVED_SERVER = """
-import runpy, sys
+import runpy, sys, traceback
 import aiosqlite, httpx, jwt
+from execution.store.drivers.buffered_cursors import BufferedCursor
 
 log = open(sys.argv.pop(1), "a", buffering=1)
 
@@ -21,9 +22,12 @@ def observe(owner, name, describe):
         return original(self, first, *rest, **options)
     setattr(owner, name, observed)
 
+def caller():
+    files = {frame.f_code.co_filename for frame, _ in traceback.walk_stack(None)}
+    return "aiosqlite" if aiosqlite.core.__file__ in files else "other"
+
 observe(httpx.AsyncClient, "send", lambda request: f"httpx {request.method} {request.url}")
-observe(aiosqlite.Cursor, "execute", lambda statement: f"aiosqlite {statement}")
-observe(aiosqlite.Connection, "execute_fetchall", lambda statement: f"aiosqlite {statement}")
+observe(BufferedCursor, "execute", lambda statement: f"{caller()} {statement}")
 observe(jwt.PyJWS, "decode_complete", lambda token: "pyjwt verify")
 runpy.run_module("server", run_name="__main__")
 """
