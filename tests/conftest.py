@@ -121,6 +121,7 @@ def pytest_generate_tests(metafunc):
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item):
     availability.is_fast_test = item.get_closest_marker("slow") is None
+    starter.end_idle()
     with starter.cold() if item.nodeid.startswith(COLD) else nullcontext():
         return (yield)
 

@@ -42,6 +42,7 @@ PARENTS = frozenset({"up", "serve", "worker", "demo"})
 MESSAGE_BYTES_MAX = 200_000
 COMMAND_LINE_BYTES = 4_000
 START_MAX_S = 180
+IDLE_MAX_S = 240
 _HARMLESS = (
     *("PYTHONPATH", "PYTHONUNBUFFERED", "PYTHONDONTWRITEBYTECODE", "LD_LIBRARY_PATH"),
     *("PYTHON_VERSION", "PYTHON_SHA256"),  # set by container images
@@ -52,6 +53,8 @@ _PR_SET_CHILD_SUBREAPER = 36  # prctl(2)
 _LIBC = ctypes.CDLL(None) if sys.platform == "linux" else None
 
 _starters = {}  # sockets, by source folder
+_processes = {}  # of the starters that this process has started
+_last_used = {}
 _lock = threading.Lock()
 _warm_in = None  # the process that may use them
 
@@ -79,6 +82,17 @@ def cold():
         yield
     finally:
         _warm_in = before
+
+
+def end_idle(idle_s=IDLE_MAX_S):
+    """End the starters of earlier releases that are no longer used. They take 200 MB each, in every test process."""
+    with _lock:
+        for source in _processes.keys() - {str(ROOT)}:
+            if time.monotonic() - _last_used[source] >= idle_s:
+                if source in _starters:
+                    _starters.pop(source).close()
+                _processes[source].kill()  # a fork of this process may still hold the socket
+                _processes.pop(source).wait()
 
 
 def default_sigint():
@@ -186,6 +200,8 @@ def _starter_of(source):
         atexit.register(process.wait)
         atexit.register(ours.close)  # the starter ends with this socket, also if we are killed
         _starters[source] = ours
+        _processes[source] = process
+    _last_used[source] = time.monotonic()
     return _starters[source]
 
 
