@@ -73,6 +73,7 @@ _ALTERED: Final = Refusal("the server seems to mask or shorten a value that the 
 _FINAL: Final = Refusal("the change cannot be undone")
 _PROVISIONAL: Final = Refusal("the preview is provisional")
 _HARMS: Final = Refusal("the change may do harm that an undo does not repair, such as by granting access")
+_UNLISTED_RECIPIENT: Final = Refusal("a recipient is not on the operator's list")
 _EDITED: Final = Refusal("an editor has changed the draft")
 _PUBLISHED: Final = Refusal("someone has published the draft")
 _DROPPED: Final = Refusal("the site drops or changes part of the draft")
@@ -130,6 +131,7 @@ class RiskKind(StrEnum):
     RAN_BEFORE = "ran_before", _UNUSUAL, _NONE, _DESTROYS, WARNING_HEADING
     LATER_FAILURE = "later_failure", _UNUSUAL, _ALL, _APPROVES, ""  # it works, but can make another write fail
     UNGUARDED = "unguarded", _LABEL, _ALL, _APPROVES, ""  # nothing notices another person's edit
+    UNLISTED_RECIPIENT = "unlisted_recipient", _UNUSUAL, _NONE, _UNLISTED_RECIPIENT, ""
     DETAIL = "detail", _NOTE, _ALL, _APPROVES, ""  # a note that asks nothing of the approver, so lists fold it
 
     # A call's list of changes
@@ -230,7 +232,12 @@ _GRAVITY_IN_PLAN: Final = {
 
 OF_PREVIEW_WARNINGS: Final = frozenset(kind for kind in RiskKind if kind.by_rule is _DESTROYS)
 """The kinds whose texts form the warning of a preview."""
-OF_FINDINGS: Final = OF_PREVIEW_WARNINGS | {RiskKind.LATER_FAILURE, RiskKind.UNGUARDED, RiskKind.DETAIL}
+OF_FINDINGS: Final = OF_PREVIEW_WARNINGS | {
+    RiskKind.LATER_FAILURE,
+    RiskKind.UNGUARDED,
+    RiskKind.UNLISTED_RECIPIENT,
+    RiskKind.DETAIL,
+}
 """The kinds that a connector can give to a finding."""
 
 NOT_IN_STEPS: Final = frozenset({RiskKind.DOUBT, RiskKind.DECLARED_FINAL, RiskKind.UNDECLARED})

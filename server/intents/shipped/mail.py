@@ -13,10 +13,14 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 from pydantic import AfterValidator, BaseModel, Field
 
+from execution.core.calls.check_fields import PreviewData
+from execution.core.calls.findings import Finding, findings_to_json
 from execution.core.calls.read_back import NOTICE
+from execution.core.calls.risk_kinds import RiskKind
 from execution.core.outcomes import Landed, WriteOutcome
 from execution.core.request import Prepared, WrappedRequest
 from execution.intents.model import Check, Context, Intent, Result, Step
+from execution.intents.previews.compare import own_result
 from execution.ports import MailMessage, Severity, Symptom
 from execution.ports.attempted_mail import prepare_as_attempted
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
@@ -30,6 +34,7 @@ if TYPE_CHECKING:
 # Some relays route `a%b@c` and `b!a@c` on to the host b. Other scripts have letters that look like, or fold to, ASCII.
 _LOCAL_PART: Final = r"[A-Za-z0-9_+'=-]+(\.[A-Za-z0-9_+'=-]+)*"
 _DOMAIN: Final = r"[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)*"
+_ANYONE: Final = "*"
 _UNFIT_FOR_SUBJECT: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029]|=\?[^?]*\?[bq]\?", re.IGNORECASE)
 """An encoded word would be delivered as other text than the page shows, and can hide a line break."""
 
@@ -41,9 +46,12 @@ def _valid_subject(subject: str) -> str:
 
 
 class Settings(BaseModel):
-    """Each of `recipients` is an address, or `@DOMAIN` for every address at exactly that domain."""
+    """Each of `recipients` is an address, or `@DOMAIN` for every address at exactly that domain.
 
-    recipients: list[Annotated[str, Field(pattern=rf"^({_LOCAL_PART})?@{_DOMAIN}$")]] = Field(min_length=1)
+    `*` allows all other addresses too, but only with a person's approval of each message.
+    """
+
+    recipients: list[Annotated[str, Field(pattern=rf"^(\*|({_LOCAL_PART})?@{_DOMAIN})$")]] = Field(min_length=1)
 
 
 class Arguments(BaseModel):
@@ -95,12 +103,18 @@ async def _is_relay_up(config: Config, ctx: Call) -> bool:
     return all(symptom.severity is not Severity.PROBLEM for symptom in await _relay(config).probe())
 
 
-async def _are_recipients_allowed(ctx: Call) -> bool:
+async def _are_recipients_allowed(ctx: Call) -> bool | Result:
     """check that the operator allows the recipients"""
-    allowed = {entry.lower() for entry in ctx.settings.recipients}
-    return all(
-        address in allowed or address[address.index("@") :] in allowed for address in map(str.lower, ctx.args.to)
-    )
+    listed = {entry.lower() for entry in ctx.settings.recipients}
+    addresses = dict.fromkeys(map(str.lower, ctx.args.to))
+    unlisted = [each for each in addresses if listed.isdisjoint((each, each[each.index("@") :]))]
+    if not unlisted:
+        return True
+    if _ANYONE not in listed:
+        return False
+    text = f"Not on the list of recipients, so a person must approve: {', '.join(unlisted)}."
+    findings = findings_to_json([Finding(RiskKind.UNLISTED_RECIPIENT, text)])
+    return own_result(ctx, PreviewData(findings_json=findings).stored())
 
 
 async def _describe_sender(config: Config, ctx: Call) -> Result:

@@ -122,6 +122,31 @@ async def test_an_agent_cannot_add_a_recipient_or_a_header(mail, smtp):
     assert smtp.messages == ()
 
 
+async def test_a_rule_sends_mail_to_listed_addresses_and_leaves_any_other_to_a_person(desk, smtp):
+    await asyncio.to_thread(enable, desk, "mail", mail_settings(smtp) | {"recipients": "@team.example, *"})
+    added = await desk.asks("rule", "add", "notes", "--intent", "mail", "--count", "9")
+    assert added.code == 0, added.stdout
+    async with serving(desk, "--allow-rules") as agent:
+        assert (await propose(agent, "mail", **MESSAGE | {"to": ["bo@team.example"]}))["state"] == "SUCCESS"
+        mixed = MESSAGE | {"message_id": "m2", "to": ["bo@team.example", "Cy@shop.example"]}
+        waiting = await propose(agent, "mail", **mixed)
+        assert waiting["state"] == "AWAITING_APPROVAL"
+        assert "a person must approve: cy@shop.example." in await page(desk, waiting)
+        assert len(smtp.messages) == 1
+        assert (await approved(agent, waiting))["state"] == "SUCCESS"
+    assert len(smtp.messages) == 2
+
+
+async def test_waiting_mail_is_not_sent_once_its_recipient_has_left_the_list(desk, smtp):
+    await asyncio.to_thread(enable, desk, "mail", mail_settings(smtp) | {"recipients": "ann@example.com, *"})
+    async with serving(desk) as agent:
+        waiting = await propose(agent, "mail", **MESSAGE)
+    await asyncio.to_thread(enable, desk, "mail", {"recipients": "*"})
+    async with serving(desk) as agent:
+        assert code_of(await approved(agent, waiting)) == "recipient_not_allowed"
+    assert smtp.messages == ()
+
+
 def test_the_webhook_passes_the_fault_test_and_never_resends_by_itself(desk, receiver):
     enable_webhook(desk, receiver)
     scenarios = fault_test(desk, "webhook", {"event_id": "{id}", "text": "Hello"})

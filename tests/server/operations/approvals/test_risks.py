@@ -45,7 +45,7 @@ from tests.system.integration.world import decided
 NEVER_BY_RULE = {
     *("stale_held", "possible_loss", "warning", "placeholder", "cut_off", "provisional", "irreversible"),
     *("undeclared", "blind", "lasting_harm", "corrected", "visibility_change", "site_drops", "search"),
-    "altered_read",
+    *("altered_read", "unlisted_recipient"),
 }
 OFFERED_WARNINGS = {
     *("undo_doubt", "irreversible", "declared_final", "caution", "blind", "lasting_harm", "cut_off", "exception"),
