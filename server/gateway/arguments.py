@@ -264,6 +264,7 @@ MoreEdits = Annotated[
         )
     ),
 ]
+PlanTitle = Annotated[Title | None, Field(description="With `more_edits`: what the whole job does, in one line.")]
 Undo = Annotated[
     CommandId | None,
     Field(description="ID of a finished command to reverse, or of a waiting one to cancel. Send it alone."),
@@ -274,6 +275,7 @@ class PublishOptions(StrictArguments):
     """The arguments of propose_publish that are about the whole call, and not about one post."""
 
     more_edits: MoreEdits = None
+    plan_title: PlanTitle = None
     undo: Undo = None
     preview: Preview = False
     repeat_of: RepeatOf = None
@@ -321,6 +323,7 @@ class ProposePublish(StrictArguments):
         description="With `unpublish`, the URL on the same site to send the post's readers to.",
     )
     more_edits: MoreEdits = None
+    plan_title: PlanTitle = None
     undo: Undo = None
     title: Annotated[Title | None, AfterValidator(_required_title)] = Field(
         default=None,

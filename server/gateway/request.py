@@ -32,7 +32,7 @@ MEDIA_TYPES: Final = {
     "text": "text/plain",
 }
 _VOLATILE: Final = frozenset(
-    {"version", "content", "payload_ref", "wait_seconds", "preview", "repeat_of", "more_edits"}
+    {"version", "content", "payload_ref", "wait_seconds", "preview", "repeat_of", "more_edits", "plan_title"}
 )
 _OMITTED_DEFAULTS: Final = {
     "take_over": False,

@@ -15,7 +15,7 @@ from server.gateway.errors import GatewayRefused, refusal_error, standard_refusa
 _FINGERPRINTED: Final = frozenset({"unpublish", "base_version", "replace_scheduled", "redirect_to", "skip_steps"})
 _ACCEPTED: Final = _FINGERPRINTED | {
     *("site", "article_id", "version", "preview", "repeat_of", "wait_seconds"),
-    *("title", "post_type", "content_format"),  # models add these to describe the post
+    *("title", "plan_title", "post_type", "content_format"),  # models add these to describe the post
 }
 _GENERATION: Final = generation_suffix("unpublish")
 """Keeps the keys apart from those of an operator's withdrawal, which carry the published version's number."""

@@ -66,7 +66,7 @@ def _several_edits(
         raise GatewayRefused(standard_refusal("invalid_argument", field="unpublish", fix=fix))
     _refuse_repeated_post(edits)
     return PlanCall(
-        title=plan_title(edits),
+        title=options.plan_title or plan_title(edits),
         calls=tuple(ListedCall(tool=GrantAction.PUBLISH.action, proposal=each) for each in proposals),
         repeat_of=options.repeat_of,
         wait_s=options.wait_seconds,
