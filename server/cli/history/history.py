@@ -17,6 +17,7 @@ from server.cli.zone_notes import note_utc
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
+    from server.operations.history.audit.query import AuditQuery
     from server.operations.history.change_search import FoundChange
     from server.runtime.installation import Installation
 
@@ -35,18 +36,19 @@ def search_history(
     as_json: JsonOption = False,
     csv: Annotated[bool, typer.Option("--csv", help="Print every read, proposal, approval and change as CSV.")] = False,
     since: Annotated[
-        str | None, typer.Option(callback=note_utc, help="With --csv: the first day (2030-01-01), or an age (30d).")
+        str | None, typer.Option(callback=note_utc, help="The first day (2030-01-01), or an age (30d).")
     ] = None,
     until: Annotated[
         str | None,
-        typer.Option(callback=note_utc, help="With --csv: the last day (2030-01-31), a time, or an age (7d)."),
+        typer.Option(callback=note_utc, help="The last day (2030-01-31), a time, or an age (7d)."),
     ] = None,
-    person: Annotated[str | None, typer.Option(help="With --csv: only this person or agent.")] = None,
+    person: Annotated[str | None, typer.Option(help="Only this person or agent.")] = None,
 ) -> None:
-    """Find who changed a row, a file or another object.
+    """Find who changed a row, a file or another object, or sum up a period.
 
-    Newest first, with the agent, the person behind it, the approver and the undo. With --csv, the name is optional,
-    and reads, proposals, approvals and changes of rights are included. Days are in UTC.
+    With a name: its changes, newest first, with the agent, the person behind it, the approver and the undo.
+    With --since instead: what each agent changed, what failed or was undone, and what still waits.
+    With --csv, reads, proposals, approvals and changes of rights are included. Days are in UTC.
     """
     from server.operations.history.change_search import INCOMPLETE, SCOPE, search_changes
 
@@ -58,7 +60,11 @@ def search_history(
         _print_csv(home, text, filters)
         return
     if given := [option for option, value in filters.items() if value is not None]:
-        raise CommandFailed(ErrorCode.USAGE, f"--{given[0]} needs --csv.", "Add --csv.", ExitCode.USAGE)
+        if text:
+            fix = "Add --csv, or leave out the name to sum up the period."
+            raise CommandFailed(ErrorCode.USAGE, f"With a name, --{given[0]} needs --csv.", fix, ExitCode.USAGE)
+        _print_period(home, filters, Output(as_json), limit)
+        return
     if not text:
         raise CommandFailed(ErrorCode.USAGE, "The name is empty.", "Give a name such as `customer 41`.", ExitCode.USAGE)
 
@@ -80,6 +86,24 @@ def search_history(
 
 def _print_csv(home: Path | None, name: str, filters: Mapping[str, str | None]) -> None:
     from server.operations.history.audit.export import audit_csv
+
+    async def run_export(at: Installation) -> None:
+        sys.stdout.buffer.write(await audit_csv(at, await _parse_query(at, name, filters)))
+
+    with_installation(home, run_export)
+
+
+def _print_period(home: Path | None, filters: Mapping[str, str | None], output: Output, limit: int) -> None:
+    from server.cli.history.period import show_period
+
+    async def run_summary(at: Installation) -> None:
+        await show_period(at, await _parse_query(at, "", filters), output, limit)
+
+    with_installation(home, run_summary)
+
+
+async def _parse_query(at: Installation, name: str, filters: Mapping[str, str | None]) -> AuditQuery:
+    from server.operations.access.agent_names import resolve_person_or_agent
     from server.operations.history.audit.query import AuditQuery
 
     for option, value in filters.items():
@@ -88,14 +112,8 @@ def _print_csv(home: Path | None, name: str, filters: Mapping[str, str | None]) 
                 ErrorCode.USAGE, f"--{option} is empty.", "Give it a value, or leave it out.", ExitCode.USAGE
             )
     texts = {option: (value or "").strip() for option, value in filters.items()}
-
-    async def run_export(at: Installation) -> None:
-        from server.operations.access.agent_names import resolve_person_or_agent
-
-        texts["person"] = await resolve_person_or_agent(at, texts["person"])
-        sys.stdout.buffer.write(await audit_csv(at, AuditQuery.parse(at.clock.now_ms(), name=name, **texts)))
-
-    with_installation(home, run_export)
+    texts["person"] = await resolve_person_or_agent(at, texts["person"])
+    return AuditQuery.parse(at.clock.now_ms(), name=name, **texts)
 
 
 def _change_json(found: FoundChange) -> dict[str, Any]:

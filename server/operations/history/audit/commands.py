@@ -98,7 +98,7 @@ class CommandEntries:
         if self.query.name:
             find = partial(name_index.find, tenant=self.at.tenant, name=self.query.name, before=name_index.NEWEST)
             self._indexed = {each.command_id for each in await self.at.store.read(partial(find, limit=_INDEXED_MAX))}
-        async for row in self._roots():
+        async for row in roots_in_period(self.at, self.query):
             saga = await self._load(row.command_id)
             if not self.viewer.sees(saga.root):
                 continue
@@ -106,18 +106,6 @@ class CommandEntries:
                 self.entries += filter(self._is_wanted, await self._entries_of(saga, row, relevance))
             elif row.written_at_ms is not None and not await asyncio.to_thread(changed_objects, saga):
                 self.unsearched += 1
-
-    async def _roots(self) -> AsyncIterator[RootRow]:
-        after = PageCursor(created_at_ms=0, command_id="")
-        while rows := await self.at.store.read(
-            partial(name_index.roots_after, tenant=self.at.tenant, after=after, limit=_PAGE_COMMANDS)
-        ):
-            for row in rows:
-                if row.created_at_ms >= self.query.until_ms:
-                    return
-                if row.completed_at_ms is None or _last_event_ms(row) >= self.query.since_ms:
-                    yield row
-            after = PageCursor(created_at_ms=rows[-1].created_at_ms, command_id=rows[-1].command_id)
 
     async def _load(self, command_id: str) -> SagaState:
         return await self.at.store.read(lambda conn: registry.load_saga(conn, command_id))
@@ -172,7 +160,7 @@ class CommandEntries:
             person=person,
             agent=root.principal,
             system=system_name(root.object_kind, root.site),
-            outcome=_outcome(view),
+            outcome=outcome_of(view),
             details=view.short_title,
             remark=relevance.remark,
             record_id=root.command_id,
@@ -193,6 +181,20 @@ class CommandEntries:
                 written = replace(written, match=Match.POSSIBLE, remark=f"{reservation} {written.remark}".strip())
             entries += await asyncio.to_thread(lambda: list(value_entries(written, relevance.objects)) or [written])
         return entries
+
+
+async def roots_in_period(at: Installation, query: AuditQuery) -> AsyncIterator[RootRow]:
+    """Yield the commands that were unfinished at some time in the period, oldest first."""
+    after = PageCursor(created_at_ms=0, command_id="")
+    while rows := await at.store.read(
+        partial(name_index.roots_after, tenant=at.tenant, after=after, limit=_PAGE_COMMANDS)
+    ):
+        for row in rows:
+            if row.created_at_ms >= query.until_ms:
+                return
+            if row.completed_at_ms is None or _last_event_ms(row) >= query.since_ms:
+                yield row
+        after = PageCursor(created_at_ms=rows[-1].created_at_ms, command_id=rows[-1].command_id)
 
 
 def _with_agent_reason(proposed: Entry, saga: SagaState) -> Entry:
@@ -244,7 +246,8 @@ def _relevance_of_objects(objects: Sequence[ChangedObject], name: str) -> _Relev
     return _Relevance(Match.POSSIBLE, remark=_COUNTED)
 
 
-def _outcome(view: CommandView) -> str:
+def outcome_of(view: CommandView) -> str:
+    """Return the state, with the cause of a failure and any undo."""
     cause = (view.error_code or view.ending) if view.ending == "failed" or view.state == PARTLY_DONE else view.ending
     outcome = view.state if view.state == "SUCCESS" or not cause else f"{view.state}: {cause}"
     if view.progress:
