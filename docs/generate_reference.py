@@ -117,8 +117,8 @@ def nested_model(annotation: Any) -> type[BaseModel] | None:
 def keys(model: type[BaseModel]) -> Iterator[tuple[str, ...]]:
     schema, described = model.model_json_schema(schema_generator=SchemaWithSecrets), field_docstrings(model)
     for name, field in model.model_fields.items():
-        if nested_model(field.annotation) is None:
-            key = field.alias or name
+        key = field.alias or name
+        if nested_model(field.annotation) is None and key in schema["properties"]:
             entry = schema["properties"][key]
             default = "" if entry.get("default") is None else f"`{json.dumps(entry['default'])}`"
             kind = type_name(entry, schema.get("$defs", {}))

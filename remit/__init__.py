@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from adapters.http.network import NetworkSettings, Proxy
     from adapters.http.responses import NoReply, Reply, UnreadableResponse, parse_object
     from adapters.http.system import HttpSystem
+    from adapters.site_settings import SiteSettings
     from execution.core.calls.batches import Progress
     from execution.core.calls.changes import Change, ChangeAction, ChangeList, DecimalText
     from execution.core.calls.findings import Finding
@@ -161,6 +162,7 @@ __all__ = [
     "Saga",
     "Secrecy",
     "Secret",
+    "SiteSettings",
     "Startup",
     "Step",
     "Unavailable",
@@ -214,6 +216,7 @@ _MODULES = (
     "execution.core.calls.footprint",
     "execution.core.stale_reads.replacements",
     "execution.core.plans.undo_notes",
+    "adapters.site_settings",
 )
 
 if not TYPE_CHECKING:  # a visible __getattr__ would make type checkers accept misspelled names

@@ -48,6 +48,7 @@ _CONNECTOR_GROUP: Final = "remit.connectors"
 _BUNDLED_CONNECTORS: Final = {
     "database": "adapters.database:connector",
     "kubernetes": "adapters.kubernetes:connector",
+    "upkeep": "adapters.upkeep:connector",
 }
 
 

@@ -115,6 +115,8 @@ def _secret_sources_of(
     config: Config, model: type[BaseModel], section: str, values: Mapping[str, Any]
 ) -> Iterator[SecretSource]:
     for key in api.secret_fields(model):
+        if key in _inherited_keys(model):
+            continue
         where = f"{config.home / CONFIG_NAME}, {section}.{key}"
         fix = f"Set exactly one of {key}_file (a file with mode 0600) and {key}_env (an environment variable)."
         if key in values:
@@ -131,7 +133,8 @@ def _validate_settings(
     config: Config, model: type[BaseModel] | None, section: str, values: Mapping[str, Any]
 ) -> object:
     where = f"{config.home / CONFIG_NAME}, {section}"
-    references = {f"{key}_{source}" for key in api.secret_fields(model) for source in _SOURCES}
+    own_secrets = set(api.secret_fields(model)) - _inherited_keys(model)
+    references = {f"{key}_{source}" for key in own_secrets for source in _SOURCES}
     plain = {key: value for key, value in values.items() if key not in references}
     if model is not None and "label" in plain:
         model = _with_label(model)
@@ -144,6 +147,8 @@ def _validate_settings(
     secrets = {
         source.key: api.Secret(_SecretReader(source)) for source in _secret_sources_of(config, model, section, values)
     }
+    if _inherited_keys(model):
+        plain |= _values_of_site(config, where, plain.get("site"))
     try:
         with catch_user_errors(f"validating [{section}]"):
             try:
@@ -158,6 +163,26 @@ def _validate_settings(
     raise ConfigError(where, first["msg"], "Correct the value.")
 
 
+def _inherited_keys(model: type[BaseModel] | None) -> frozenset[str]:
+    """Return the fields that come from `[site.NAME]`. The model says so itself, so that its module need not load."""
+    return frozenset(getattr(model, "FROM_SITE", ()))
+
+
+def _values_of_site(config: Config, where: str, name: object) -> dict[str, Any]:
+    site = config.settings.site.get(name) if isinstance(name, str) else None
+    if site is None:
+        names = ", ".join(config.settings.site)
+        fix = f"Set `site` to one of {names}." if names else "Add a WordPress site first, or remove this section."
+        raise ConfigError(f"{where}.site", "this key must name a [site.NAME]", fix)
+    source = SecretSource(config, f"site.{name}", "password", site.password_file, site.password_env)
+    return {
+        "url": site.url,
+        "user": site.user,
+        "password": api.Secret(_SecretReader(source)),
+        "network": config.network,
+    }
+
+
 def _with_label(model: type[BaseModel]) -> type[BaseModel]:
     """An added step's page shows `label` as its destination, so the intent itself need not use that setting."""
     is_declared = any("label" in (name, field.alias) for name, field in model.model_fields.items())
@@ -168,7 +193,9 @@ def _with_label(model: type[BaseModel]) -> type[BaseModel]:
 
 def _check_keys(where: str, model: type[BaseModel] | None, values: Mapping[str, Any], references: set[str]) -> None:
     fields = {} if model is None else model.model_fields
-    keys = {field.alias or name for name, field in fields.items()}
+    keys = {field.alias or name for name, field in fields.items()} - _inherited_keys(model)
+    for key in sorted(values.keys() & _inherited_keys(model)):
+        raise ConfigError(f"{where}.{key}", "this value comes from the site's own section", "Remove the key.")
     for key in sorted(keys & PlaceSection.model_fields.keys()):
         raise ConfigError(where, f"Remit uses the key `{key}` itself", "Rename that field of the intent's settings.")
     if model is not None and model.model_config.get("extra") == "allow":

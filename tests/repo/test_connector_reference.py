@@ -18,7 +18,8 @@ def rows(connector):
 @pytest.mark.parametrize("connector", _BUNDLED_CONNECTORS)
 def test_each_setting_has_a_row_with_its_meaning(connector):
     explained = [re.sub(r"_file`, .*|`", "", key) for key, (_, _, meaning) in rows(connector).items() if meaning]
-    assert explained == list(resolve_name(_BUNDLED_CONNECTORS[connector]).settings.model_fields)
+    settings = resolve_name(_BUNDLED_CONNECTORS[connector]).settings
+    assert explained == [key for key in settings.model_fields if key not in getattr(settings, "FROM_SITE", ())]
 
 
 def test_a_limit_has_its_bounds_and_its_default():

@@ -1,7 +1,7 @@
 <?php
 /**
  * Plugin Name: Remit
- * Description: Lets Remit set search fields and redirects, unlists waiting pictures, and prevents duplicate and conflicting writes.
+ * Description: Lets Remit set search fields and look after comments, terms and redirects, unlists waiting pictures, and prevents duplicate and conflicting writes.
  * Version: 1.6
  * Requires at least: 5.7
  * Requires PHP: 7.4
@@ -20,6 +20,9 @@
  *   draft-slugs.php          A readable URL for a draft that a person publishes.
  *   waiting-pictures.php     Visitors cannot list an upload until something public uses it.
  *   picture-usage.php        Tells Remit whether anything uses an upload that it is about to delete.
+ *   guarded-writes.php       The routes of the upkeep connector: checked versions, receipts and undo.
+ *   transaction.php          The database transaction of such a write.
+ *   comments.php             Lists, moderates and answers comments.
  *   deactivation.php         Hands Remit's descriptions to the SEO plugin and unmarks pictures, on each site of a network.
  */
 
@@ -49,6 +52,9 @@ require __DIR__ . '/includes/primary-category.php';
 require __DIR__ . '/includes/draft-slugs.php';
 require __DIR__ . '/includes/waiting-pictures.php';
 require __DIR__ . '/includes/picture-usage.php';
+require __DIR__ . '/includes/guarded-writes.php';
+require __DIR__ . '/includes/transaction.php';
+require __DIR__ . '/includes/comments.php';
 require __DIR__ . '/includes/deactivation.php';
 
 register_deactivation_hook(__FILE__, 'Remit\on_deactivation');

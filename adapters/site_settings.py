@@ -1,0 +1,35 @@
+"""The settings of a connector that works on one of the home's WordPress sites."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import ClassVar
+
+from pydantic import BaseModel, Field
+from pydantic.json_schema import SkipJsonSchema
+
+from adapters.http.network import DIRECT, NetworkSettings
+from execution.intents.model import Secret
+
+
+class SiteSettings(BaseModel):
+    """Settings for a connector whose section has `site = "NAME"`. Use it as it is, or subclass it.
+
+    Remit fills in the other attributes from `[site.NAME]` and `[network]`, and a freeze of the site stops the
+    connector's writes too.
+
+    Attributes:
+        site: The name of the site.
+        url: Its base URL.
+        user: Its WordPress user.
+        password: That user's application password.
+        network: Returns the proxy and the certificates to use.
+    """
+
+    FROM_SITE: ClassVar[tuple[str, ...]] = ("url", "user", "password", "network")
+
+    site: str = Field(description="The `[site.NAME]` whose URL and account it uses, and whose freezes apply to it.")
+    url: SkipJsonSchema[str]
+    user: SkipJsonSchema[str]
+    password: SkipJsonSchema[Secret]
+    network: SkipJsonSchema[Callable[[], NetworkSettings]] = Field(default=lambda: DIRECT, exclude=True, repr=False)
