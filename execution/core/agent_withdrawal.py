@@ -8,8 +8,9 @@ from typing import Final
 from _remit.error_codes import ErrorCode
 from execution.core.calls.batches import runs_in_batches
 from execution.core.command import Command, SagaState
-from execution.core.plans.groups import is_call_under_rules, is_group, link_of, may_have_lost_calls, progress_of
+from execution.core.plans.groups import is_started_plan, may_have_lost_calls
 from execution.core.principals import PERSON
+from execution.core.root_kinds import Kind, Role
 from execution.core.states import ApprovalState, AttemptSettlement, Phase
 
 ENDING: Final = "withdrawn"
@@ -32,11 +33,11 @@ def withdrawal_obstacle(saga: SagaState, agent: str) -> str | None:
     root = saga.root
     if not is_proposed_by(root, agent):
         return "Someone else proposed it, so only they or an operator can stop it."
-    if link := link_of(root):
-        return f"It is a call of the plan {link.group_id}. Give that ID to stop the plan."
+    if root.plan_id:
+        return f"It is a call of the plan {root.plan_id}. Give that ID to stop the plan."
     if root.ending is not None:
         return "It is already being stopped."
-    if is_group(root):
+    if root.saga_kind is Kind.PLAN:
         is_unclear = was_approved(saga) and may_have_lost_calls(saga)
         return "The journal was restored from a backup, so only an operator can stop it." if is_unclear else None
     if runs_in_batches(saga) and has_begun(saga):
@@ -51,16 +52,14 @@ def outlives_withdrawal(plan: Command, call: SagaState) -> bool:
 
     Alone, it could not be withdrawn once it has begun, and stopping it would undo its steps without a person.
     """
-    return is_withdrawn_by_agent(plan) and is_call_under_rules(call.root) and has_begun(call)
+    return is_withdrawn_by_agent(plan) and call.root.role is Role.CALL_UNDER_RULES and has_begun(call)
 
 
 def was_approved(saga: SagaState) -> bool:
     """Whether the command has had an approval, even one that has since expired or been withdrawn."""
     if any(each.state in (ApprovalState.APPROVED, ApprovalState.CONSUMED) for each in saga.approvals):
         return True
-    if is_group(saga.root) and progress_of(saga).calls:
-        return True
-    return any(each.decided_by for each in saga.approvals)
+    return is_started_plan(saga) or any(each.decided_by for each in saga.approvals)
 
 
 def has_begun(saga: SagaState) -> bool:

@@ -8,7 +8,6 @@ from html import unescape
 from typing import Any, Final
 
 from execution.core.command import SagaState
-from execution.core.identity import ARTICLE
 
 REVISED: Final = "draft_edited"
 """The reason recorded when such a change voids an approval."""
@@ -28,7 +27,7 @@ _PROPOSAL_NAMES: Final = {"featured_media": "featured_image", "meta.footnotes": 
 
 def latest_revision(saga: SagaState) -> Mapping[str, Any]:
     """Return the `revision` of an article's latest approval request. It is empty if nobody changed the draft."""
-    if saga.root.object_kind != ARTICLE or not saga.approvals:
+    if not saga.kind.writes_article or not saga.approvals:
         return {}
     subject = saga.approvals[-1].subject
     if '"revision"' not in subject:  # lists call this for every row, and few articles have one

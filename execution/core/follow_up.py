@@ -11,7 +11,7 @@ from enum import StrEnum
 from typing import Final
 
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
-from execution.core.root_kinds import STEP_LINK, STEP_RUN
+from execution.core.root_kinds import STEP_LINK, STEP_RUN, Kind
 from execution.core.states import EffectClass, State
 
 ADDED_STEPS: Final = "added_steps"
@@ -84,6 +84,6 @@ def is_step_run(root: Command) -> bool:
 
 def has_reached_steps(saga: SagaState) -> bool:
     """Whether the saga's pivot has succeeded. A step run has none, and must itself have succeeded."""
-    if is_step_run(saga.root):
+    if saga.kind is Kind.STEP_RUN:
         return saga.root.state is State.SUCCESS
     return any(row.effect_class is EffectClass.PIVOT and row.state is State.SUCCESS for row in saga.members)

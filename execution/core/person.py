@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from execution.core.calls.undo import undoes
 from execution.core.command import Command, parse_params
-from execution.core.plans.groups import is_group, listed_calls
+from execution.core.plans.groups import listed_calls
 from execution.core.principals import PERSON, person_in_name
+from execution.core.root_kinds import Kind
 
 PERSON_PARAMETER: Final = "person"
 SIGNERS_PARAMETER: Final = "access_signers"
@@ -33,8 +33,8 @@ def undo_requester_of(root: Command) -> str:
     """Return the person who asked for this undo of a call or plan themselves, or "" for any other command."""
     if not (requester := requester_of(root)):
         return ""
-    undoes_plan = is_group(root) and all(call["tool"] == "propose_undo" for call in listed_calls(root))
-    return requester if undoes_plan or undoes(root) else ""
+    undoes_plan = root.saga_kind is Kind.PLAN and all(call["tool"] == "propose_undo" for call in listed_calls(root))
+    return requester if undoes_plan or root.is_undo else ""
 
 
 def repeat_requester_of(root: Command) -> str:

@@ -13,7 +13,6 @@ import json
 from typing import Final
 
 from execution.core.calls.batches import has_stopped_early, runs_in_batches
-from execution.core.calls.undo import undoes
 from execution.core.command import Command, Review, SagaState, parse_params
 from execution.core.next_action import UNSTARTED, WAITING
 from execution.core.root_kinds import Role
@@ -40,7 +39,7 @@ def is_stopping(root: Command) -> bool:
 def is_own_saga(root: Command) -> bool:
     """Whether it runs an author's intent by itself, unlike an article's steps, provisioning, a plan or an undo."""
     has_intent = "arguments" in parse_params(root.params).get("plan", {})
-    return has_intent and root.role is Role.STANDALONE and not undoes(root)
+    return has_intent and root.role is Role.STANDALONE and not root.is_undo
 
 
 def has_steps_to_stop(saga: SagaState) -> bool:

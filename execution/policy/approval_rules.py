@@ -20,7 +20,6 @@ from execution.core.calls.call_risks import why_no_rule_approves
 from execution.core.calls.requests import SAME_VALUES_AS
 from execution.core.command import SagaState
 from execution.core.events import canonical
-from execution.core.identity import ARTICLE
 from execution.core.plans.groups import link_of
 from execution.policy import signed_acts
 from execution.policy.draft_rules import PUBLISH, draft_mismatch, draft_needs_person, rule_subject, signed_version
@@ -319,7 +318,7 @@ def _site_mismatch(terms: RuleTerms, saga: SagaState, subject: Mapping[str, Any]
             return "a picture gives away a location"
         mismatch = draft_mismatch(saga, pictures=terms.pictures, new_tags=terms.new_tags)
         return mismatch or draft_needs_person(saga, subject)
-    is_on_site = saga.root.object_kind == ARTICLE or rule_subject(saga.root) == PUBLISH
+    is_on_site = saga.kind.writes_article or rule_subject(saga.root) == PUBLISH
     return "it does not cover articles" if is_on_site else None
 
 

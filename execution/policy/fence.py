@@ -22,7 +22,6 @@ from execution.core.decisions.apply import gate_of
 from execution.core.definition import SagaDefinition, StepDefinition
 from execution.core.follow_up import step_link_of
 from execution.core.identity import resource_name
-from execution.core.plans.groups import link_of
 from execution.core.states import ApprovalState, CommandKind, EffectClass, Phase
 from execution.core.unit_of_work import Authorization, Fence, PublicationSpacing
 from execution.core.windows import FreezeWindows
@@ -70,9 +69,8 @@ def command_scopes(root: Command, system: str | None) -> tuple[str, ...]:
         principal=root.principal,
         decision_id=root.decision_id,
     )
-    plan_link = link_of(root)
-    if plan_link:
-        scopes = (*scopes, hold_scope(plan_link.group_id))
+    if plan_id := root.plan_id:
+        scopes = (*scopes, hold_scope(plan_id))
     step_link = step_link_of(root)
     if step_link:
         scopes = (*scopes, f"freeze:site:{step_link.site}", hold_scope(step_link.command_id))

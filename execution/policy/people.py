@@ -10,8 +10,8 @@ from capabilities import base64url
 from capabilities.keys import OperatorPublicKey, _is_valid_signature
 from capabilities.passkeys import PREFIX, Passkey
 from execution.core.command import Command, SagaState, parse_params
-from execution.core.plans.groups import is_group, listed_calls
-from execution.core.root_kinds import STEP_RUN, WITHDRAWAL
+from execution.core.plans.groups import listed_calls
+from execution.core.root_kinds import STEP_RUN, WITHDRAWAL, Kind
 
 _BUILT_IN_INTENTS: Final = {
     "SEO_ARTICLE_PUBLISH": "publish",
@@ -101,7 +101,7 @@ def system_of(definition_name: str, site: str) -> str:
 
 
 def _definitions_and_sites(root: Command) -> set[tuple[str, str]]:
-    if is_group(root):
+    if root.saga_kind is Kind.PLAN:
         return {(call["definition"], call["site"]) for call in listed_calls(root)}
     plan = parse_params(root.params)["plan"]
     sites = {root.site, *(plan[name] for name in ("site", "service", "place") if name in plan)}

@@ -14,7 +14,6 @@ from dataclasses import dataclass
 from typing import Final
 
 from execution.core.events import canonical
-from execution.core.identity import ARTICLE
 from execution.core.states import Blocker
 from execution.core.stop_here import AFTER
 from execution.policy import signed_acts
@@ -159,7 +158,7 @@ def _is_ended_hold(conn: Connection, scope: str) -> bool:
         return False
     root = registry.find(conn, scope.removeprefix(hold_scope("")))
     # An article's hold also covers its added steps, which can run after it has ended.
-    if root is None or not root.is_terminal or root.object_kind == ARTICLE:
+    if root is None or not root.is_terminal or root.saga_kind.writes_article:
         return False
     return Blocker.HELD not in root.blocked_by
 

@@ -17,9 +17,8 @@ from typing import Final
 from execution.core.calls.undo import HIDES_POST, undoes
 from execution.core.command import Command, parse_params
 from execution.core.follow_up import step_link_of
-from execution.core.identity import ARTICLE
 from execution.core.person import requester_of
-from execution.core.plans.groups import is_group, link_of, progress_of
+from execution.core.plans.groups import link_of, progress_of
 from execution.core.root_kinds import Kind
 from execution.policy.people import Approvers
 from execution.policy.permissions import Action, refusal
@@ -78,7 +77,7 @@ def _find_request_for(conn: Connection, undo: Command) -> SignedUndo | None:
     link = link_of(undo)
     if link is not None:
         plan = registry.load_saga(conn, link.group_id)
-        if not is_group(plan.root) or undo.command_id not in progress_of(plan).calls:
+        if plan.kind is not Kind.PLAN or undo.command_id not in progress_of(plan).calls:
             return None
         requested = plan.root
 
@@ -88,7 +87,7 @@ def _find_request_for(conn: Connection, undo: Command) -> SignedUndo | None:
     # These fields decide who may not approve the undo and whose limits apply, so they must name the signer.
     if {requested.capability_id, undo.capability_id} != {act.by}:
         return None
-    if is_group(undo):
+    if undo.saga_kind is Kind.PLAN:
         return SignedUndo(act=act, undo=undo, original=None)
 
     original_id = undoes(undo)
@@ -102,13 +101,13 @@ def _find_request_for(conn: Connection, undo: Command) -> SignedUndo | None:
 
 def _is_inverse(undo: Command, original: Command) -> bool:
     """Whether the command is of the kind that reverses the original, and not another write that claims to."""
-    if original.object_kind == ARTICLE:
+    if original.saga_kind.writes_article:
         return undo.workflow_id == original.workflow_id
     return undo.command_type == f"{original.command_type}.UNDO"
 
 
 def _takes_post_down(undo: Command) -> bool:
-    if undo.object_kind != ARTICLE:
+    if not undo.saga_kind.writes_article:
         return False
     return undo.saga_kind is Kind.WITHDRAWAL or HIDES_POST in parse_params(undo.params)["arguments"]
 

@@ -17,7 +17,6 @@ from execution.core.decisions.duplicates import is_duplicate_object
 from execution.core.decisions.outage import attempts_lost_to_outage, outage_s
 from execution.core.definition import Action, ApprovalGate, CheckGate, OnRefused, P, SagaDefinition, StepDefinition
 from execution.core.events import FactType, canonical
-from execution.core.follow_up import step_link_of
 from execution.core.frozen import fast_replace
 from execution.core.left_unknown import is_pivot_left_unknown
 from execution.core.next_action import DecisionContext, open_review
@@ -138,8 +137,7 @@ def step_state(
     waited_s = outage_s(row, now_ms)
     window_open = waited_s < retry_window_s
     repeat, made = resend_policy(action, saga, row, now_ms), saga.attempts_of(row.command_id)
-    # No agent can correct an added step and propose it again, so an operator gets the chance to retry it.
-    needs_review = compensation or (step_link_of(saga.root) is not None and not nested.failure_boundary(saga, row))
+    needs_review = compensation or not (saga.root.role.can_be_proposed_again or nested.failure_boundary(saga, row))
     return StepState(
         effect=row.effect_class,
         repeat=repeat,

@@ -62,6 +62,7 @@ from execution.core.next_action import (
 )
 from execution.core.pause_points import is_marked
 from execution.core.plans import groups
+from execution.core.root_kinds import Kind
 from execution.core.states import (
     IN_DOUBT,
     ApprovalState,
@@ -157,7 +158,7 @@ def _advance_saga(draft: UnitOfWork, definition: SagaDefinition[Any], context: D
         return next_compensation(draft, definition, context)
     if root.state is not State.RUNNING:
         return Wait(until_ms=None)
-    if groups.is_group(root):
+    if root.saga_kind is Kind.PLAN:
         plan_action = _advance_plan(draft, definition, context)
         if plan_action is not None:
             return plan_action
@@ -445,7 +446,7 @@ def _advance_active_step(
     """Choose the next action for a row that is DISPATCHING or RUNNING under our lease."""
     part = definition.part(row.command_type)
     if isinstance(part, CheckGate):
-        starts_plan = groups.is_group(draft.root) and row.command_id == groups.calls_gate(draft.saga).command_id
+        starts_plan = draft.root.saga_kind is Kind.PLAN and row.command_id == groups.calls_gate(draft.saga).command_id
         if starts_plan:
             wait = wait_for_run_time(draft, definition, context.now_ms)
             if wait is not None:

@@ -11,7 +11,8 @@ from typing import Final
 from execution.core.calls.order import CHANGED_BY, SHIFTED_BY
 from execution.core.calls.risks import NEW_RISK
 from execution.core.command import SagaState
-from execution.core.plans.groups import is_group, progress_of
+from execution.core.plans.groups import progress_of
+from execution.core.root_kinds import Kind
 from execution.core.states import ApprovalState
 
 STALE: Final = "stale"
@@ -31,7 +32,7 @@ def has_stale_approval(saga: SagaState, now_ms: int) -> bool:
 
 def is_untouched(saga: SagaState) -> bool:
     """Whether none of the command's writes has had an effect or can still have one."""
-    if is_group(saga.root):
+    if saga.kind is Kind.PLAN:
         return not progress_of(saga).calls
     return not any(saga.effective_attempts(row.command_id) for row in saga.members)
 
@@ -44,4 +45,4 @@ def needs_new_preview(saga: SagaState) -> bool:
     if reason.startswith(SHIFTED_BY):
         return True
     # A single command stores its new preview in the commit that voids its approval.
-    return reason in _OUTDATES_PREVIEW or (is_group(saga.root) and reason.startswith(CHANGED_BY))
+    return reason in _OUTDATES_PREVIEW or (saga.kind is Kind.PLAN and reason.startswith(CHANGED_BY))

@@ -31,7 +31,7 @@ from execution.core.command import (
 )
 from execution.core.definition import ApprovalGate, CheckFinding, CheckGate, SagaDefinition
 from execution.core.events import canonical
-from execution.core.follow_up import has_steps_to_run
+from execution.core.follow_up import ADDED_STEPS, has_steps_to_run
 from execution.core.next_action import steps_to_compensate
 from execution.core.outcomes import Receipt
 from execution.core.plans.selection import CANDIDATE, SELECTION, SORTING
@@ -275,6 +275,12 @@ def call_ids(saga: SagaState) -> tuple[str, ...]:
 def is_started_plan(saga: SagaState) -> bool:
     """Whether the saga is a plan that has admitted a call."""
     return saga.kind is Kind.PLAN and bool(progress_of(saga).calls)
+
+
+def has_steps_after_plan(saga: SagaState) -> bool:
+    """Whether the saga is a finished plan of which an article has added steps. They wait for the plan's end."""
+    is_finished_plan = saga.kind is Kind.PLAN and saga.root.is_terminal
+    return is_finished_plan and any(ADDED_STEPS in each.subject for each in saga.approvals)
 
 
 def is_awaiting_restore_review(saga: SagaState) -> bool:

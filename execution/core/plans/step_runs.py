@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from execution.core.command import Command, parse_params
-from execution.core.follow_up import is_step_run
 from execution.core.identity import ARTICLE, workflow_id
 from execution.core.plans.added_steps import AddedStep
+from execution.core.root_kinds import Kind
 
 RUN_KIND: Final = "article-steps"
 REPLACED: Final = "a person has asked for a new run of it"
@@ -53,7 +53,8 @@ def kind_label(object_kind: str) -> str:
 
 def article_workflow(root: Command) -> str:
     """Return the workflow of the article, given one of its commands or runs."""
-    return workflow_id(root.tenant, ARTICLE, root.site, root.object_id) if is_step_run(root) else root.workflow_id
+    is_run = root.saga_kind is Kind.STEP_RUN
+    return workflow_id(root.tenant, ARTICLE, root.site, root.object_id) if is_run else root.workflow_id
 
 
 def runs_workflow(root: Command) -> str:

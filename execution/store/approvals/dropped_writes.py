@@ -19,8 +19,8 @@ from execution.core.calls.late_pivots import has_pivot_landed_late
 from execution.core.calls.lost_values import VALUES_LOST
 from execution.core.command import Command
 from execution.core.events import FactType
-from execution.core.plans.groups import is_group, link_of
 from execution.core.principals import PERSON
+from execution.core.root_kinds import Kind
 from execution.store import schema
 from execution.store.approvals.recent import is_recent
 from execution.store.commands.registry import C
@@ -97,9 +97,9 @@ def _lacks_its_effect(root: Command) -> bool:
     """Other commands with gaps have made their change, and lack only a later step such as an announcement."""
     if root.error_code == VALUES_LOST:  # its plan goes on, and so does not stand for it
         return True
-    if link_of(root) is not None:
+    if root.role.is_in_plan:
         return False
-    if root.ending != PARTLY_DONE or is_group(root):
+    if root.ending != PARTLY_DONE or root.saga_kind is Kind.PLAN:
         return True
     return has_stopped_early(root) or has_skipped_some(root) or has_pivot_landed_late(root)
 

@@ -10,8 +10,8 @@ from sqlalchemy import Connection, Select, select
 
 from execution.core.calls.attachments import AttachmentKind
 from execution.core.command import Command
-from execution.core.plans.groups import is_group, link_of
 from execution.core.plans.readiness import Observation
+from execution.core.root_kinds import Kind
 from execution.core.states import State
 from execution.store import schema
 from execution.store.approvals.recent import is_recent
@@ -79,10 +79,9 @@ def stuck_writes(conn: Connection, tenant: str, since_ms: int, read_each: _ReadE
 
 def _unless_settled(conn: Connection, root_id: str, seen: Observation) -> StuckWrite | None:
     root = registry.find(conn, root_id)
-    if root is None or is_group(root) or undone_by(conn, root):
+    if root is None or root.saga_kind is Kind.PLAN or undone_by(conn, root):
         return None
-    link = link_of(root)
-    job = registry.find(conn, link.group_id) if link else root
+    job = registry.find_plan(conn, root) if root.role.is_in_plan else root
     if job is None or not job.is_terminal:
         return None
     return StuckWrite(root, job, seen)

@@ -8,11 +8,12 @@ from typing import Final
 from sqlalchemy import Connection, bindparam, select
 
 from execution.core.command import Approval, Command, SagaState, parse_params, plan_hash
-from execution.core.follow_up import ADDED_STEPS, frozen_step_names, is_step_run
+from execution.core.follow_up import ADDED_STEPS, frozen_step_names
 from execution.core.identity import ARTICLE, workflow_id
 from execution.core.plans.added_steps import StepsPreview
-from execution.core.plans.groups import APPROVAL_SUFFIX, is_group, link_of, progress_of
+from execution.core.plans.groups import APPROVAL_SUFFIX, call_link_of, progress_of
 from execution.core.plans.step_runs import RUN_KIND, RunParams, runs_workflow
+from execution.core.root_kinds import Kind
 from execution.store.commands import registry
 from execution.store.commands.groups import load_document
 from execution.store.commands.registry import ROOTS, C
@@ -42,7 +43,7 @@ def load_listed_steps(conn: Connection, article: SagaState) -> ListedSteps | Non
     if not article.approvals:
         return None
     approval = article.approvals[-1]
-    if is_step_run(article.root) and approval.request_digest != plan_hash(article.root):
+    if article.kind is Kind.STEP_RUN and approval.request_digest != plan_hash(article.root):
         return None  # a run has no fence of its own that would notice an altered plan
     try:
         if approval.approval_id.endswith(APPROVAL_SUFFIX):
@@ -73,15 +74,15 @@ def replacing_runs(conn: Connection, root: Command) -> dict[str, str]:
 
 def _listed_by_plan(conn: Connection, article: SagaState) -> ListedSteps | None:
     """The call's own approval only repeats the plan's signatures, which do not cover its text."""
-    link = link_of(article.root)
-    if link is None or link.rollback:
+    link = call_link_of(article.root)
+    if link is None:
         return None
     plan = registry.load_saga(conn, link.group_id)
     progress = progress_of(plan)
     index = link.position - 1
     approval = next(each for each in plan.approvals if each.approval_id == progress.approval_id)
     document = load_document(conn, parse_params(approval.subject)["steps"][index]["preview"])
-    if document is None or not is_group(plan.root) or progress.calls[index] != article.root.command_id:
+    if document is None or plan.kind is not Kind.PLAN or progress.calls[index] != article.root.command_id:
         return None
     preview = StepsPreview.of(document["preview"][ADDED_STEPS])
     return ListedSteps(preview=preview, approval=approval.with_signatures(progress.signatures), signed=plan)

@@ -11,14 +11,9 @@ from sqlalchemy import Connection, select
 
 from execution.core.calls.attachments import SEALED, AttachmentKind, full_receipt
 from execution.core.command import SagaState, parse_receipt
-from execution.core.plans.groups import (
-    calls_to_run,
-    is_group,
-    link_of,
-    preview_data,
-    progress_of,
-)
+from execution.core.plans.groups import call_link_of, calls_to_run, preview_data, progress_of
 from execution.core.plans.selection import SORTING
+from execution.core.root_kinds import Kind
 from execution.core.states import CommandKind, State
 from execution.store import schema
 from execution.store.commands import artifacts, attachments, registry
@@ -68,11 +63,10 @@ def referable_results(conn: Connection, call: SagaState) -> list[Any]:
 
 def commands_erased_with(conn: Connection, saga: SagaState) -> list[SagaState]:
     """Return the commands that hold copies of this one's values: a group's calls and undos, or a call's undo."""
-    link = link_of(saga.root)
-    if is_group(saga.root):
+    if saga.kind is Kind.PLAN:
         progress = progress_of(saga)
         others = [*progress.calls, *progress.undos.values()]
-    elif link is not None and not link.rollback:
+    elif link := call_link_of(saga.root):
         others = [progress_of(registry.load_saga(conn, link.group_id)).undos.get(link.position, "")]
     else:
         others = []

@@ -9,7 +9,7 @@ from sqlalchemy import Connection
 
 from execution.core.calls.attachments import AttachmentKind
 from execution.core.calls.readings import Readings, from_document
-from execution.core.plans.groups import link_of, progress_of
+from execution.core.plans.groups import call_link_of, progress_of
 from execution.store.commands import attachments, registry
 from execution.store.commands.groups import load_document
 from execution.store.commands.saved_values import SavedValues, load_saved_values
@@ -20,8 +20,8 @@ def load_proposed_state(conn: Connection, root_id: str) -> Readings | None:
     if (own := _load_readings(conn, root_id)) is not None:
         return own
     root = registry.find(conn, root_id)
-    link = link_of(root) if root else None
-    if link is None or link.rollback:
+    link = call_link_of(root) if root else None
+    if link is None:
         return None
     proposed = readings_of_call(_load_readings(conn, link.group_id) or {}, link.position)
     if not proposed:

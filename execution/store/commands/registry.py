@@ -28,6 +28,7 @@ from execution.core.command import Approval, Command, DueSaga, Review, SagaState
 from execution.core.identity import generation_suffix
 from execution.core.next_action import UNSTARTED
 from execution.core.outcomes import PENDING
+from execution.core.plans.groups import call_ids, call_link_of, progress_of
 from execution.core.states import IN_DOUBT, TERMINAL, ApprovalState, Blocker, State
 from execution.store import schema
 from execution.store.commands import attachments
@@ -116,6 +117,19 @@ def is_in_unfinished_plan(conn: Connection, root: Command) -> bool:
     """Whether the command's plan may still undo it, or use its result."""
     plan = find_plan(conn, root)
     return plan is not None and not plan.is_terminal
+
+
+def load_calls(conn: Connection, saga: SagaState) -> list[SagaState]:
+    """Load the calls that a plan has admitted. Any other saga is its own only call."""
+    return [saga if each == saga.root.command_id else load_saga(conn, each) for each in call_ids(saga)]
+
+
+def later_call_ids(conn: Connection, call: Command) -> tuple[str, ...]:
+    """Return the commands of the calls that follow this one in its plan. A rollback has none."""
+    link = call_link_of(call)
+    if link is None or find(conn, link.group_id) is None:
+        return ()
+    return tuple(filter(None, progress_of(load_saga(conn, link.group_id)).calls[link.position :]))
 
 
 def load_job(conn: Connection, saga: SagaState) -> SagaState:

@@ -12,8 +12,8 @@ from sqlalchemy import Connection, func, or_, select, text
 
 from execution.core.calls.attachments import AttachmentKind
 from execution.core.calls.undo import undo_object_id, undoes, undone_id
-from execution.core.plans.groups import is_group, listed_calls, progress_of
-from execution.core.root_kinds import GROUP
+from execution.core.plans.groups import listed_calls, progress_of
+from execution.core.root_kinds import GROUP, Kind
 from execution.store import schema
 from execution.store.commands import artifacts, attachments, registry
 from execution.store.commands.registry import ROOTS, UNFINISHED, C
@@ -126,7 +126,7 @@ def commands_being_undone(conn: Connection) -> set[str]:
     for root_id in conn.scalars(unfinished.order_by(C.tenant, C.workflow_id, C.command_id)).all():
         saga = registry.load_saga(conn, root_id)
         command_ids.add(undoes(saga.root))
-        if is_group(saga.root):
+        if saga.kind is Kind.PLAN:
             command_ids.update(progress_of(saga).commands)
             command_ids.update(undone_id(call["object_id"]) for call in listed_calls(saga.root))
     return set(filter(None, command_ids))

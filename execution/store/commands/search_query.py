@@ -9,7 +9,7 @@ from typing import Final
 
 from sqlalchemy import ColumnElement, Connection, and_, false, func, or_, select, true
 
-from execution.core.plans.groups import GROUP_KIND, link_of
+from execution.core.plans.groups import GROUP_KIND
 from execution.store import schema
 from execution.store.commands.search_blocks import blocks_to_search
 from execution.store.sql.rows import COMMAND
@@ -86,5 +86,4 @@ def _comparable(column: ColumnElement[str], word: str) -> ColumnElement[str]:
 
 def _plans_of(conn: Connection, root_ids: Sequence[str]) -> list[str]:
     rows = conn.execute(select(schema.COMMANDS).where(_COMMAND.command_id.in_(root_ids)))
-    links = [link_of(COMMAND.load(row)) for row in rows]
-    return [link.group_id for link in links if link is not None]
+    return [plan_id for row in rows if (plan_id := COMMAND.load(row).plan_id)]

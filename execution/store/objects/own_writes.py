@@ -12,7 +12,7 @@ from execution.core.calls.read_back import DIFFERS, READ_BACK, SHOWN_OTHERWISE
 from execution.core.calls.readings import from_document
 from execution.core.calls.undo import undoes
 from execution.core.command import Command, SagaState, parse_receipt
-from execution.core.plans.groups import Outcome, link_of, outcome_of
+from execution.core.plans.groups import Outcome, outcome_of
 from execution.core.principals import PERSON
 from execution.core.stale_reads.own_writes import (
     OwnWrite,
@@ -78,9 +78,7 @@ def load_own_write(conn: Connection, command_id: str) -> OwnWrite | None:
 
 def session_of(conn: Connection, root: Command) -> str:
     """Return the ID of the session that proposed the command, or its plan."""
-    link = link_of(root)
-    plan = None if link is None else registry.find(conn, link.group_id)
-    return named_session(plan or root)
+    return named_session(registry.find_plan(conn, root) or root)
 
 
 def _changes_of(conn: Connection, saga: SagaState) -> dict[str, ValueChange]:

@@ -10,8 +10,7 @@ from sqlalchemy import ColumnElement, Connection, Select, or_, select, true
 from execution.core.calls.objects import is_title_hash, objects_of, stored_objects
 from execution.core.calls.readings import from_document, is_same_state
 from execution.core.command import Command
-from execution.core.plans.groups import link_of
-from execution.core.root_kinds import GROUP
+from execution.core.root_kinds import GROUP, Kind
 from execution.core.states import TERMINAL, State
 from execution.store import schema
 from execution.store.commands.registry import ROOTS, C
@@ -37,10 +36,9 @@ def load_unfinished(conn: Connection, tenant: str) -> Unfinished:
 def unfinished_on_same_object(conn: Connection, root: Command, unfinished: Unfinished | None = None) -> list[Command]:
     """Return the other proposals and plans that may still change one of the command's objects, oldest first."""
     objects = objects_of(root)
-    link = link_of(root)
-    own = [root.command_id, *([link.group_id] if link else [])]
+    own = [root.command_id, root.job_id]
     if unfinished is None:
-        may_concern = true() if root.command_type == GROUP else _may_concern(objects)
+        may_concern = true() if root.saga_kind is Kind.PLAN else _may_concern(objects)
         others = _unfinished_roots(root.tenant).where(C.command_id.not_in(own), may_concern)
         unfinished = _with_objects(conn, others.limit(_UNFINISHED_MAX))
     same = [each for each, theirs in unfinished if each.command_id not in own and not objects.isdisjoint(theirs)]
@@ -53,7 +51,7 @@ def _unfinished_roots(tenant: str) -> Select[Any]:
 
 
 def _with_objects(conn: Connection, query: Select[Any]) -> Unfinished:
-    return [(each, objects_of(each)) for each in map(COMMAND.load, conn.execute(query)) if link_of(each) is None]
+    return [(each, objects_of(each)) for each in map(COMMAND.load, conn.execute(query)) if not each.role.is_in_plan]
 
 
 def overwritten_among(conn: Connection, roots: Collection[Command]) -> set[str]:

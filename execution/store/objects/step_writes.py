@@ -8,10 +8,10 @@ from typing import Final
 from sqlalchemy import Connection, select
 
 from execution.core.command import Command
-from execution.core.follow_up import frozen_step_names, step_link_of
+from execution.core.follow_up import frozen_step_names
 from execution.core.plans.added_steps import StepProgress
 from execution.core.plans.step_runs import article_workflow
-from execution.core.root_kinds import STEP_LINK
+from execution.core.root_kinds import STEP_LINK, Role
 from execution.core.stale_reads.own_writes import OwnWrite
 from execution.store.commands import registry
 from execution.store.commands.registry import ROOTS, C
@@ -51,7 +51,7 @@ def load_step_writes(conn: Connection, command_ids: Sequence[str], system: str, 
     writes = []
     for command_id in command_ids:
         root = registry.find(conn, command_id)
-        if root is None or step_link_of(root) is None or (root.object_kind, root.site) != (system, place):
+        if root is None or root.role is not Role.ADDED_STEP or (root.object_kind, root.site) != (system, place):
             continue
         write = load_own_write(conn, command_id)
         if write is not None:

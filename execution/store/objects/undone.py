@@ -11,7 +11,7 @@ from execution.core.calls.batches import has_stopped_early, runs_in_batches
 from execution.core.calls.losses import LOST, is_lost
 from execution.core.calls.undo import undo_object_id, undoes
 from execution.core.command import Command
-from execution.core.identity import ARTICLE, workflow_id
+from execution.core.identity import workflow_id
 from execution.core.states import State
 from execution.store import schema
 from execution.store.commands.registry import ROOTS, C, load_saga
@@ -35,7 +35,7 @@ _LOST_STEPS: Final = CompiledQuery(
 def undos_of(conn: Connection, root: Command) -> list[Command]:
     """Return the commands that were proposed to undo this one, oldest first. An article's are its later versions."""
     workflow, version = root.workflow_id, root.object_version
-    if root.object_kind != ARTICLE:
+    if not root.saga_kind.writes_article:
         workflow, version = workflow_id(root.tenant, root.object_kind, root.site, undo_object_id(root.command_id)), 0
     found = map(COMMAND.load, _UNDOS.rows(conn, root.tenant, workflow, version, f"%{root.command_id}%"))
     return [each for each in found if undoes(each) == root.command_id]

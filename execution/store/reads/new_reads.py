@@ -9,7 +9,8 @@ from sqlalchemy import Connection
 
 from execution.core.calls.refusals import BASED_ON_UNUSABLE, based_on, needs_new_read
 from execution.core.command import Command
-from execution.core.plans.groups import Outcome, is_group, outcome_of
+from execution.core.plans.groups import Outcome, outcome_of
+from execution.core.root_kinds import Kind
 from execution.store.commands import registry
 from execution.store.reads.agent_reads import Reader, has_read
 
@@ -27,7 +28,7 @@ def has_read_again(conn: Connection, refused: Command, named_reads: Sequence[str
     if refused.error_code == BASED_ON_UNUSABLE:
         return True
     reader = Reader(refused.tenant, refused.principal, refused.created_at_ms, _END_OF_TIME_MS)
-    return has_read(conn, reader, None if is_group(refused) else refused.object_kind)
+    return has_read(conn, reader, None if refused.saga_kind is Kind.PLAN else refused.object_kind)
 
 
 def is_new_after_read(conn: Connection, refused: Command | None, principal: str, named_reads: Sequence[str]) -> bool:
