@@ -18,7 +18,8 @@ from execution.core.calls.batches import is_batch
 from execution.core.command import Attempt, Command, SagaState
 from execution.core.events import FactType
 from execution.core.next_action import NOTED, close_reviews
-from execution.core.plans.groups import is_awaiting_restore_review, is_group
+from execution.core.plans.groups import is_awaiting_restore_review
+from execution.core.root_kinds import Kind
 from execution.core.states import AttemptCause, AttemptSettlement, EffectClass, Phase, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
@@ -56,7 +57,7 @@ def commands_affected_by_move(conn: Connection, incarnation: str) -> tuple[list[
             continue
         if any(_is_adopted_pivot(saga, row, incarnation) for row in saga.members):
             ran_elsewhere.append(root.command_id)
-    waiting.sort(key=lambda root: not is_group(root))
+    waiting.sort(key=lambda root: root.saga_kind is not Kind.PLAN)
     return [root.command_id for root in waiting], ran_elsewhere
 
 

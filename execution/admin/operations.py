@@ -24,8 +24,9 @@ from execution.core.decisions.stale_approvals import OUTDATED, WAIVED, is_untouc
 from execution.core.events import FactType
 from execution.core.next_action import open_review, release_held_steps, review_only_context
 from execution.core.pause_points import clear_pause_point, has_pause_point, set_pause_point
-from execution.core.plans.groups import is_group, is_under_rules, link_of
+from execution.core.plans.groups import is_under_rules
 from execution.core.reviews.verdicts import assignment_refusal, ruling_refusal
+from execution.core.root_kinds import Kind, Role
 from execution.core.states import (
     ApprovalState,
     AttemptCause,
@@ -438,8 +439,7 @@ class Operations:
 
         def journal_revoke(saga: SagaState, draft: UnitOfWork) -> None:
             root = saga.root
-            plan_link = link_of(root)
-            if plan_link is not None and plan_link.rollback:
+            if root.role is Role.ROLLBACK:
                 # Stopping a plan's rollback would leave the plan half applied.
                 return
             if root.phase is Phase.PRE_PIVOT and root.ending is None and not root.is_terminal:
@@ -451,7 +451,7 @@ class Operations:
         other_roots = [saga.root for saga in sagas if saga.root.command_id not in halfway]
         rolling_back = tuple(root.command_id for root in other_roots if root.ending is not None)
         past_pivot = tuple(root.command_id for root in other_roots if root.phase is Phase.POST_PIVOT)
-        under_rules = tuple(saga.root.command_id for saga in sagas if is_group(saga.root) and is_under_rules(saga))
+        under_rules = tuple(saga.root.command_id for saga in sagas if saga.kind is Kind.PLAN and is_under_rules(saga))
         return RevocationResult(
             fresh=is_new,
             stopped=rolling_back + halfway,

@@ -15,8 +15,6 @@ from typing import Final
 from execution.admission.history import load_object_history, load_object_state
 from execution.core.command import SagaState
 from execution.core.follow_up import has_steps_to_run
-from execution.core.identity import ARTICLE
-from execution.core.plans.groups import link_of
 from execution.core.states import AttemptSettlement
 from execution.store.access import refusals
 from execution.store.commands import artifacts, journal, outbox, registry
@@ -112,11 +110,10 @@ def _is_archivable(conn: Connection, saga: SagaState, before_ms: int) -> bool:
         return False
     if has_steps_to_run(saga):
         return False  # each of their fences reads its approval
-    if root.object_kind == ARTICLE and any(run.next_check_at_ms is not None for run in load_runs(conn, root)):
+    if root.saga_kind.writes_article and any(run.next_check_at_ms is not None for run in load_runs(conn, root)):
         return False  # the fences of a step run compare the article's versions
-    link = link_of(root)
-    if link is not None and (plan := registry.find(conn, link.group_id)) is not None and not plan.is_terminal:
-        return False  # its plan may still undo it, or use its result
+    if registry.is_in_unfinished_plan(conn, root):
+        return False
     members = [row.command_id for row in (root, *saga.members)]
     return (journal.last_event_ms(conn, members) or 0) < before_ms and root.command_id not in _current_command_ids(
         conn, saga
@@ -126,7 +123,7 @@ def _is_archivable(conn: Connection, saga: SagaState, before_ms: int) -> bool:
 def _current_command_ids(conn: Connection, saga: SagaState) -> set[str | None]:
     """Return the IDs of the command that last changed the article and of its newest publication."""
     root = saga.root
-    if root.object_kind != ARTICLE:
+    if not root.saga_kind.writes_article:
         return set()  # a retry or a repeat of any other command needs only its registry rows, which stay
     standing = load_object_state(conn, root.tenant, root.workflow_id)
     previous = load_object_history(conn, root.tenant, root.workflow_id).previous

@@ -8,8 +8,9 @@ from execution.core.calls.batches import has_left_some_for_later, has_stopped_ea
 from execution.core.calls.losses import is_lost
 from execution.core.calls.undo import undone_id
 from execution.core.command import Command, SagaState
-from execution.core.plans.groups import Outcome, is_group, link_of, listed_calls, outcome_of, progress_of
+from execution.core.plans.groups import Outcome, call_ids, listed_calls, outcome_of
 from execution.core.plans.readiness import ReadinessState
+from execution.core.root_kinds import Kind
 from execution.proposal import Proposal
 from execution.store.approvals.readiness import load_observation
 from execution.store.commands import registry, requests
@@ -40,18 +41,16 @@ def undoes_more_of_job(conn: Connection, known: Command, proposal: Proposal) -> 
     job = _undone_job(conn, proposal.calls[0].proposal.object_id if proposal.calls else proposal.object_id)
     if job is None:
         return False
-    return job == _undone_job(conn, listed_calls(known)[0]["object_id"] if is_group(known) else known.object_id)
+    object_id = listed_calls(known)[0]["object_id"] if known.saga_kind is Kind.PLAN else known.object_id
+    return job == _undone_job(conn, object_id)
 
 
 def _is_lost(conn: Connection, saga: SagaState) -> bool:
-    if not is_group(saga.root):
-        return is_lost(saga)
-    return any(is_lost(registry.load_saga(conn, each)) for each in progress_of(saga).commands)
+    return any(map(is_lost, registry.load_calls(conn, saga)))
 
 
 def _is_stuck_or_reverted(conn: Connection, saga: SagaState) -> bool:
-    command_ids = progress_of(saga).commands if is_group(saga.root) else (saga.root.command_id,)
-    for command_id in command_ids:
+    for command_id in call_ids(saga):
         seen = load_observation(conn, command_id)
         if seen is not None and seen.readiness.state in _NOT_WORKING and not seen.readiness.is_superseded:
             return True
@@ -67,5 +66,4 @@ def _undone_job(conn: Connection, object_id: str) -> str | None:
     row = requests.row_of_command(conn, original.command_id)
     if row is not None and row.request_key:
         return row.request_key
-    link = link_of(original)
-    return link.group_id if link else None
+    return original.plan_id

@@ -7,7 +7,8 @@ from collections.abc import Mapping
 from execution.admission.groups import has_unreproducible_call
 from execution.catalog import CatalogEntry
 from execution.core.command import Command
-from execution.core.plans.groups import Outcome, is_group, listed_calls, outcome_of, progress_of
+from execution.core.plans.groups import Outcome, listed_calls, outcome_of, progress_of
+from execution.core.root_kinds import Kind
 from execution.store.commands import registry
 from execution.store.connection import Connection
 
@@ -21,7 +22,7 @@ def has_expired(conn: Connection, root: Command) -> bool:
 
 def is_unrunnable_plan(conn: Connection, intents: Mapping[str, CatalogEntry], root: Command) -> bool:
     """Whether the command is a plan of an earlier release that has no effect, and that this release cannot run."""
-    if not is_group(root) or root.ending == "rejected":
+    if root.saga_kind is not Kind.PLAN or root.ending == "rejected":
         return False
     if not has_unreproducible_call(conn, intents, listed_calls(root)):
         return False

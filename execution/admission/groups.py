@@ -140,8 +140,7 @@ def command_to_follow(
 
 def is_call_of(root: Command, group_id: str | None) -> bool:
     """Whether that group admitted the command."""
-    link = link_of(root)
-    return link is not None and link.group_id == group_id
+    return group_id is not None and root.plan_id == group_id
 
 
 def already_made_error(made: Mapping[int, Command], proposer: Proposer) -> IntakeRefused:

@@ -17,7 +17,7 @@ from execution.core.calls.objects import is_title_hash, stored_objects
 from execution.core.calls.refusals import needs_new_read
 from execution.core.command import Command, SagaState
 from execution.core.identity import fingerprint
-from execution.core.plans.groups import Outcome, is_group, link_of, outcome_of, progress_of
+from execution.core.plans.groups import Outcome, call_ids, outcome_of
 from execution.core.states import ApprovalState
 from execution.proposal import Proposal, Proposer
 from execution.store.commands import deliveries, outcome_queue, registry
@@ -84,14 +84,12 @@ def earlier_command(
         return _before_withdrawal(conn, catalog, root, proposal, proposer)
     if _is_known_refusal(conn, catalog, root):
         return EarlierCommand(command_id=root.command_id, is_withdrawn=True)
-    link = link_of(root)
-    plan = registry.find(conn, link.group_id) if link else None
+    plan = registry.find_plan(conn, root)
     has_run = root.ending == "completed" or has_skipped_some(root)
     if not has_run or (plan is not None and not plan.is_terminal):
         return None
     saga = registry.load_saga(conn, root.command_id)
-    calls = [registry.load_saga(conn, each) for each in progress_of(saga).commands] if is_group(root) else [saga]
-    writes = _writes(conn, catalog, calls)
+    writes = _writes(conn, catalog, registry.load_calls(conn, saga))
     newest = registry.recent_roots(conn, root.tenant, principal=root.principal, limit=1)
     # A single call cannot be the retry of a plan that has been rolled back.
     is_rolled_back = plan is not None and any(each.is_undone for each in writes)
@@ -106,8 +104,7 @@ def earlier_command(
 
 def undone_recorded_calls(conn: Connection, catalog: Catalog, root_id: str) -> list[str]:
     """Return the command, or a plan's calls, if they count as undone and their system keeps a record of that."""
-    saga = registry.load_saga(conn, root_id)
-    command_ids = progress_of(saga).commands if is_group(saga.root) else [root_id]
+    command_ids = call_ids(registry.load_saga(conn, root_id))
     found = []
     for call in filter(None, (registry.find(conn, each) for each in command_ids)):
         definition = catalog.find_or_newest(call.command_type, call.definition_version)

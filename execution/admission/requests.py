@@ -31,7 +31,8 @@ from execution.core.calls.requests import NamedRequest, request_id_of
 from execution.core.command import Command
 from execution.core.events import length_prefixed
 from execution.core.identity import fingerprint, workflow_id
-from execution.core.plans.groups import Outcome, is_group, link_of, listed_calls, outcome_of
+from execution.core.plans.groups import Outcome, listed_calls, outcome_of
+from execution.core.root_kinds import Kind
 from execution.core.states import Phase, State
 from execution.proposal import IntakeRefused, Proposal, Proposer
 from execution.store.commands import normal_forms, registry, requests
@@ -124,8 +125,8 @@ def retried_command(conn: Connection, proposal: Proposal, proposer: Proposer) ->
         return None if _runs_again(conn, known, proposal) else known
     # A pipeline that starts over sends the first part of a request again, after the rest has been proposed.
     for earlier in _commands_of_request(conn, proposal, proposer):
-        is_retry = link_of(earlier) is None and _is_same_proposal(earlier, proposal) and may_have_effect(conn, earlier)
-        if is_retry and not _runs_again(conn, earlier, proposal):
+        is_same = not earlier.role.is_in_plan and _is_same_proposal(earlier, proposal)
+        if is_same and may_have_effect(conn, earlier) and not _runs_again(conn, earlier, proposal):
             return earlier
     if is_final(conn, known) and not (_is_replaced_by(known, proposal) or undoes_more_of_job(conn, known, proposal)):
         raise _conflict_error(known)
@@ -158,11 +159,7 @@ def with_related_commands(conn: Connection, incoming: PlannedProposal) -> Planne
 def with_commands_outside_plan(conn: Connection, call: PlannedProposal, plan_id: str) -> PlannedProposal:
     """Relate a plan's call to other commands as if it were proposed alone, because rules depend on that."""
     other = _other_request(conn, call)
-    outside = []
-    for root in _commands_of_request(conn, call.proposal, call.proposer):
-        link = link_of(root)
-        if plan_id != (link.group_id if link else root.command_id):
-            outside.append(root)
+    outside = [root for root in _commands_of_request(conn, call.proposal, call.proposer) if root.job_id != plan_id]
     follows = _followed_command(conn, outside, call)
     return replace(call, same_values_as=other.command_id if other else None, follows=follows)
 
@@ -212,7 +209,7 @@ def _commands_of_request(conn: Connection, proposal: Proposal, proposer: Propose
 
 def _commands_to_name(conn: Connection, earlier: Sequence[Command]) -> tuple[str, ...]:
     """A plan stands for its calls. Attempts without an effect never push out one that had an effect."""
-    roots = [root for root in earlier if link_of(root) is None]
+    roots = [root for root in earlier if not root.role.is_in_plan]
     if len(roots) > _NAMED_MAX:
         roots.sort(key=lambda root: not may_have_effect(conn, root))
     return tuple(root.command_id for root in roots[:_NAMED_MAX])
@@ -233,7 +230,7 @@ def _followed_command(conn: Connection, earlier: Sequence[Command], incoming: Pl
 
 
 def _is_unfinished_plan_with(root: Command, command_type: str) -> bool:
-    if root.is_terminal or not is_group(root):
+    if root.is_terminal or root.saga_kind is not Kind.PLAN:
         return False
     return any(call["definition"] == command_type for call in listed_calls(root))
 
@@ -286,7 +283,7 @@ def _is_corrected_by(conn: Connection, known: Command, proposal: Proposal) -> bo
 
 
 def _is_call_with_effect(conn: Connection, root: Command) -> bool:
-    return not is_group(root) and may_have_effect(conn, root)
+    return root.saga_kind is not Kind.PLAN and may_have_effect(conn, root)
 
 
 def _first_with_effect(conn: Connection, roots: Sequence[Command]) -> Command:

@@ -14,7 +14,7 @@ from _remit.error_codes import ErrorCode
 from execution.core.command import Attempt, SagaState
 from execution.core.decisions.group_ending import review_restored_group
 from execution.core.next_action import reject_ruling, review_only_context
-from execution.core.plans.groups import is_group
+from execution.core.root_kinds import Kind
 from execution.core.states import TERMINAL, AttemptCause, CommandKind, EffectClass, Phase, State
 from execution.core.transitions import TRANSITIONS, Trigger
 from execution.core.unit_of_work import UnitOfWork
@@ -113,7 +113,7 @@ def mark_outcomes_unknown(draft: UnitOfWork, saga: SagaState, ids: IdGenerator, 
     for review in saga.reviews:
         if review.verdict is not None and review.closed_at_ms is None:
             reject_ruling(draft, review, RESTORED, before=draft.row(review.command_id).state)
-    if is_group(saga.root):
+    if saga.kind is Kind.PLAN:
         review_restored_group(draft, review_only_context(draft.now_ms, ids.new, "operators"))
     for row in saga.members:
         if row.kind is CommandKind.GATE or row.state in TERMINAL or row.state is State.NEEDS_REVIEW:

@@ -66,9 +66,9 @@ from execution.core.outcomes import (
     Unsent,
     WriteOutcome,
 )
-from execution.core.plans.groups import link_of
 from execution.core.quiescence import SEND_BUDGET_S, parse_terms, serialize_terms, visibility_delay_s
 from execution.core.request import Prepared, checks_send_budget, measured_deadline_s, readings_before, reports_writes
+from execution.core.root_kinds import Role
 from execution.core.states import AttemptCause, AttemptSettlement, Blocker, EffectClass, Phase, ResendPolicy, State
 from execution.core.stop_here import awaits_ruling_on_withdrawal
 from execution.core.transitions import Trigger
@@ -710,10 +710,8 @@ def _build_fence(leased: LeasedSaga, draft: UnitOfWork, attempt: Attempt, derive
 
     now_ms = max(draft.now_ms, attempt.fenced_at_ms)  # a clock set back must not revive an expired grant
     fence = fence_for(draft.saga, row, leased.definition, attempt, now_ms, policy_hash, spacing_s, authorization)
-    if derived_approval_id:
-        plan_link = link_of(draft.root)
-        if plan_link and plan_link.rollback:
-            fence = replace(fence, finish_only=True)
+    if derived_approval_id and draft.root.role is Role.ROLLBACK:
+        fence = replace(fence, finish_only=True)
 
     schedule_end_ms = approved_until_ms(draft.saga, env.approvers)
     if schedule_end_ms:

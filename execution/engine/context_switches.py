@@ -16,12 +16,8 @@ from execution.core.calls.refusals import CONTEXT_SWITCHED
 from execution.core.calls.tools import required_token_action, wrapped_tool_name
 from execution.core.command import Command, DueSaga, SagaState, parse_receipt
 from execution.core.events import FactType
-from execution.core.plans.groups import (
-    calls_to_run,
-    is_group,
-    link_of,
-    progress_of,
-)
+from execution.core.plans.groups import calls_to_run, progress_of
+from execution.core.root_kinds import Kind
 from execution.core.states import Phase
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine.leased_saga import WorkerContext
@@ -37,9 +33,7 @@ async def end_waiting_for_write(env: WorkerContext, root: Command) -> bool:
     tool = wrapped_tool_name(root.command_type).partition(".")[0]
     if not tool:
         return True
-    link = link_of(root)
-    own_id = link.group_id if link else root.command_id
-    return await end_waiting_if_switch(env, root.object_kind, root.site, tool, own_id)
+    return await end_waiting_if_switch(env, root.object_kind, root.site, tool, root.job_id)
 
 
 async def end_waiting_if_switch(env: WorkerContext, server: str, place: str, tool: str, own_id: str) -> bool:
@@ -93,8 +87,8 @@ def _waits_for(saga: SagaState, server: str, place: str) -> bool:
     root = saga.root
     if root.is_terminal or root.ending is not None:
         return False
-    if not is_group(root):
-        return root.phase is Phase.PRE_PIVOT and link_of(root) is None  # a plan's call ends with its plan
+    if root.saga_kind is not Kind.PLAN:
+        return root.phase is Phase.PRE_PIVOT and not root.role.is_in_plan  # a plan's call ends with its plan
     finished = max(len(progress_of(saga).calls) - 1, 0)
     remaining = calls_to_run(saga)[finished:]
     return (f"propose_{server}", place) in {(required_token_action(call["intent"]), call["site"]) for call in remaining}

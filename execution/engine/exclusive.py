@@ -9,7 +9,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 from execution.core.calls.attachments import opened_receipt
-from execution.core.calls.undo import undoes
 from execution.core.decisions.stale_approvals import OUTDATED, is_untouched
 from execution.core.definition import CheckGate
 from execution.core.next_action import Next
@@ -37,7 +36,7 @@ async def ask_again_if_changed(leased: LeasedSaga, step_id: str) -> Next | Canno
     An undo is never asked again, because it restores one particular state.
     """
     saga = leased.saga
-    if not leased.env.catalog.is_exclusive(saga.root) or undoes(saga.root) or not is_untouched(saga):
+    if not leased.env.catalog.is_exclusive(saga.root) or saga.root.is_undo or not is_untouched(saga):
         return None
     for gate in leased.definition.parts:
         row = saga.find_part(gate.name)

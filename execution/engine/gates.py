@@ -29,10 +29,10 @@ from execution.core.decisions.outage import LOGIN_REFUSALS, is_unavailable
 from execution.core.decisions.schedules import signed_renewal_ms
 from execution.core.definition import AGENT_ADVICE, REMEDY, ApprovalGate, CheckFinding, CheckGate
 from execution.core.events import FactType, canonical
-from execution.core.follow_up import ADDED_STEPS, is_step_run, step_link_of
+from execution.core.follow_up import ADDED_STEPS
 from execution.core.next_action import Next, open_review
 from execution.core.outcomes import Absent, CannotTell, FailureClass, Receipt, Refused
-from execution.core.plans.groups import is_group, link_of
+from execution.core.root_kinds import Kind
 from execution.core.states import ApprovalState, Blocker, CommandKind, Phase, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
@@ -114,7 +114,7 @@ def _fail_or_review(
 ) -> None:
     """Fail the gate if one of its findings is final. Otherwise let a person decide."""
     final = next((finding for finding in findings if finding.is_final or finding.code in gate.ends), None)
-    if final is None or step_link_of(draft.root) is not None:  # no agent can propose an added step again
+    if final is None or not draft.root.role.can_be_proposed_again:
         _open_findings_review(leased, draft, command_id, findings, comparison)
         return
     _note_findings(draft, command_id, findings)
@@ -125,7 +125,7 @@ def _fail_or_review(
 
 def _may_preview_again(leased: LeasedSaga, command_id: str, gate: CheckGate[Any]) -> bool:
     """Whether to retry a preview that ran out of time. That is worthwhile only if it has finished in time before."""
-    was_previewed = link_of(leased.saga.root) is not None or bool(leased.saga.approvals)
+    was_previewed = leased.saga.root.role.is_in_plan or bool(leased.saga.approvals)
     return was_previewed and gate.retry.allows(leased.saga.member(command_id).attempt_count + 1)
 
 
@@ -260,9 +260,9 @@ async def _create_approval_request(leased: LeasedSaga, command_id: str) -> Next:
     if source is not None:
         decided = await source.approve(leased, request, _record_request)
         return await retry_approval_request(leased, command_id, decided) if isinstance(decided, CannotTell) else decided
-    if is_group(leased.saga.root) and not two_approvers_reason:
+    if leased.saga.kind is Kind.PLAN and not two_approvers_reason:
         return await leased.env.hooks.composite.request_approval(leased, request, _record_request)
-    may_have_rule = (gate.covers and not is_step_run(leased.saga.root)) or saves_draft(leased.saga.root)
+    may_have_rule = (gate.covers and leased.saga.kind is not Kind.STEP_RUN) or saves_draft(leased.saga.root)
     if may_have_rule and not two_approvers_reason:
         return await request_approval(leased, request, _record_request)
     return await ask_person(leased, request, _record_request)

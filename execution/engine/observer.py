@@ -21,7 +21,6 @@ from execution.core.decisions.duplicates import removal_target
 from execution.core.definition import Action, SagaDefinition
 from execution.core.identity import BusinessKey, marker
 from execution.core.outcomes import CannotTell, LookupResult, Receipt
-from execution.core.plans.groups import link_of
 from execution.core.states import ApprovalState, CommandKind, EffectClass
 from execution.engine.finished_steps import look_up_finished_step
 from execution.engine.performer import Performer
@@ -38,7 +37,7 @@ def step_context(
     row = saga.member(command_id)
     if saga.sealed:
         plan = unsealed_plan(saga)
-    link = link_of(saga.root)
+    plan_id = saga.root.plan_id
     attempts = saga.attempts_of(command_id)
     first_attempt_at_ms = attempts[0].fenced_at_ms if attempts and saga.approvals else None
     return StepContext(
@@ -59,8 +58,8 @@ def step_context(
         expected_version=row.expected_version,
         attempt_number=row.attempt_count + 1,
         last_batch=last_batch_receipt(saga),
-        is_in_plan=link is not None,
-        plan_id=link.group_id if link else "",
+        is_in_plan=plan_id is not None,
+        plan_id=plan_id or "",
         unproven=len(saga.open_attempts(command_id)),
         pivot_at_ms=next(
             (step.completed_at_ms for step in saga.members if step.effect_class is EffectClass.PIVOT), None

@@ -45,8 +45,9 @@ from execution.core.next_action import (
     release_held_steps,
 )
 from execution.core.pause_points import has_reached_pause_point
-from execution.core.plans.groups import calls_gate, is_group, link_of
+from execution.core.plans.groups import calls_gate, link_of
 from execution.core.read_scope import reusing_reads
+from execution.core.root_kinds import Kind
 from execution.core.run import begin_run
 from execution.core.states import IN_DOUBT, ApprovalState, Blocker, CommandKind, ReviewKind, State
 from execution.core.transitions import Trigger
@@ -138,17 +139,17 @@ async def run_saga(
 def _announce_change(env: WorkerContext, saga: SagaState) -> None:
     """Signal those who wait for the saga. A plan's status changes for them only when it or its call ends or stalls."""
     root = saga.root
-    plan_link = link_of(root)
-    is_between_calls = is_group(root) and calls_gate(saga).next_check_at_ms is not None and not root.blockers
+    plan_id = root.plan_id
+    is_between_calls = saga.kind is Kind.PLAN and calls_gate(saga).next_check_at_ms is not None and not root.blockers
     if not is_between_calls:
         env.signals.send(root.command_id)
     env.hooks.follow_ups.wake_related(env, saga)
-    if plan_link is None:
+    if plan_id is None:
         return
     if root.is_terminal:
-        env.wake(DueSaga(plan_link.group_id, root.tenant))
+        env.wake(DueSaga(plan_id, root.tenant))
     else:
-        env.signals.send(plan_link.group_id)
+        env.signals.send(plan_id)
 
 
 async def release_lease(env: WorkerContext, root_id: str, *, clean: bool) -> None:
@@ -212,7 +213,7 @@ async def dispatch(drive: LeasedSaga, following: Next) -> Next:
             return await verify(drive, command_id)
         case Reconcile(command_id=command_id):
             return await reconcile(drive, command_id)
-        case CheckNow(command_id=command_id) if is_group(drive.saga.root):
+        case CheckNow(command_id=command_id) if drive.saga.kind is Kind.PLAN:
             return await drive.env.hooks.composite.run_gate(drive, command_id)
         case CheckNow(command_id=command_id):
             return await check_gate(drive, command_id)
@@ -337,7 +338,7 @@ def take_over(draft: UnitOfWork, env: WorkerContext) -> None:
 
     close_overdue_reviews(draft, (NO_WORKER,), "resumed")
     _review_missed_deadline(draft, env)
-    if is_group(root):
+    if root.saga_kind is Kind.PLAN:
         # Whatever woke the plan may have ended its current call, so its gate is due at once.
         draft.set(calls_gate(before_claim).command_id, next_check_at_ms=None)
     if root.next_retry_at_ms is not None:

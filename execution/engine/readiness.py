@@ -17,7 +17,6 @@ from execution.core.calls.attachments import AttachmentKind, is_erased
 from execution.core.command import SagaState
 from execution.core.events import FactType
 from execution.core.outcomes import CannotTell
-from execution.core.plans.groups import link_of
 from execution.core.plans.readiness import FOLLOW_MS, Observation, ReadinessState, next_observation, write_step
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.leased_saga import WorkerContext
@@ -132,6 +131,4 @@ def _load_unless_finished(root_id: str, conn: Connection) -> tuple[SagaState | N
     known = load_observation(conn, root_id)
     if is_erased(saga) or (known and known.is_last) or undone_by(conn, saga.root):
         return None, False
-    link = link_of(saga.root)
-    plan = registry.find(conn, link.group_id) if link else None
-    return saga, plan is not None and not plan.is_terminal
+    return saga, registry.is_in_unfinished_plan(conn, saga.root)

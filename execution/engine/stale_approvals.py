@@ -13,7 +13,7 @@ from execution.core.definition import CheckFinding, CheckGate
 from execution.core.events import FactType
 from execution.core.next_action import Next
 from execution.core.outcomes import CannotTell, FailureClass, Receipt
-from execution.core.plans.groups import is_group
+from execution.core.root_kinds import Kind
 from execution.core.states import Blocker
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
@@ -59,7 +59,7 @@ async def preview_again(leased: LeasedSaga, step_id: str) -> Next | None:
     """Replace an outdated preview. Return None if the approval can be requested now."""
     if not (needs_new_preview(leased.saga) and _is_approved_by_preview(leased, step_id)):
         return None
-    if is_group(leased.saga.root):
+    if leased.saga.kind is Kind.PLAN:
         return await leased.env.hooks.composite.preview_again(leased, step_id)
     async with leased.throttle_permit(step_id, urgent=False):
         for part in leased.definition.parts:

@@ -25,7 +25,7 @@ from execution.core.calls.order import HELD_AFTER, SelectionStep, WriteOrder, pr
 from execution.core.command import Command, DueSaga, SagaState
 from execution.core.decisions.apply import void_approvals
 from execution.core.next_action import Next, release_held_steps
-from execution.core.plans.groups import is_awaiting_restore_review, link_of
+from execution.core.plans.groups import call_link_of, is_awaiting_restore_review
 from execution.core.states import ApprovalState, AttemptSettlement, Blocker, CommandKind
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
@@ -111,8 +111,8 @@ _UNORDERED: Final = Turn()
 
 async def check_turn(env: WorkerContext, saga: SagaState) -> Turn:
     """Read whether it is the saga's turn to write. Single commands that are not ordered need no query."""
-    link = link_of(saga.root)
-    if link is not None and not link.rollback and await env.store.hot(partial(_is_plan_paused, link.group_id)):
+    link = call_link_of(saga.root)
+    if link is not None and await env.store.hot(partial(_is_plan_paused, link.group_id)):
         return Turn(line=turns.Line(ahead=(link.group_id,)))
     if env.catalog.is_exclusive(saga.root) and not saga.root.is_terminal:
         return await env.store.hot(partial(_read_turn_on_target, env, saga.root))

@@ -33,13 +33,13 @@ from execution.core.plans.groups import (
     GroupLink,
     Reversibility,
     is_awaiting_restore_review,
-    is_group,
     link_of,
     progress_of,
     signed_call,
 )
 from execution.core.plans.references import without_referenced
 from execution.core.plans.same_finding import covers_turn, is_provisional, replaces_unseen_object
+from execution.core.root_kinds import Kind
 from execution.core.states import ApprovalState, CommandKind
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine.approval.own_changes import find_own_change_in_plan
@@ -217,7 +217,7 @@ def load_evidence(conn: Connection, catalog: Catalog, saga: SagaState) -> CallEv
     except (CommandNotFound, StopIteration, LookupError, TypeError, ValueError):  # only in an altered journal
         return None
     is_turn = link.rollback or (link.position == len(progress.calls) and not progress.undos)
-    if not (is_group(group.root) and index >= 0 and listed == saga.root.command_id and is_turn and call and preview):
+    if not (group.kind is Kind.PLAN and index >= 0 and listed == saga.root.command_id and is_turn and call and preview):
         return None
     found = CallEvidence(link=link, group=group, approval=signed, call=StoredCall.of(call), preview=Preview.of(preview))
     if original is None:

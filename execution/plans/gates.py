@@ -23,7 +23,7 @@ from execution.core.calls.attachments import SALT, AttachmentKind, document_dige
 from execution.core.calls.order import CHANGED_BY
 from execution.core.calls.preview_limit import TOO_LARGE
 from execution.core.calls.readings import Readings
-from execution.core.calls.undo import NOT_UNDOABLE, NOTHING_TO_UNDO, undoes
+from execution.core.calls.undo import NOT_UNDOABLE, NOTHING_TO_UNDO
 from execution.core.command import DueSaga, SagaState, parse_params
 from execution.core.decisions.apply import record_message, record_receipt, void_approvals
 from execution.core.decisions.group_ending import end_group
@@ -280,7 +280,7 @@ def _builds_on_current(move: Move, now: _Situation) -> bool:
     if len(now.progress.calls) in now.progress.refusals:
         return False
     if move is End.COMPLETED:
-        return now.current is not None and not undoes(now.current.root)
+        return now.current is not None and not now.current.root.is_undo
     return isinstance(move, AdmitCall) or (isinstance(move, AdmitUndo) and bool(now.progress.undos))
 
 

@@ -6,7 +6,7 @@ from functools import partial
 
 from execution.core.command import Approval, Command
 from execution.core.next_action import Next
-from execution.core.plans.groups import is_call_under_rules, link_of
+from execution.core.plans.groups import is_call_under_rules
 from execution.engine.hooks import ApprovalCheck, RecordRequest
 from execution.engine.leased_saga import LeasedSaga
 from execution.plans.approval import approve_by_group, verify_group_approval
@@ -22,7 +22,7 @@ class PlanApproval:
     """The `ApprovalSource` of a plan's calls and their undos."""
 
     def claims(self, root: Command) -> bool:
-        return link_of(root) is not None
+        return root.role.is_in_plan
 
     async def approve(self, leased: LeasedSaga, request: Approval, record: RecordRequest) -> Next:
         if is_call_under_rules(leased.saga.root):

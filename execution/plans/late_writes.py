@@ -10,7 +10,6 @@ from execution.core.calls.attachments import full_receipt
 from execution.core.calls.changes import ChangeAction
 from execution.core.calls.read_back import NOT_SHOWN_YET
 from execution.core.calls.signed_changes import signed_changes
-from execution.core.calls.undo import undoes
 from execution.core.command import SagaState, parse_receipt
 from execution.core.outcomes import Receipt
 from execution.core.plans.groups import GroupLink, listed_calls, progress_of
@@ -21,7 +20,7 @@ from execution.store.connection import Connection
 
 def late_write_before(conn: Connection, plan: SagaState, link: GroupLink, call: SagaState) -> str | None:
     """Return why the call needs its own approval, or None. An undo has its own check, and needs no earlier call."""
-    is_undo = link.rollback or is_work_undo(plan.root) or undoes(call.root)
+    is_undo = link.rollback or is_work_undo(plan.root) or call.root.is_undo
     if is_undo or not _relies_on_earlier_calls(plan, link.position, call):
         return None
     command_ids = progress_of(plan).calls

@@ -21,13 +21,9 @@ from execution.core.decisions.restored_steps import NOTHING_CHANGED, STATE_CHANG
 from execution.core.events import canonical
 from execution.core.next_action import close_reviews
 from execution.core.outcomes import CannotTell
-from execution.core.plans.groups import (
-    RESTORED,
-    calls_to_run,
-    is_group,
-    progress_of,
-)
+from execution.core.plans.groups import RESTORED, calls_to_run, progress_of
 from execution.core.root_context import root_context
+from execution.core.root_kinds import Kind
 from execution.core.states import ApprovalState, State, Verdict
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.approval.proposed_state import read_objects
@@ -150,7 +146,7 @@ async def _differs_from_preview(env: WorkerContext, saga: SagaState) -> bool | C
 
 
 def _is_restore_review(saga: SagaState, review: Review) -> bool:
-    return is_group(saga.root) and review.closed_at_ms is None and review.cause == RESTORED
+    return saga.kind is Kind.PLAN and review.closed_at_ms is None and review.cause == RESTORED
 
 
 async def read_plan(env: WorkerContext, plan: SagaState) -> Readings | CannotTell:

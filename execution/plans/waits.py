@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from execution.core.calls.undo import undoes
 from execution.core.command import Command, SagaState
 from execution.core.outcomes import CannotTell
 from execution.core.plans.groups import Progress
@@ -65,7 +64,7 @@ async def find_holdup(env: WorkerContext, group: Command, progress: Progress, ne
             deadline_ms += _UNREADABLE_GRACE_MS
         verdict = wait_verdict(found, now_ms, deadline_ms)
         poll_s = min(max((now_ms - began_ms) / 10_000, _POLL_MIN_S), _POLL_MAX_S)
-        if verdict is WaitVerdict.GIVE_UP and not undoes(call.root):
+        if verdict is WaitVerdict.GIVE_UP and not call.root.is_undo:
             return Holdup(position, found, True, poll_s)
         if verdict is WaitVerdict.WAIT:
             holdup = holdup or Holdup(position, found, False, poll_s)

@@ -16,7 +16,7 @@ from execution.core.calls.losses import is_lost
 from execution.core.calls.requests import request_id_of
 from execution.core.command import Approval, Command, SagaState
 from execution.core.outcomes import Receipt
-from execution.core.plans.groups import Outcome, link_of, outcome_of
+from execution.core.plans.groups import Outcome, outcome_of
 from execution.core.unit_of_work import CommitUnit
 from execution.engine.hooks import Guard
 from execution.store.commands import registry, requests
@@ -73,10 +73,9 @@ def _index_names(root: Command, results: Iterable[Mapping[str, Any]]) -> list[st
 
 
 def _has_request_id(conn: Connection, saga: SagaState) -> bool:
-    link = link_of(saga.root)
-    if link is None:
-        return request_id_of(saga) is not None
-    return requests.row_of_command(conn, link.group_id) is not None
+    if plan_id := saga.root.plan_id:
+        return requests.row_of_command(conn, plan_id) is not None
+    return request_id_of(saga) is not None
 
 
 def _is_other_standing_job(conn: Connection, command_id: str, own: Command) -> bool:
@@ -85,11 +84,6 @@ def _is_other_standing_job(conn: Connection, command_id: str, own: Command) -> b
         other = registry.load_saga(conn, command_id)
     except CommandNotFound:
         return False
-    if _job_of(other.root) == _job_of(own) or outcome_of(other) is Outcome.FAILED:
+    if other.root.job_id == own.job_id or outcome_of(other) is Outcome.FAILED:
         return False
     return not is_lost(other) and undone_by(conn, other.root) is None
-
-
-def _job_of(root: Command) -> str:
-    link = link_of(root)
-    return link.group_id if link else root.command_id

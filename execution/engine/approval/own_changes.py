@@ -14,7 +14,6 @@ from functools import partial
 from execution.core.calls.attachments import opened_receipt
 from execution.core.calls.footprint import previewed_write, stored_footprint
 from execution.core.calls.order import CHANGED_BY, RECOMPUTED_AFTER
-from execution.core.calls.undo import undoes
 from execution.core.command import SagaState, receipt_json
 from execution.core.decisions.apply import record_receipt, void_approvals
 from execution.core.decisions.own_changes import OwnChange, changed_objects, own_change
@@ -71,7 +70,7 @@ async def preview_after_own_change(leased: LeasedSaga, step_id: str) -> Next | C
     """
     previewed = previewed_write(leased.saga)
     # An undo restores one state, and a write that may have been sent is looked up by the preview that it had.
-    if previewed is None or undoes(leased.saga.root) or not is_untouched(leased.saga):
+    if previewed is None or leased.saga.root.is_undo or not is_untouched(leased.saga):
         return None
     env = leased.env
     gate_id = previewed.gate.command_id

@@ -7,14 +7,11 @@ from typing import Any
 
 from execution.core.calls.attachments import AttachmentKind
 from execution.core.calls.readings import Readings, to_document
-from execution.core.calls.undo import undoes
 from execution.core.command import Approval, StepContext
 from execution.core.definition import SagaDefinition, StepDefinition
 from execution.core.next_action import Next
 from execution.core.outcomes import CannotTell
-from execution.core.plans.groups import (
-    is_group,
-)
+from execution.core.root_kinds import Kind
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.approval.renewals import offer_renewal
 from execution.engine.leased_saga import LeasedSaga, WorkerContext
@@ -35,9 +32,9 @@ async def ask_person(drive: LeasedSaga, request: Approval, record: Callable[[Uni
 
 async def _read_proposed_state(drive: LeasedSaga) -> Readings:
     saga = drive.saga
-    if is_group(saga.root):
+    if saga.kind is Kind.PLAN:
         found = await drive.env.hooks.composite.read_state(drive.env, saga)
-    elif undoes(saga.root) or any(attempt.request_digest for attempt in saga.attempts):
+    elif saga.root.is_undo or any(attempt.request_digest for attempt in saga.attempts):
         return {}  # the original command or the attempt has readings already
     else:
         found = await read_objects(drive.env, drive.definition, drive.context(saga.members[-1].command_id))

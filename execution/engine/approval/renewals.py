@@ -16,7 +16,7 @@ from execution.core.calls.attachments import document_digest
 from execution.core.command import Approval, Command, SagaState
 from execution.core.decisions.schedules import RENEWS_UNTIL, long_schedule_of, signed_renewal_ms
 from execution.core.events import canonical
-from execution.core.plans.groups import APPROVAL_SUFFIX, link_of
+from execution.core.plans.groups import APPROVAL_SUFFIX
 from execution.core.states import ApprovalState, Phase
 from execution.policy.approvers import approval_problem
 from execution.policy.people import Approvers
@@ -40,7 +40,7 @@ async def offer_renewal(leased: LeasedSaga, request: Approval) -> Approval:
     root = leased.saga.root
     ttl_s = leased.definition.approval_ttl_s
     is_soon = request.expires_at_ms < root.created_at_ms + _shortest_renewable_ms(ttl_s) + FINISH_MS // 2
-    if is_soon and not leased.saga.approvals and link_of(root) is None:
+    if is_soon and not leased.saga.approvals and not root.role.is_in_plan:
         return request  # a default grant covers it, so an ordinary proposal costs no query
     end_ms = await leased.env.store.hot(partial(_renewable_grant_end_ms, root=root, approval_ttl_s=ttl_s))
     if end_ms is None or request.expires_at_ms <= end_ms:
@@ -66,10 +66,9 @@ async def renewed_until_ms(env: WorkerContext, saga: SagaState) -> int:
 
 def _verified_renewal_ms(conn: Connection, saga: SagaState, approvers: Approvers) -> int:
     signed = saga
-    link = link_of(saga.root)
-    if link is not None and saga.approvals[-1].approval_id.endswith(APPROVAL_SUFFIX):
+    if saga.root.role.is_in_plan and saga.approvals[-1].approval_id.endswith(APPROVAL_SUFFIX):
         # The call's row only repeats its plan's signatures. The fence verifies that they cover the call.
-        signed = registry.load_saga(conn, link.group_id)
+        signed = registry.load_job(conn, saga)
     approval = signed.approvals[-1]
     if approval.state not in _GIVEN or approval_problem(approval, signed, approvers) is not None:
         return 0
@@ -103,8 +102,7 @@ async def should_ask_again(env: WorkerContext, saga: SagaState) -> bool:
 
 def _renewable_grant_end_ms(conn: Connection, root: Command, approval_ttl_s: float) -> int | None:
     """Return when the grant ends, or None if an approval cannot renew it."""
-    link = link_of(root)
-    grant = authority.find_grant(conn, link.group_id if link else root.command_id)
+    grant = authority.find_grant(conn, root.job_id)
     if grant is None or grant.grant_until_ms - grant.created_at_ms < _shortest_renewable_ms(approval_ttl_s):
         return None
     if not grant.operator and authority.find_decision(conn, grant.decision_id) is None:

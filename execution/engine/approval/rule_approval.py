@@ -34,13 +34,13 @@ from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.order import SHIFTED_BY, WriteOrder, is_recomputed, outdated_by
 from execution.core.calls.requests import CORRECTS, FOLLOWS, NORMAL_KEYS, SAME_VALUES_AS, VALUES_KEYS
 from execution.core.calls.tools import has_tool_error, required_token_action
-from execution.core.calls.undo import undoes
 from execution.core.command import Approval, Command, SagaState, parse_params
 from execution.core.definition import SagaDefinition
 from execution.core.events import FactType, canonical
 from execution.core.next_action import Next
 from execution.core.person import person_of
-from execution.core.plans.groups import Outcome, is_call_under_rules, is_group, link_of, outcome_of
+from execution.core.plans.groups import Outcome, is_call_under_rules, outcome_of
+from execution.core.root_kinds import Kind, Role
 from execution.core.states import ApprovalState, Blocker, CommandKind, State
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine.approval.cumulative_effects import same_effect_needs_person
@@ -320,8 +320,7 @@ def _explain_no_active_rule(leased: _Call, details: str, states: list[tuple[Appr
 
 def is_beyond_rules(root: Command) -> bool:
     """Whether the command is of a kind that no rule approves: a plan itself, a call of a signed plan, or an undo."""
-    is_of_signed_plan = link_of(root) is not None and not is_call_under_rules(root)
-    return is_group(root) or is_of_signed_plan or undoes(root) is not None
+    return root.saga_kind is Kind.PLAN or root.role in (Role.SIGNED_CALL, Role.ROLLBACK) or root.is_undo
 
 
 def _rules_covering(conn: Connection, intent: str) -> list[ApprovalRule]:

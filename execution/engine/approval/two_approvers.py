@@ -7,15 +7,11 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from execution.core.calls.attachments import full_subject, unsealed_plan
-from execution.core.calls.undo import undoes
 from execution.core.command import Approval
 from execution.core.decisions.apply import gate_of
 from execution.core.outcomes import Receipt
-from execution.core.plans.groups import (
-    Reversibility,
-    is_group,
-    link_of,
-)
+from execution.core.plans.groups import Reversibility
+from execution.core.root_kinds import Kind, Role
 from execution.core.states import ApprovalState
 from execution.engine.leased_saga import LeasedSaga
 from execution.policy.people import is_built_in, system_of
@@ -30,16 +26,15 @@ async def reason_for_two(drive: LeasedSaga, subject: Mapping[str, Any] | None) -
     root = drive.saga.root
     limits = drive.env.size_limits()
     composite = drive.env.hooks.composite
-    link = link_of(root)
-    if not limits or is_built_in(root.command_type) or (link is not None and link.rollback):
+    if not limits or is_built_in(root.command_type) or root.role is Role.ROLLBACK:
         return None
-    if is_group(root):
+    if root.saga_kind is Kind.PLAN:
         calls = await composite.measure(drive, subject or {})
         return why_two_approvers(limits, calls, is_plan=True)
     own = why_two_approvers(limits, [_measure_command(drive, subject)], is_plan=False)
-    if own or link is None:
+    if own or root.plan_id is None:
         return own
-    calls = await composite.measure_running(drive.env, link.group_id)
+    calls = await composite.measure_running(drive.env, root.plan_id)
     return why_two_approvers(limits, calls, is_plan=True)
 
 
@@ -72,7 +67,7 @@ def _measure_command(drive: LeasedSaga, subject: Mapping[str, Any] | None) -> Ca
         return unmeasured(system)
     results = subject.get("facts", {})
     receipts = {gate: Receipt(resource_id="", data=result["data"]) for gate, result in results.items()}
-    is_undo, support = bool(undoes(root)), drive.env.catalog.intents[drive.definition.intent].undo
+    is_undo, support = root.is_undo, drive.env.catalog.intents[drive.definition.intent].undo
     outlook = None if is_undo or support is None else support.outlook(unsealed_plan(drive.saga), receipts)
     is_final = outlook is None or outlook.kind == Reversibility.FINAL
     return measure_call(system, results, is_final=is_final, is_undo=is_undo)

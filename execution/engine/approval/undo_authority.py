@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from functools import partial
 
-from execution.core.follow_up import step_link_of
 from execution.core.person import requester_of
+from execution.core.root_kinds import Role
 from execution.engine.leased_saga import LeasedSaga
 from execution.policy.signed_undos import find_signed_undo
 
@@ -18,7 +18,7 @@ async def has_persons_authority(leased: LeasedSaga) -> bool:
     request = await leased.env.store.read_for_fence(partial(find_signed_undo, root=root))
     if request is None or not request.is_valid(leased.env.operators):
         return False
-    if step_link_of(root) is None:
+    if root.role is not Role.ADDED_STEP:
         return True
     # Only a row links a step to its article, so any command could claim to follow the undo.
     return await leased.env.hooks.follow_ups.is_signed(leased)

@@ -11,7 +11,7 @@ from execution.core.calls.check_fields import PreviewData
 from execution.core.command import Command, parse_params
 from execution.core.definition import CheckFinding
 from execution.core.outcomes import Receipt
-from execution.core.plans.groups import is_group, link_of
+from execution.core.root_kinds import Kind, Role
 from execution.policy.people import system_of, systems_of
 from execution.policy.write_limits import OUTSIDE_ACCESS, TABLES_PARAMETER, limit_problem, token_tables
 from execution.store.errors import FenceRefusalReason, FenceRefused
@@ -31,8 +31,7 @@ class OutsideAccess(FenceRefused):
 
 async def command_limit_problem(env: WorkerContext, root: Command, checks: Iterable[Receipt]) -> str | None:
     """Return why the command may not write, or None. A plan's rollback only reverses what was allowed."""
-    link = link_of(root)
-    if is_group(root) or (link is not None and link.rollback):
+    if root.saga_kind is Kind.PLAN or root.role is Role.ROLLBACK:
         return None
     of_person, of_token = await env.limits_of(root), parse_params(root.params).get(TABLES_PARAMETER, {})
     if of_person == NO_LIMITS and not of_token:

@@ -22,7 +22,6 @@ from execution.core.calls.refusals import BASED_ON_UNUSABLE, CHANGED_SINCE_READ,
 from execution.core.command import Command, StepContext
 from execution.core.definition import CheckFinding, CheckGate
 from execution.core.outcomes import CannotTell, Receipt
-from execution.core.plans.groups import is_call_under_rules, link_of
 from execution.core.principals import PERSON
 from execution.core.root_kinds import UNDOES, Role
 from execution.core.stale_reads.own_writes import pack_changes
@@ -129,10 +128,9 @@ class ReadCheck:
         """Only the writes of wrapped servers can follow their agent's earlier ones without a new preview."""
         if self._env.catalog.servers[intent.grant].targets or all(each.how == "edits" for each in replacements.values):
             return False
-        link = link_of(self._root)
-        if link is None:
+        if not self._root.role.is_in_plan:
             return bool(self._based_on)
-        plan = await self._env.store.read(lambda conn: registry.find(conn, link.group_id))
+        plan = await self._env.store.read(lambda conn: registry.find_plan(conn, self._root))
         return plan is not None and bool(based_on(plan))
 
     async def _objection(self, system: str, context: StepContext, replacements: Replacements) -> _Objection | None:
@@ -167,9 +165,7 @@ class ReadCheck:
     @property
     def _is_proposed_by_agent(self) -> bool:
         """A signed plan's calls were checked with the plan, and no agent proposes an added step."""
-        if is_call_under_rules(self._root):
-            return True
-        return self._root.role is Role.STANDALONE
+        return self._root.role in (Role.STANDALONE, Role.CALL_UNDER_RULES)
 
     async def _named_reads(self) -> Sequence[KeptRead] | None:
         if not self._based_on:
@@ -182,7 +178,7 @@ class ReadCheck:
         self, system: str, context: StepContext, replacements: Replacements, named: Sequence[KeptRead] | None
     ) -> ReadSearch:
         session = named_session(self._root)
-        if link_of(self._root) is not None:
+        if self._root.role.is_in_plan:
             session = await self._env.store.read(partial(session_of, root=self._root))
         agent = AgentHistory(
             env=self._env,

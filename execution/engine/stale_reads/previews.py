@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from execution.core.command import StepContext
 from execution.core.decisions.stale_approvals import OUTDATED, WAIVED
 from execution.core.definition import CheckGate
-from execution.core.follow_up import step_link_of
 from execution.core.outcomes import Receipt
+from execution.core.root_kinds import Role
 from execution.ports import Ports
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ def read_check_of(leased: LeasedSaga) -> ReadCheck | None:
 
 async def check_with_reads(leased: LeasedSaga, gate: CheckGate[Ports], context: StepContext) -> CheckResult:
     """Run a check, and compare what its write replaces with the agent's reads, or with its article's page."""
-    if step_link_of(leased.saga.root) is not None:
+    if leased.saga.root.role is Role.ADDED_STEP:
         return await leased.env.hooks.follow_ups.check(leased, gate, context)
     check = read_check_of(leased)
     intent = leased.env.catalog.intents.get(leased.definition.intent)

@@ -12,7 +12,7 @@ from execution.core.calls.check_fields import PreviewData
 from execution.core.command import parse_params, receipt_from_json
 from execution.core.events import canonical
 from execution.core.outcomes import Receipt
-from execution.core.plans.groups import link_of, progress_of
+from execution.core.plans.groups import call_link_of, progress_of
 from execution.intents.redaction import mask_secrets
 from execution.store.commands import registry
 from execution.store.commands.groups import load_document
@@ -37,8 +37,8 @@ def memo_of(data: Mapping[str, Any]) -> dict[str, str]:
 def result_in_plan(root_id: str, gate: str, conn: Connection) -> Receipt | None:
     """Return what a check found in the approved preview of the command's plan. None if there is no such preview."""
     root = registry.find(conn, root_id)
-    link = link_of(root) if root else None
-    if link is None or link.rollback:
+    link = call_link_of(root) if root else None
+    if link is None:
         return None
     try:
         group = registry.load_saga(conn, link.group_id)

@@ -14,8 +14,9 @@ from execution.core.command import Command, SagaState, parse_params, parse_recei
 from execution.core.decisions.apply import throttle_name
 from execution.core.definition import CheckGate, SagaDefinition
 from execution.core.outcomes import CannotTell, Receipt
-from execution.core.plans.groups import is_group, progress_of
+from execution.core.plans.groups import progress_of
 from execution.core.plans.same_finding import same_finding
+from execution.core.root_kinds import Kind
 from execution.core.states import CommandKind
 from execution.engine.approval.revisions import has_revisions, renew_if_revised
 from execution.engine.leased_saga import WorkerContext
@@ -55,7 +56,7 @@ async def run_recheck(env: WorkerContext, request: ReadRecord) -> dict[str, str]
         return _UNKNOWN
     if saga.approval_pending_or_given() is None:  # its preview is being replaced, and the result would mark the new one
         return _UNKNOWN
-    if is_group(saga.root):
+    if saga.kind is Kind.PLAN:
         return await _recheck_plan(env, saga)
     try:
         results = [await _has_changed(env, saga, row) for row in saga.members if _made_a_diff(saga, row)]

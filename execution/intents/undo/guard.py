@@ -16,7 +16,6 @@ from execution.core.calls.undo import CHANGED_SINCE, NOT_YET, STILL_PENDING
 from execution.core.command import Command, SagaState, StepContext, parse_params, parse_receipt
 from execution.core.nested import failed_names
 from execution.core.outcomes import Absent, CannotTell, Foreign, Present, Receipt, require_value
-from execution.core.plans.groups import link_of, progress_of
 from execution.core.plans.undo_projection import CallReadings, UndoProjection, is_absent
 from execution.core.root_context import root_context
 from execution.intents.calls import BoundIntent
@@ -251,11 +250,8 @@ def load_call_readings(conn: Connection, root: Command) -> CallReadings:
 
 def restored_versions(root: Command, conn: Connection) -> dict[str, str]:
     """Return the versions that the undos of the plan's later calls reported, by the ID of the object."""
-    link = link_of(root)
-    if link is None or link.rollback or registry.find(conn, link.group_id) is None:
-        return {}
     versions: dict[str, str] = {}
-    for call_id in reversed(progress_of(registry.load_saga(conn, link.group_id)).calls[link.position :]):
+    for call_id in reversed(registry.later_call_ids(conn, root)):
         call = registry.find(conn, call_id)
         if call and call.object_kind == root.object_kind and (undo_id := undone_by(conn, call)):
             receipts = _receipts_of(registry.load_saga(conn, undo_id)).values()

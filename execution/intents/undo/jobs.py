@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from execution.core.calls.undo import undoes
 from execution.core.command import Command, SagaState
 from execution.core.follow_up import step_link_of
 from execution.core.person import requester_of
@@ -73,7 +72,7 @@ def _stands(conn: Connection, saga: SagaState) -> bool:
     """Whether the command is a change of the agent's own that may still have an effect."""
     link = step_link_of(saga.root)
     cause = (link and registry.find(conn, link.command_id)) or saga.root
-    if undoes(cause) or requester_of(cause):
+    if cause.is_undo or requester_of(cause):
         return False
     return outcome_of(saga) is not Outcome.FAILED and undone_by(conn, saga.root) is None
 

@@ -18,21 +18,13 @@ from execution.core.calls.undo import (
     SAVED_DAYS,
     SAVED_MS,
     UNDER_WAY,
-    undoes,
 )
 from execution.core.command import Command, SagaState
-from execution.core.identity import ARTICLE, workflow_id
-from execution.core.plans.groups import (
-    GROUP_KIND,
-    Outcome,
-    is_group,
-    link_of,
-    outcome_of,
-    progress_of,
-    signed_steps,
-)
+from execution.core.identity import workflow_id
+from execution.core.plans.groups import GROUP_KIND, Outcome, outcome_of, progress_of, signed_steps
 from execution.core.plans.selection import Selected
 from execution.core.plans.undo_order import undo_order
+from execution.core.root_kinds import Kind
 from execution.core.states import State
 from execution.intents.undo.obstacles import StandingCall, find_obstacle
 from execution.intents.undo.original import bound_to_original
@@ -81,10 +73,11 @@ def undo_request(conn: Connection, catalog: Catalog, root_id: str, now_ms: int =
     With `now_ms`, saved values that have expired count as gone, even if no worker has erased them yet.
     """
     saga = registry.load_saga(conn, root_id)
-    if is_group(saga.root):
+    if saga.kind is Kind.PLAN:
         return _undo_of_plan(conn, catalog, saga, now_ms)
-    if (link := link_of(saga.root)) and (plan := registry.find(conn, link.group_id)) and not plan.is_terminal:
-        raise _refusal(NOT_YET, f"It is a call of the unfinished plan {link.group_id}. Cancel that, or wait for it.")
+    if registry.is_in_unfinished_plan(conn, saga.root):
+        reason = f"It is a call of the unfinished plan {saga.root.plan_id}. Cancel that, or wait for it."
+        raise _refusal(NOT_YET, reason)
     return UndoRequest(calls=[(saga.root, undo_of_command(conn, catalog, saga, now_ms))])
 
 
@@ -96,10 +89,10 @@ def undo_of_command(conn: Connection, catalog: Catalog, saga: SagaState, now_ms:
     if support is not None:
         _require_saved_values(conn, saga, now_ms)
         return bound_to_original(conn, support.proposal(conn, saga), saga)
-    if root.object_kind == ARTICLE:
+    if root.saga_kind.writes_article:
         advice = 'To bring the post back, propose an edit with status "publish".'
         raise _refusal(NOT_UNDOABLE, with_agent_advice("It is a takedown.", advice))
-    if undoes(root):
+    if root.is_undo:
         raise _refusal(NOT_UNDOABLE, "It is an undo. To make the change again, repeat the original command.")
     if definition is None:
         raise _refusal(NOT_UNDOABLE, f"{NO_LONGER_CONFIGURED} An undo needs {root.object_kind} to be set up again.")
@@ -163,8 +156,7 @@ def _undo_of_plan(conn: Connection, catalog: Catalog, plan: SagaState, now_ms: i
 def require_no_running_undo(conn: Connection, root: Command) -> None:
     """Raise IntakeRefused if an undo of the command, or that undo's plan, is unfinished."""
     for undo in undos_of(conn, root):
-        link = link_of(undo)
-        owner = (link and registry.find(conn, link.group_id)) or undo
+        owner = registry.find_plan(conn, undo) or undo
         if not owner.is_terminal:
             raise _refusal(UNDER_WAY, f"It is already being undone by {owner.command_id}.", owner.command_id)
 

@@ -20,7 +20,7 @@ from execution.core.calls.batches import runs_in_batches
 from execution.core.calls.undo import HIDES_POST, NO_LONGER_CONFIGURED, NOT_YET, NOTHING_TO_UNDO, SAVED_MS, UNDER_WAY
 from execution.core.command import Command, SagaState
 from execution.core.follow_up import step_link_of
-from execution.core.plans.groups import BYTES_MAX, CALLS_MAX, link_of, progress_of
+from execution.core.plans.groups import BYTES_MAX, CALLS_MAX, progress_of
 from execution.core.plans.selection import AgentWrite, Selected, Selection, Stay, StayReason, is_work_undo
 from execution.core.principals import BOT_INFIX
 from execution.intents.undo.compiler import is_unguarded
@@ -161,9 +161,8 @@ class _Judge:
 
     def split(self, job: Job) -> tuple[list[_Candidate], list[Stay]]:
         """Return the job's undos and what stays of it. Apart from harmless calls, one of the two is empty."""
-        named = {job.root.command_id, *(write.command_id for write in job.calls)}
-        if link := link_of(job.root):  # a call of a plan under rules is a job of its own
-            named.add(link.group_id)
+        # A call of a plan under rules is a job of its own, but its plan can be named too.
+        named = {job.root.command_id, job.root.plan_id, *(write.command_id for write in job.calls)}
         if named.intersection(self.selection.excluded):
             return [], [Stay(write, StayReason.EXCLUDED) for write in job.calls]
         # A plan has its own order of undos, in which its calls take the turns of its writes.

@@ -18,9 +18,7 @@ from execution.core.calls.losses import is_lost
 from execution.core.calls.read_back import NEW_KEYS, expand_keys
 from execution.core.calls.readings import from_document
 from execution.core.calls.signed_changes import signed_changes
-from execution.core.calls.undo import undoes
 from execution.core.command import SagaState, parse_receipt
-from execution.core.identity import ARTICLE
 from execution.core.kinds import STAMPS
 from execution.core.outcomes import Receipt
 from execution.core.plans.groups import Outcome, outcome_of
@@ -167,7 +165,7 @@ class WrittenFields:
 
 
 def _stands(conn: Connection, saga: SagaState) -> bool:
-    if undoes(saga.root) or is_lost(saga) or outcome_of(saga) is Outcome.FAILED:
+    if saga.root.is_undo or is_lost(saga) or outcome_of(saga) is Outcome.FAILED:
         return False
     return undone_by(conn, saga.root) is None
 
@@ -177,7 +175,7 @@ def _written_by(conn: Connection, saga: SagaState, *, only_changed: bool = False
     root = saga.root
     receipts = [full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt]
     fields = _footprint_fields(receipts, only_changed=only_changed)
-    if root.object_kind == ARTICLE and root.is_terminal:
+    if root.saga_kind.writes_article and root.is_terminal:
         for receipt in receipts:
             fields.update((root.workflow_id, name) for name in json.loads(str(receipt.data.get(STAMPS) or "{}")))
     saved = load_saved_values(conn, root.command_id)
