@@ -19,8 +19,9 @@ from execution.audit.report import AuditFinding, AuditReport, AuditScope, Findin
 from execution.audit.stalled import find_stalled_work
 from execution.audit.values import ValueAudit
 from execution.catalog import Catalog
-from execution.core.plans.groups import is_group, progress_of
+from execution.core.plans.groups import progress_of
 from execution.core.reviews.auditing import Discrepancy
+from execution.core.root_kinds import Kind
 from execution.core.states import TERMINAL, ReviewKind
 from execution.engine.observer import Observer
 from execution.ports import Clock, Ports
@@ -97,7 +98,7 @@ class Auditor:
     async def _select_root_ids(self, wanted: AuditScope) -> tuple[tuple[str, ...], PageCursor | None]:
         if wanted.command_id is not None:
             saga = await self.store.read(partial(registry.load_saga, root_id=wanted.command_id))
-            calls = progress_of(saga).calls if is_group(saga.root) else ()
+            calls = progress_of(saga).calls if saga.kind is Kind.PLAN else ()
             return (wanted.command_id, *filter(None, calls)), None
         since = registry.RootFilter(tenant=wanted.tenant, states=TERMINAL, ended_since_ms=wanted.since_ms)
 

@@ -21,7 +21,6 @@ from execution.core.calls.undo import undoes
 from execution.core.command import SagaState, parse_receipt
 from execution.core.decisions.restored_steps import LOOKUP_NEEDS_RESULT
 from execution.core.definition import SagaDefinition
-from execution.core.identity import ARTICLE
 from execution.core.outcomes import CannotTell, Present
 from execution.core.reviews.auditing import (
     AuditSubject,
@@ -144,7 +143,7 @@ class EffectAudit:
                 self.standings[root_id] = Standing.GONE
                 yield lost
             return
-        if saga.root.object_kind != ARTICLE and (undoes(saga.root) or await self._is_being_undone(saga)):
+        if not saga.kind.writes_article and (saga.root.is_undo or await self._is_being_undone(saga)):
             return
         if may_be_changing(related):
             self.in_motion += 1

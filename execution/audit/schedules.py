@@ -8,7 +8,6 @@ from functools import partial
 from execution.audit.findings import ReviewOpener
 from execution.catalog import Catalog
 from execution.core.command import SagaState, parse_params
-from execution.core.identity import ARTICLE
 from execution.core.outcomes import Foreign
 from execution.core.reviews.auditing import Discrepancy
 from execution.core.run_time import run_time_ms
@@ -60,6 +59,6 @@ class ScheduleCheck:
         return "schedule_target_changed" if lookup is not None and isinstance(lookup.sighting, Foreign) else None
 
     async def _policy_changed(self, saga: SagaState) -> bool:
-        if saga.root.object_kind != ARTICLE:  # other changes get a reminder at once
+        if not saga.kind.writes_article:  # other changes get a reminder at once
             return False
         return await self.files.store.read(partial(is_reconfigured, saga=saga, catalog=self.catalog))

@@ -19,9 +19,8 @@ from execution.core.calls.undo import undoes
 from execution.core.calls.written_values import ValueState, WrittenValue, cannot_compare
 from execution.core.command import Command, SagaState
 from execution.core.decisions.apply import throttle_name
-from execution.core.identity import ARTICLE
 from execution.core.outcomes import CannotTell
-from execution.core.plans.groups import is_group
+from execution.core.root_kinds import Kind
 from execution.core.states import CommandKind, CompensationState, State
 from execution.store.commands import registry
 from execution.store.objects.undone import undone_by
@@ -96,7 +95,7 @@ class ValueAudit:
 
     def _has_lasting_effect(self, saga: SagaState) -> bool:
         definition = self._effects.catalog.find(saga.root.command_type, saga.root.definition_version)
-        if is_group(saga.root) or (definition and self._effects.catalog.intents[definition.intent].is_harmless):
+        if saga.kind is Kind.PLAN or (definition and self._effects.catalog.intents[definition.intent].is_harmless):
             return False
         if saga.root.state is State.COMPENSATED:
             return False
@@ -137,7 +136,7 @@ class ValueAudit:
     async def _read(self, saga: SagaState) -> _Read:
         """The undo of a call saves no values. It is still there while the call's objects are as before the call."""
         original_id = undoes(saga.root)
-        if not original_id or saga.root.object_kind == ARTICLE:
+        if not original_id or saga.kind.writes_article:
             return await self._read_values(saga, is_undone=False)
         original = await self._store.read(partial(registry.load_saga, root_id=original_id))
         values = await self._read_values(original, is_undone=True)

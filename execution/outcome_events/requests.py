@@ -11,9 +11,9 @@ from collections.abc import Iterable, Iterator
 from execution.core.calls.requests import request_id_of
 from execution.core.calls.undo import undoes
 from execution.core.command import Command, SagaState
-from execution.core.plans.groups import is_group, link_of, listed_calls
+from execution.core.plans.groups import listed_calls
 from execution.core.plans.selection import is_work_undo
-from execution.core.root_kinds import UNDOES
+from execution.core.root_kinds import UNDOES, Kind
 from execution.outcome_events.work_undos import work_undo_of
 from execution.store.commands import outcome_queue, registry, requests
 from execution.store.commands.groups import load_documents
@@ -58,7 +58,7 @@ def reported_request_id(conn: Connection, saga: SagaState) -> str | None:
 
 def undone_command(conn: Connection, root: Command) -> str | None:
     """Return the command that this one reverses. A plan reverses another if all its calls undo calls of that plan."""
-    if not is_group(root):
+    if root.saga_kind is not Kind.PLAN:
         original_id = undoes(root)
         if original_id and work_undo_of(conn, root):
             return _plan_or_command(conn, original_id)
@@ -95,7 +95,7 @@ def _command_that_names_request(conn: Connection, root_id: str) -> str:
     if _own_key(conn, root_id):
         return root_id
     root = registry.find(conn, root_id)
-    if root is None or (link_of(root) and not work_undo_of(conn, root)):
+    if root is None or (root.role.is_in_plan and not work_undo_of(conn, root)):
         return root_id
     undone_id = undone_command(conn, root)
     if undone_id is None:
@@ -109,5 +109,4 @@ def _command_that_names_request(conn: Connection, root_id: str) -> str:
 def _plan_or_command(conn: Connection, root_id: str) -> str:
     """Return the plan of a call, and any other command itself."""
     root = registry.find(conn, root_id)
-    link = link_of(root) if root else None
-    return link.group_id if link else root_id
+    return root.job_id if root else root_id

@@ -10,7 +10,6 @@ from enum import Enum, auto
 
 from execution.core.calls.undo import undoes
 from execution.core.command import Command
-from execution.core.plans.groups import link_of
 from execution.core.plans.selection import Selected, is_work_undo, selection_digest
 from execution.core.states import State
 from execution.store.commands import registry
@@ -28,10 +27,7 @@ class Undone(Enum):
 
 def work_undo_of(conn: Connection, call: Command) -> Command | None:
     """Return the undo of an agent's work of which the command is a call."""
-    link = link_of(call)
-    if link is None or not undoes(call):
-        return None
-    plan = registry.find(conn, link.group_id)
+    plan = registry.find_plan(conn, call) if call.is_undo else None
     return plan if plan and is_work_undo(plan) else None
 
 

@@ -10,7 +10,8 @@ from typing import Any
 
 from execution.core.command import Approval, SagaState
 from execution.core.decisions.schedules import long_schedule_of, request_deadline_ms, signed_renewal_ms
-from execution.core.plans.groups import is_group, link_of
+from execution.core.plans.groups import link_of
+from execution.core.root_kinds import Kind
 from execution.core.states import EffectClass
 from execution.engine.approval.reauthorization import load_authorizations
 from execution.store.access import authority
@@ -22,7 +23,7 @@ def unused_reauthorizations(conn: Connection, saga: SagaState) -> list[dict[str,
     pivots = {row.command_type for row in saga.members if row.effect_class is EffectClass.PIVOT}
     given = load_authorizations(conn, saga.root.command_id, 0, link_of(saga.root)).acts
     unused = (json.loads(act.what) for act in given if act.used_by is None)
-    return [terms for terms in unused if terms["step"] in pivots or is_group(saga.root)]
+    return [terms for terms in unused if terms["step"] in pivots or saga.kind is Kind.PLAN]
 
 
 def approve_by_ms(conn: Connection, saga: SagaState, approval: Approval) -> int:

@@ -13,7 +13,6 @@ from execution.core.calls.late_pivots import has_pivot_landed_late
 from execution.core.calls.tools import has_tool_error
 from execution.core.command import SagaState
 from execution.core.decisions.stale_gates import pivot_done
-from execution.core.identity import ARTICLE
 from execution.core.person import person_of
 from execution.core.principals import PERSON
 from execution.core.saga_outcome import Extent, StepOutcome, step_outcome
@@ -113,7 +112,7 @@ class MessageFacts:
 def _name_steps(saga: SagaState, names: Iterable[str], separator: str = ", ") -> str:
     """Steps that an intent's author has named keep their names. Those of an article are Remit's own."""
     listed = step_names(names, separator)
-    return in_plain_words(listed) if saga.root.object_kind == ARTICLE else listed
+    return in_plain_words(listed) if saga.kind.writes_article else listed
 
 
 def say_to_user(saga: SagaState, told: MessageFacts) -> str:

@@ -22,7 +22,8 @@ from execution.core.definition import SagaDefinition
 from execution.core.follow_up import step_link_of
 from execution.core.host_obstacles import CACHED, CHALLENGE, HOST_OUTAGES, METHOD_BLOCKED
 from execution.core.outcomes import IN_PROGRESS
-from execution.core.plans.groups import is_group, listed_calls
+from execution.core.plans.groups import listed_calls
+from execution.core.root_kinds import Kind
 from execution.proposal import NOBODY, CommandView, WaitingFor
 from execution.text.phrases import phrase, timestamp
 from execution.views.causes import explain_transport_error
@@ -110,7 +111,7 @@ def outage_cause(saga: SagaState, definition: SagaDefinition[Any] | None, row: C
 
 def system_of(saga: SagaState, definition: SagaDefinition[Any] | None, row: Command) -> str:
     """Return the name of the system that the step or gate uses, such as `wordpress/blog`."""
-    if is_group(saga.root) and len(systems := systems_of_plan(saga.root)) == 1:
+    if saga.kind is Kind.PLAN and len(systems := systems_of_plan(saga.root)) == 1:
         return systems[0]
     # A custom check does not name its system, so its intent and place stand for it.
     stored = f"{saga.root.object_kind}/{row.site}" if row.target_system == "remit" else row.target_system

@@ -30,7 +30,8 @@ from execution.core.decisions.outage import is_outage
 from execution.core.definition import SagaDefinition
 from execution.core.editor_changes import corrected_fields, corrected_title, latest_revision
 from execution.core.person import person_of
-from execution.core.plans.groups import Outcome, is_group, outcome_of, progress_of
+from execution.core.plans.groups import Outcome, outcome_of, progress_of
+from execution.core.root_kinds import Kind
 from execution.core.saga_outcome import step_outcome
 from execution.core.states import (
     ApprovalState,
@@ -141,7 +142,7 @@ class StatusReader:
             root = find_root(conn)
             if root is None or not _is_unblocked(root):
                 return False
-            if root.lease_owner is not None or not is_group(root):
+            if root.lease_owner is not None or root.saga_kind is not Kind.PLAN:
                 return root.lease_owner is not None
             call_id = progress_of(registry.load_saga(conn, root_id)).current
             call = registry.find(conn, call_id) if call_id else None
@@ -251,7 +252,7 @@ class StatusReader:
 
         # The order of the additions matters, because a later one can extend or replace the message of an earlier one.
         view = self._with_common_details(conn, view, saga)
-        if is_group(root):
+        if root.saga_kind is Kind.PLAN:
             return self._with_plan_details(conn, view, saga, with_contents=with_contents)
         view = self._with_call_details(conn, view, saga)
 

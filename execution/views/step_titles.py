@@ -5,6 +5,7 @@ from __future__ import annotations
 from execution.core.calls.attachments import full_receipt
 from execution.core.command import SagaState, parse_receipt
 from execution.core.follow_up import step_link_of
+from execution.core.root_kinds import Role
 from execution.core.states import CommandKind
 from execution.store.commands import registry
 from execution.store.connection import Connection
@@ -24,7 +25,7 @@ def added_step_title(conn: Connection, saga: SagaState) -> str:
 
 def reviewed_title(conn: Connection, saga: SagaState) -> str:
     """Name the subject of a review. If a check has read the title of the object, that comes first."""
-    if step_link_of(saga.root):
+    if saga.root.role is Role.ADDED_STEP:
         return added_step_title(conn, saga)
     title = command_title(saga)
     for row in saga.members:

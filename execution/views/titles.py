@@ -10,7 +10,6 @@ from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.tools import wrapped_tool_name
 from execution.core.command import SagaState, parse_receipt
 from execution.core.editor_changes import corrected_title
-from execution.core.identity import ARTICLE
 from execution.core.root_kinds import Kind
 from execution.core.states import CommandKind
 from execution.text.titles import shorten_title
@@ -37,7 +36,7 @@ def command_title(saga: SagaState) -> str:
     root = saga.root
     plan = full_params(saga).get("plan", {}) if root.params else {}
     title = shorten_title(str(corrected_title(saga) or _title_from_check(saga) or plan.get("title") or ""))
-    if root.object_kind == ARTICLE:
+    if root.saga_kind.writes_article:
         verb = article_verb(saga)
         return f'{verb} "{title}"' if title else f"{verb} {root.object_id}"
     if title:

@@ -11,10 +11,11 @@ from typing import Any
 from execution.catalog import CatalogEntry
 from execution.core.command import Approval, Command, DueSaga, SagaState, StepContext
 from execution.core.definition import CheckFinding, CheckGate
-from execution.core.follow_up import ADDED_STEPS, step_link_of
+from execution.core.follow_up import step_link_of
 from execution.core.next_action import Next
 from execution.core.outcomes import CannotTell, Receipt, Refused
-from execution.core.plans.groups import is_group, progress_of
+from execution.core.plans.groups import has_steps_after_plan, progress_of
+from execution.core.root_kinds import Role
 from execution.engine.hooks import ApprovalCheck, Guard, RecordRequest
 from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.ports import Ports
@@ -26,7 +27,7 @@ class ArticleApproval:
     """The `ApprovalSource` of an article's added steps."""
 
     def claims(self, root: Command) -> bool:
-        return step_link_of(root) is not None
+        return root.role is Role.ADDED_STEP
 
     async def approve(self, leased: LeasedSaga, request: Approval, record: RecordRequest) -> Next | CannotTell:
         from execution.articles.added_steps.approval import approve_by_article
@@ -100,7 +101,7 @@ class AddedSteps:
         if step_link is not None:
             env.signals.send(step_link.command_id)
             env.wake(DueSaga(step_link.command_id, root.tenant))
-        elif is_group(root) and root.is_terminal and any(ADDED_STEPS in each.subject for each in saga.approvals):
+        elif has_steps_after_plan(saga):
             for command_id in progress_of(saga).commands:
                 env.wake(DueSaga(command_id, root.tenant))
 

@@ -19,7 +19,7 @@ from execution.admission.planner import Planner, business_key
 from execution.articles.added_steps.checks import StepProblems, check_step
 from execution.catalog import ArticleFacts, Catalog, CatalogEntry, PreviousVersion
 from execution.core.command import Command, StepContext
-from execution.core.follow_up import ADDED_STEPS, is_step_run
+from execution.core.follow_up import ADDED_STEPS
 from execution.core.identity import fingerprint, workflow_id
 from execution.core.outcomes import CannotTell
 from execution.core.plans.added_steps import (
@@ -33,6 +33,7 @@ from execution.core.plans.added_steps import (
     StepsPreview,
 )
 from execution.core.plans.step_copies import StepCopy
+from execution.core.root_kinds import Kind
 from execution.proposal import IntakeRefused, Proposal, Proposer
 from execution.store.commands import artifacts
 from execution.store.connection import Connection
@@ -60,7 +61,7 @@ async def preview_added_steps(
         return facts
 
     occasion = facts.occasion
-    is_run = is_step_run(root)
+    is_run = root.saga_kind is Kind.STEP_RUN
     if occasion == Occasion.PUBLICATION and not is_run:
         workflow = workflow_id(root.tenant, intent.object_kind, context.site, facts.values["id"])
         if await env.store.hot(lambda conn: was_ever_live(conn, root.tenant, workflow)):

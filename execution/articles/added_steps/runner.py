@@ -34,7 +34,6 @@ from execution.core.plans.added_steps import (
     next_move,
     state_of,
 )
-from execution.core.plans.groups import link_of
 from execution.core.states import Blocker, EffectClass, ReviewKind
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.approval.renewals import renewed_until_ms
@@ -76,9 +75,7 @@ async def run_added_steps(leased: LeasedSaga) -> Next:
 
 
 def _decide(catalog: Catalog, article: SagaState, conn: Connection) -> _Decision:
-    link = link_of(article.root)
-    plan = None if link is None else registry.find(conn, link.group_id)
-    if plan is not None and not plan.is_terminal:
+    if registry.is_in_unfinished_plan(conn, article.root):
         return _Decision(Rest.PAUSE)  # the plan may still roll this edit back
     listed = load_listed_steps(conn, article)
     if listed is None or not listed.preview.steps:

@@ -13,10 +13,11 @@ from execution.articles.status.objects import ArticleState
 from execution.core.calls.tools import TOOL_ERROR
 from execution.core.command import SagaState
 from execution.core.decisions.stale_gates import pivot_done
-from execution.core.follow_up import frozen_step_names, has_reached_steps, has_steps_to_run, is_step_run
+from execution.core.follow_up import frozen_step_names, has_reached_steps, has_steps_to_run
 from execution.core.plans.added_steps import MAY_HAVE_RUN, SKIPPED, ShownStep, StepProgress
 from execution.core.plans.groups import progress_of
 from execution.core.plans.step_notices import StepNotice, may_have_run_before_restore
+from execution.core.root_kinds import Kind
 from execution.core.saga_outcome import WITH_GAPS, Extent
 from execution.core.states import NOT_RUN, AttemptCause, Blocker, CommandKind, EffectClass, ReviewKind, State
 from execution.core.transitions import Trigger
@@ -88,9 +89,9 @@ class _Step:
 
 def with_added_steps(conn: Connection, view: CommandView, saga: SagaState, status_of: StatusOf) -> CommandView:
     """Add an article's steps to its status."""
-    if is_step_run(saga.root) and has_reached_steps(saga):
+    if saga.kind is Kind.STEP_RUN and has_reached_steps(saga):
         view = view.with_outcome("was approved")
-    elif is_step_run(saga.root):
+    elif saga.kind is Kind.STEP_RUN:
         view = replace(view, answers=replace(view.answers, executed="no"))
     return _with_steps(view, _steps_of(conn, saga, status_of), is_running=has_steps_to_run(saga))
 

@@ -15,7 +15,6 @@ from execution.articles.status.kept_drafts import is_preview_draft, public_draft
 from execution.core.command import SagaState, parse_params
 from execution.core.draft_state import ADMIN_URL, SCHEDULED_POST, DraftLookup, DraftState
 from execution.core.editor_changes import latest_revision
-from execution.core.identity import ARTICLE
 from execution.core.states import Phase
 from execution.proposal import StatusMessage
 from execution.text.phrases import Link, Quotation, join_phrases, phrase, timestamp
@@ -168,7 +167,7 @@ def scheduled_draft(saga: SagaState) -> DraftLookup | None:
 
 def public_draft_label(saga: SagaState) -> str:
     """Name the state of a new article that WordPress publishes without Remit. Empty for any other command."""
-    if saga.root.object_kind != ARTICLE or saga.root.phase in (Phase.POST_PIVOT, Phase.COMPLETED):
+    if not saga.kind.writes_article or saga.root.phase in (Phase.POST_PIVOT, Phase.COMPLETED):
         return ""
     if scheduled_draft(saga):
         state = DraftState.SCHEDULED

@@ -76,7 +76,7 @@ def recent_articles(
 
 def article_state_of(conn: Connection, known: SagaState, standing: ObjectState | None) -> ArticleState | None:
     """The state of the article that this saga is about; None where it is about something else."""
-    if known.root.object_kind != ARTICLE:
+    if not known.kind.writes_article:
         return None
     if standing is None:
         return _unpublished_state(object_history.unfinished_roots(conn, known.root.tenant, known.root.workflow_id))

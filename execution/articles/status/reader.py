@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 
 from execution.admission.history import ObjectState
 from execution.core.command import SagaState
-from execution.core.follow_up import ADDED_STEPS, frozen_step_names, step_link_of
+from execution.core.follow_up import frozen_step_names, step_link_of
 from execution.core.identity import ARTICLE
-from execution.core.plans.groups import is_group
+from execution.core.plans.groups import has_steps_after_plan
 from execution.proposal import (
     CommandView,
 )
@@ -42,7 +42,7 @@ class ArticleStatusReader(StatusReader):
         return await self._store.read(lambda conn: recent_articles(conn, self._catalog, tenant, site=site, limit=limit))
 
     def _object_content(self, conn: Connection, saga: SagaState, standing: ObjectState | None) -> str | None:
-        if saga.root.object_kind != ARTICLE:
+        if not saga.kind.writes_article:
             return None
         from execution.articles.status.objects import article_state_of
 
@@ -59,8 +59,7 @@ class ArticleStatusReader(StatusReader):
             view = with_post_finding(conn, view, saga)
             return replace(view, step_of=step_link.command_id, short_title=added_step_title(conn, saga))
         has_own_steps = bool(frozen_step_names(root))
-        is_finished_plan = is_group(root) and root.is_terminal
-        if not (has_own_steps or (is_finished_plan and any(ADDED_STEPS in each.subject for each in saga.approvals))):
+        if not (has_own_steps or has_steps_after_plan(saga)):
             return view
         from execution.articles.status.added_steps import with_added_steps, with_steps_of_calls  # most sites have none
 

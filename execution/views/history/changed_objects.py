@@ -18,7 +18,7 @@ from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.read_back import NEW_KEYS, expand_keys
 from execution.core.calls.signed_changes import signed_changes
 from execution.core.command import SagaState, parse_receipt
-from execution.core.plans.groups import is_group
+from execution.core.root_kinds import Kind
 from execution.store.objects.search import fold_text, with_plain_i
 from execution.text.whole_words import has_words
 
@@ -69,7 +69,7 @@ def normalize(text: str) -> str:
 
 def changed_objects(saga: SagaState) -> list[ChangedObject]:
     """Return what a single call's checks listed. Empty for a plan, whose calls are commands, and after erasure."""
-    if is_group(saga.root):
+    if saga.kind is Kind.PLAN:
         return []
     receipts = (full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt)
     results: list[Mapping[str, Any]] = [receipt.data for receipt in receipts]

@@ -6,7 +6,7 @@ from typing import Final
 
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.plans.added_steps import StepProgress
-from execution.core.plans.groups import GROUP_KIND, is_group, link_of, listed_calls, progress_of
+from execution.core.plans.groups import GROUP_KIND, is_started_plan, listed_calls, progress_of
 from execution.core.root_kinds import LINK, STEP_LINK
 from execution.core.states import Blocker
 from execution.store.commands import registry
@@ -97,8 +97,7 @@ class _JobSearch:
         article = registry.find(self._conn, link["command_id"]) if link else None
         if article is None or row.command_id not in StepProgress.of(article).commands.values():
             return False
-        plan = link_of(article)
-        job = article if plan is None else registry.find(self._conn, plan.group_id)
+        job = registry.find_plan(self._conn, article) if article.role.is_in_plan else article
         return job is not None and (self._visible is None or self._visible(job))
 
     def _uses_kind(self, plan: Command) -> bool:
@@ -122,4 +121,4 @@ def _is_waiting_proposal(saga: SagaState) -> bool:
     """A plan that asks again after some of its calls have run is already part of the history."""
     if saga.root.is_terminal or summarize_saga(saga, None, None).word != Blocker.AWAITING_APPROVAL:
         return False
-    return not (is_group(saga.root) and progress_of(saga).calls)
+    return not is_started_plan(saga)

@@ -25,7 +25,6 @@ from execution.core.plans.groups import (
     calls_of_steps,
     error_code_of,
     is_under_rules,
-    link_of,
     listed_calls,
     may_have_lost_calls,
     outcome_of,
@@ -110,10 +109,10 @@ def _calls_left(conn: Connection, undos: Sequence[CallView]) -> tuple[str, ...]:
     """Return the titles of the finished calls that the undo of a plan does not reverse."""
     reversed_ids = {call.undoes for call in undos}
     original = registry.find(conn, undos[0].undoes or "")
-    link = link_of(original) if original else None
-    if link is None or registry.find(conn, link.group_id) is None:
+    plan = registry.find_plan(conn, original) if original else None
+    if plan is None:
         return ()
-    calls = load_group(conn, registry.load_saga(conn, link.group_id)).calls
+    calls = load_group(conn, registry.load_saga(conn, plan.command_id)).calls
     standing = (call for call in calls if call.state in (CallState.DONE, CallState.UNCERTAIN, CallState.UNDO_FAILED))
     return tuple(call.title for call in standing if call.command_id not in reversed_ids)
 

@@ -20,7 +20,6 @@ from execution.core.calls.risk_kinds import Risk, RiskKind, risks_of_kind
 from execution.core.calls.shown_values import AS_SHOWN
 from execution.core.calls.signed_changes import signed_changes
 from execution.core.command import Command, SagaState, parse_receipt
-from execution.core.identity import ARTICLE
 from execution.core.kinds import SEARCH_FIELD
 from execution.core.plans.blocking import goes_past_refusals
 from execution.core.plans.groups import progress_of
@@ -214,7 +213,7 @@ class _Undo:
     @property
     def title(self) -> str:
         """The title of an article's call is only that of the article."""
-        if self.original.root.object_kind != ARTICLE:
+        if not self.original.kind.writes_article:
             return self.call.title
         verb = "Withdraw" if self.call.intent == WITHDRAW_ACTION else "Revert the changes to"
         return f'{verb} "{self.call.title}"'
@@ -459,7 +458,7 @@ def _totals(undos: Iterable[_Undo]) -> tuple[Total, ...]:
     tally = Tally()
     for undo in undos:
         root = undo.original.root
-        if root.object_kind == ARTICLE:
+        if root.saga_kind.writes_article:
             action = ChangeAction.DELETE if undo.call.intent == WITHDRAW_ACTION else ChangeAction.CHANGE
             tally.add_article(root.site, root.object_id, action)
         else:

@@ -18,7 +18,6 @@ from execution.core.calls.batches import (
     runs_in_batches,
     shortfall_of,
 )
-from execution.core.calls.undo import undoes
 from execution.core.command import SagaState, parse_receipt
 from execution.core.plans.groups import PARTLY_DONE
 from execution.core.states import IN_DOUBT, Blocker, EffectClass, State
@@ -151,7 +150,7 @@ def _stopped(view: CommandView, saga: SagaState, shown: ProgressView) -> Command
     if code == ErrorCode.ALREADY_UNDONE:
         remains = "Another undo reverses whatever is left."
         advice = None
-    if undoes(saga.root):
+    if saga.root.is_undo:
         remains = "Another undo of the same command continues from there."
     elif view.undone_by:
         remains = "That part was undone later."

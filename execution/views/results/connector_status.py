@@ -14,7 +14,6 @@ from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.preview_limit import TOO_LARGE, TOO_LARGE_MESSAGE
 from execution.core.calls.refusals import READ_AGAIN
 from execution.core.calls.signed_changes import signed_changes
-from execution.core.calls.undo import undoes
 from execution.core.command import SagaState, parse_receipt
 from execution.core.plans.groups import Outcome, outcome_of
 from execution.core.states import ApprovalState, CommandKind
@@ -51,7 +50,7 @@ def with_connector_status(view: CommandView, saga: SagaState, catalog: Catalog) 
         return view
     if view.error_code in READ_AGAIN:
         return view
-    if undoes(saga.root):
+    if saga.root.is_undo:
         return replace(view, revision_advice=_NOT_UNDONE)
     if view.error_code == ErrorCode.CURRENT_VALUE_CHANGED:
         return replace(view, next_action="fix_input", revision_advice=_READ_AGAIN)
@@ -79,7 +78,7 @@ def _sum(saga: SagaState) -> str:
     sentences = [count_changes([listed])]
     if not listed.is_complete:
         sentences.append(listed.unlisted or "The approval page says what Remit cannot list.")
-    if not undoes(saga.root) and listed.changes:
+    if not saga.root.is_undo and listed.changes:
         sentences.append(_undo_sentence(results, listed))
     if listed.is_complete and listed.unlisted:
         sentences.append(listed.unlisted)

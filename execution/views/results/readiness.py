@@ -11,13 +11,7 @@ from execution.core.calls.attachments import unsealed_saga
 from execution.core.calls.changes import ChangeAction
 from execution.core.calls.signed_changes import signed_changes
 from execution.core.command import SagaState, parse_receipt
-from execution.core.plans.groups import (
-    Progress,
-    calls_to_run,
-    link_of,
-    listed_calls,
-    progress_of,
-)
+from execution.core.plans.groups import Progress, calls_to_run, listed_calls, progress_of
 from execution.core.plans.readiness import (
     CONTINUES,
     FOLLOW_MS,
@@ -160,11 +154,9 @@ def _written_object(call: SagaState) -> tuple[str | None, str | None]:
 
 def _is_reversed_by_plan(conn: Connection, call: SagaState) -> bool:
     """Whether a later call of its plan has deleted the object, or has created the one that this call deleted."""
-    link = link_of(call.root)
-    if link is None or link.rollback or registry.find(conn, link.group_id) is None:
+    later = [registry.load_saga(conn, each) for each in registry.later_call_ids(conn, call.root)]
+    if not later:
         return False
-    later_ids = progress_of(registry.load_saga(conn, link.group_id)).calls[link.position :]
-    later = [registry.load_saga(conn, each) for each in later_ids if each]
     target = _written_object(call)
     same = [each for each in later if each.root.ending == "completed" and _written_object(each) == target]
     return bool(same) and any(map(_deletes, (call, *same)))

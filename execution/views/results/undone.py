@@ -14,7 +14,8 @@ from execution.core.calls.readings import from_document, is_same_state
 from execution.core.calls.shown_values import AS_SHOWN
 from execution.core.calls.undo import undoes
 from execution.core.command import Command, SagaState, parse_params
-from execution.core.plans.groups import Reversibility, is_group, link_of, progress_of
+from execution.core.plans.groups import Reversibility, call_ids, call_link_of, progress_of
+from execution.core.root_kinds import Kind
 from execution.core.saga_outcome import CommandOutcome, Extent, StepOutcome, command_outcome, is_authors_saga
 from execution.core.states import ApprovalState, State
 from execution.proposal import CommandView
@@ -36,14 +37,14 @@ class _ShownValuesSupport(Protocol):
 def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog) -> CommandView:
     """Report a command as undone, or add what an undo leaves behind. `saga` is unsealed."""
     root = saga.root
-    if link := link_of(root):
-        view = replace(view, group_id=link.group_id)
+    if plan_id := root.plan_id:
+        view = replace(view, group_id=plan_id)
     if original := undoes(root):
         note = parse_params(root.params)["plan"].get("arguments", {}).get("note")
         return replace(view, undoes=original, warnings=(*view.warnings, *filter(None, [note])))
     if root.state is not State.SUCCESS:
         return view
-    if is_group(root):
+    if root.saga_kind is Kind.PLAN:
         undo_id = _undo_of_plan(conn, saga, catalog)
         return view if undo_id is None else _with_undo(conn, view, saga, catalog, undo_id)
     undos = _own_undos(conn, root, catalog)
@@ -57,10 +58,9 @@ def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catal
 
 def _with_undo(conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog, undo_id: str) -> CommandView:
     """Describe a command whose undo has run to its end."""
-    root = saga.root
-    is_as_shown = is_undone_as_shown(conn, catalog, progress_of(saga).commands if is_group(root) else [root.command_id])
+    is_as_shown = is_undone_as_shown(conn, catalog, call_ids(saga))
     reversal = f"Remit later put back {AS_SHOWN}" if is_as_shown else "was undone later"
-    calls = _calls_of(conn, registry.load_saga(conn, undo_id))
+    calls = registry.load_calls(conn, registry.load_saga(conn, undo_id))
     partial = [call for call in calls if call.root.state is State.SUCCESS and command_outcome(call).incomplete_steps]
     if partial or command_outcome(saga).steps_that_are(StepOutcome.UNKNOWN):
         view = view.with_outcome("was carried out, and was only partly undone later", *_describe_rest(saga, partial))
@@ -132,10 +132,6 @@ def is_undone_as_shown(conn: Connection, catalog: Catalog, command_ids: Iterable
     return False
 
 
-def _calls_of(conn: Connection, undo: SagaState) -> list[SagaState]:
-    return [registry.load_saga(conn, each) for each in progress_of(undo).commands] if is_group(undo.root) else [undo]
-
-
 def _own_undos(conn: Connection, root: Command, catalog: Catalog) -> list[Command]:
     definition = catalog.find_or_newest(root.command_type, root.definition_version)
     has_none = definition is not None and catalog.intents[definition.intent].undo is None
@@ -153,8 +149,8 @@ def _undo_of_plan(conn: Connection, plan: SagaState, catalog: Catalog) -> str | 
             return None
         last = undo_id or last
     undo = registry.find(conn, last) if last else None
-    link = link_of(undo) if undo else None
-    return link.group_id if link and not link.rollback else last
+    link = call_link_of(undo) if undo else None
+    return link.group_id if link else last
 
 
 def _left_nothing_to_undo(conn: Connection, root: Command, catalog: Catalog) -> bool:

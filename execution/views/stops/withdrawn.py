@@ -6,7 +6,8 @@ from dataclasses import replace
 
 from execution.core.agent_withdrawal import was_approved
 from execution.core.command import SagaState
-from execution.core.plans.groups import is_group, may_have_lost_calls, progress_of
+from execution.core.plans.groups import may_have_lost_calls, progress_of
+from execution.core.root_kinds import Kind
 from execution.proposal import CommandView
 
 
@@ -14,7 +15,7 @@ def with_withdrawal(view: CommandView, saga: SagaState) -> CommandView:
     """Say that the command will not run. The usual message stays if removing its preparation needs a person."""
     if view.reviews:
         return view
-    if is_group(saga.root) and (progress_of(saga).calls or may_have_lost_calls(saga)):
+    if saga.kind is Kind.PLAN and (progress_of(saga).calls or may_have_lost_calls(saga)):
         return view  # its status says what became of each call
     moment = "it began" if was_approved(saga) else "it was approved"
     view = view.with_outcome(f"was withdrawn by the agent before {moment}, and will not run")

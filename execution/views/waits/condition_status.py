@@ -8,7 +8,7 @@ from typing import Final
 from execution.catalog import Catalog
 from execution.core.command import SagaState
 from execution.core.decisions.outage import LOGIN_REFUSED, SYSTEM_CHANGED
-from execution.core.plans.groups import is_group
+from execution.core.root_kinds import Kind
 from execution.proposal import CommandView
 from execution.store.connection import Connection
 from execution.store.fleet import conditions
@@ -29,7 +29,7 @@ def with_condition(conn: Connection, view: CommandView, saga: SagaState, catalog
     """Give a command that waits for a system the cause, the start and the fix that people see too."""
     before = view.waiting_for
     assert before is not None and before.system is not None
-    systems = systems_of_plan(saga.root) if is_group(saga.root) else [before.system]
+    systems = systems_of_plan(saga.root) if saga.kind is Kind.PLAN else [before.system]
     reports = (_outage_report(conn, *reported_as(catalog, system)) for system in systems)
     if report := next(filter(None, reports), None):
         condition = Condition.from_report(report)

@@ -9,7 +9,8 @@ from typing import Final
 from execution.core.agent_withdrawal import has_begun
 from execution.core.calls.objects import is_title_hash, objects_of
 from execution.core.command import Command, SagaState
-from execution.core.plans.groups import is_group, progress_of
+from execution.core.plans.groups import progress_of
+from execution.core.root_kinds import Kind
 from execution.proposal import CommandView
 from execution.store.commands import registry
 from execution.store.connection import Connection
@@ -66,7 +67,7 @@ def notes_for_approver(conn: Connection, root: Command, unfinished: Unfinished |
 def _note_for_approver(root: Command, saga: SagaState) -> str:
     other = saga.root
     is_later = (other.created_at_ms, other.command_id) > (root.created_at_ms, root.command_id)
-    kind = f"{'A later' if is_later else 'An earlier'} {'plan' if is_group(other) else 'proposal'}"
+    kind = f"{'A later' if is_later else 'An earlier'} {other.saga_kind.noun}"
     relation = _relation(root, [other])
     opening = f"{kind} is also waiting {relation}:"
     advice = "If only one of them is wanted, reject the other."
@@ -86,7 +87,7 @@ def _load(conn: Connection, roots: Sequence[Command]) -> list[SagaState]:
 
 def _progress(saga: SagaState) -> str:
     """Say how far a command has come, if it is too late to reject it."""
-    if is_group(saga.root):
+    if saga.kind is Kind.PLAN:
         return "has already started" if progress_of(saga).calls else ""
     if not has_begun(saga):
         return ""

@@ -6,7 +6,8 @@ from dataclasses import replace
 
 from execution.catalog import Catalog
 from execution.core.command import SagaState, parse_params
-from execution.core.plans.groups import is_group, listed_calls
+from execution.core.plans.groups import listed_calls
+from execution.core.root_kinds import Kind
 from execution.proposal import CommandView
 from execution.store.commands.groups import load_documents
 from execution.store.connection import Connection
@@ -19,7 +20,7 @@ from execution.views.waits.conditions import Condition, reported_as
 def is_reconfigured(conn: Connection, saga: SagaState, catalog: Catalog) -> bool:
     """Whether the settings differ from those that the command was accepted or reauthorized with."""
     root = saga.root
-    if is_group(root):
+    if root.saga_kind is Kind.PLAN:
         return _has_reconfigured_call(conn, saga, catalog)
     policy = catalog.policy_hash(root)
     if parse_params(root.params)["policy_hash"] in ("", policy):
@@ -32,7 +33,7 @@ def is_reconfigured(conn: Connection, saga: SagaState, catalog: Catalog) -> bool
 def reconfiguration_fix(saga: SagaState) -> str:
     """A plan's approval never covers a call under other settings, so a new authorization would not be enough."""
     command_id = saga.root.command_id
-    if is_group(saga.root):
+    if saga.kind is Kind.PLAN:
         return f"Run `remit cancel {command_id}`, and have the agent propose it again with `repeat_of`."
     return f"Run `remit reauthorize {command_id}`, and approve it again."
 
@@ -56,7 +57,7 @@ def _describe_obstacle(conn: Connection, saga: SagaState, catalog: Catalog) -> s
     root = saga.root
     if is_reconfigured(conn, saga, catalog):
         return f"It will not run at its time, because its system's settings have changed. {reconfiguration_fix(saga)}"
-    for system in systems_of_plan(root) if is_group(root) else [f"{root.object_kind}/{root.site}"]:
+    for system in systems_of_plan(root) if root.saga_kind is Kind.PLAN else [f"{root.object_kind}/{root.site}"]:
         report = conditions.find(conn, *reported_as(catalog, system))
         if report and not (condition := Condition.from_report(report)).is_usable:
             return f"It can run only if {condition.name} works by then. {condition.headline} {condition.advice}"

@@ -13,12 +13,13 @@ from execution.core.attempt_evidence import is_refusal_unconfirmed
 from execution.core.calls.attachments import document_digest
 from execution.core.command import Command, SagaState, StepContext, parse_params, parse_receipt
 from execution.core.events import canonical
-from execution.core.follow_up import has_reached_steps, is_step_run, step_link_of
+from execution.core.follow_up import has_reached_steps, step_link_of
 from execution.core.outcomes import Receipt
 from execution.core.plans.added_steps import Occasion, ShownStep, with_needed_steps
 from execution.core.plans.step_notices import StepNotice
 from execution.core.plans.step_runs import REPLACED, RunParams, article_workflow
 from execution.core.root_context import root_context
+from execution.core.root_kinds import Kind
 from execution.core.states import ApprovalState, AttemptCause, EffectClass, Phase, State
 from execution.engine.leased_saga import WorkerContext
 from execution.policy.approvers import is_withdrawn
@@ -89,7 +90,7 @@ def load_objection(
     if post is None or support is None or sent is None:
         return notice
 
-    approved = parse_params(listed.approval.subject) if is_step_run(article.root) else version_of(article)
+    approved = parse_params(listed.approval.subject) if article.kind is Kind.STEP_RUN else version_of(article)
     edited = support.values_edited_on_site(conn, sent, approved, post)
     if newest is not None:
         # The post also shows the edits through Remit, and the notice has those already.
@@ -126,7 +127,7 @@ def compare_with_edit(
     sent = final_values(catalog, article, listed)
     if step.is_harmless or listed.preview.occasion == Occasion.WITHDRAWAL or support is None or sent is None:
         return StepNotice()
-    approved = registry.load_saga(conn, _version_sent_by(article.root)) if is_step_run(article.root) else article
+    approved = registry.load_saga(conn, _version_sent_by(article.root)) if article.kind is Kind.STEP_RUN else article
     edited = support.edited_values(conn, sent, version_of(approved), edit)
     changed, new_arguments = _changed_arguments(conn, catalog, listed, step, sent, edited)
     if not changed:
@@ -161,7 +162,7 @@ def _changed_arguments(
 
 def _version_sent_by(root: Command) -> str:
     """Return the command that wrote what the root's steps send."""
-    return RunParams.of(root).follows if is_step_run(root) else root.command_id
+    return RunParams.of(root).follows if root.saga_kind is Kind.STEP_RUN else root.command_id
 
 
 def version_of(article: SagaState) -> StepContext:
@@ -174,7 +175,7 @@ def version_of(article: SagaState) -> StepContext:
 
 def final_values(catalog: Catalog, article: SagaState, listed: ListedSteps) -> Mapping[str, Any] | None:
     """Return the signed values with the URL that the pivot gave the post, or None if it left the post hidden."""
-    if is_step_run(article.root):
+    if article.kind is Kind.STEP_RUN:
         return listed.preview.article if has_reached_steps(article) else None
     support = support_of(catalog, article.root)
     pivot = _pivot_of(article)
@@ -203,7 +204,7 @@ def was_restored(env: WorkerContext, article: SagaState) -> bool:
 
 def predates_restore(article: SagaState, incarnation: str) -> bool:
     """Like `was_restored`, given the journal's present incarnation."""
-    if is_step_run(article.root):
+    if article.kind is Kind.STEP_RUN:
         return RunParams.of(article.root).incarnation != incarnation
     return any(each.cause is AttemptCause.RECOVERY or each.incarnation != incarnation for each in article.attempts)
 

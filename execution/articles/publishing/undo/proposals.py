@@ -24,7 +24,6 @@ from execution.core.calls.undo import NOT_UNDOABLE, NOT_YET
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.identity import generation_suffix
 from execution.core.outcomes import Receipt
-from execution.core.plans.groups import link_of
 from execution.core.root_kinds import UNDOES
 from execution.core.states import Phase, State
 from execution.proposal import IntakeRefused, Proposal
@@ -73,10 +72,9 @@ class ArticleUndo:
             reversal = reversal_of_replacement(conn, original, params)
         if not reversal.hides_post:
             return replace(reversal, stays=stays).as_proposal(root, version)
-        link = link_of(root)
-        if link is None and reversal.before.status == "draft" and reversal.stamps.keys() == {"status"}:
+        if not root.role.is_in_plan and reversal.before.status == "draft" and reversal.stamps.keys() == {"status"}:
             return _withdrawal(original, params, version, stays)
-        if link and (plan := registry.find(conn, link.group_id)) and not plan.is_terminal:
+        if registry.is_in_unfinished_plan(conn, root):
             raise IntakeRefused(NOT_UNDOABLE, detail=_NO_ROLLBACK)
         return replace(reversal, stays=[*stays, *outdated_records(original)]).as_proposal(root, version)
 
