@@ -10,7 +10,7 @@ from functools import partial
 from execution.core.calls.attachments import is_erased, sealed_digest
 from execution.core.calls.undo import SAVED_DAYS, SAVED_MS
 from execution.core.command import SagaState
-from execution.core.plans.groups import is_group, progress_of
+from execution.core.plans.groups import call_ids
 from execution.store.commands.acts import OperatorAct
 from execution.store.commands.saved_values import saved_at_ms
 from execution.store.maintenance.diagnostics import truncate_wal
@@ -34,8 +34,7 @@ async def stored_values(at: Installation, saga: SagaState) -> StoredValues | Non
     root = saga.root
     if not root.is_terminal or sealed_digest(root.params) is None or is_erased(saga):
         return None
-    calls = progress_of(saga).commands if is_group(root) else [root.command_id]
-    saved_ms = await at.store.read(partial(saved_at_ms, root_ids=calls))
+    saved_ms = await at.store.read(partial(saved_at_ms, root_ids=call_ids(saga)))
     return StoredValues(None if saved_ms is None else saved_ms + SAVED_MS)
 
 

@@ -14,8 +14,9 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 from starlette.responses import Response
 
 from execution.core.command import Command
-from execution.core.plans.groups import is_group, listed_calls, progress_of
+from execution.core.plans.groups import listed_calls, progress_of
 from execution.core.plans.selection import is_work_undo
+from execution.core.root_kinds import Kind
 from execution.policy.permissions import Action
 from execution.proposal import CommandView
 from execution.store.commands import registry
@@ -158,7 +159,7 @@ def _result_of(root: Command, view: CommandView) -> str:
 
 
 async def _job_row(visit: OperatorRequest, root: Command, view: CommandView, zone: tzinfo) -> JobRow:
-    calls = listed_calls(root) if is_group(root) else []
+    calls = listed_calls(root) if root.saga_kind is Kind.PLAN else []
     if view.undone_by or is_work_undo(root) or _result_of(root, view) in ("open", "stopped"):
         offers_undo = False
     elif len(calls) > CHECKED_CALLS_MAX:
@@ -178,7 +179,7 @@ async def _job_row(visit: OperatorRequest, root: Command, view: CommandView, zon
 
 
 def _last_write_ms(root: Command, conn: Connection) -> int | None:
-    calls = progress_of(registry.load_saga(conn, root.command_id)).commands if is_group(root) else ()
+    calls = progress_of(registry.load_saga(conn, root.command_id)).commands if root.saga_kind is Kind.PLAN else ()
     return name_index.last_write_ms(conn, [root.command_id, *calls])
 
 

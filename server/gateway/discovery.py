@@ -17,7 +17,6 @@ from capabilities.scope import query_scopes
 from capabilities.token import Capability
 from execution.core.command import Command
 from execution.core.identity import workflow_id
-from execution.core.plans.groups import link_of
 from execution.core.states import ApprovalState
 from execution.intents.planning import object_ids
 from execution.proposal import CommandView
@@ -127,7 +126,7 @@ class CommandDiscovery:
                 for root in roots
                 if may_see_command(capability, root)
                 and _matches_search(root, words, claims.sub)
-                and (query.search or not (root.is_terminal and link_of(root)))  # a plan stands for its calls
+                and (query.search or not (root.is_terminal and root.role.is_in_plan))  # a plan stands for its calls
             ]
             if len(found) > PAGE or after is None:
                 return found, True

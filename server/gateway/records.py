@@ -17,7 +17,6 @@ from execution.admission.precedence import next_version
 from execution.core.calls.attachments import full_params, is_erased
 from execution.core.calls.requests import FOLLOWS, request_key
 from execution.core.command import Command, parse_params
-from execution.core.plans.groups import link_of
 from execution.core.principals import PERSON, person_in_name
 from execution.core.states import State
 from execution.policy.people import Approvers
@@ -197,7 +196,7 @@ class StoreRecords:
             current = requests.current_commands(conn, key, claims.sub)
             if not any(FOLLOWS in parse_params(root.params) for root in current):
                 return current
-            roots = [root for root in requests.commands_of_agent(conn, key, claims.sub) if link_of(root) is None]
+            roots = [root for root in requests.commands_of_agent(conn, key, claims.sub) if not root.role.is_in_plan]
             return [root for root in roots if root in current or root.state is State.SUCCESS]
 
         return await self._store.read(find)

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 import typer
 
 from _remit.error_codes import ErrorCode
+from execution.core.plans.groups import is_started_plan
 from execution.core.principals import PERSON
 from execution.text.phrases import for_people
 from server.cli.approvals.allowing import Allowing
@@ -440,11 +441,9 @@ async def _has_waiting_steps(at: Installation, command_id: str) -> bool:
 
 
 async def _is_started_plan(at: Installation, command_id: str) -> bool:
-    from execution.core.plans.groups import is_group, progress_of
     from server.operations.history.lookup import saga_of
 
-    saga = await saga_of(at, command_id)
-    return is_group(saga.root) and bool(progress_of(saga).calls)
+    return is_started_plan(await saga_of(at, command_id))
 
 
 def reject(

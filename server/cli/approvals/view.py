@@ -17,7 +17,6 @@ from execution.core.calls.attachments import AGENT_REASON, REQUEST_ID
 from execution.core.calls.changes import ChangeList
 from execution.core.calls.risk_kinds import RiskKind
 from execution.core.calls.tools import wrapped_tool_name
-from execution.core.calls.undo import undoes
 from execution.core.person import requester_of
 from execution.core.run_time import run_time_ms
 from execution.intents.previews.compare import is_unpredicted
@@ -196,7 +195,7 @@ def _call_blocks(
     blocks.remove(steps)
     if not is_connector:
         return blocks, [("step", text) for _, text in steps.rows]
-    if undoes(shown.saga.root):
+    if shown.saga.root.is_undo:
         return blocks, [("undo", "an undo cannot itself be undone")]
     is_whole = shown.undo_outlook is not None and shown.can_be_undone and not shown.undo_outlook.note
     return blocks, [("undo", "can be undone")] if is_whole else []  # otherwise a risk says why not

@@ -10,7 +10,6 @@ import typer
 
 from _remit.error_codes import ErrorCode
 from execution.core.command import Command, SagaState
-from execution.core.identity import ARTICLE
 from execution.core.plans.selection import Selection
 from execution.core.principals import PERSON
 from execution.core.states import Phase
@@ -185,7 +184,7 @@ async def _find_saga(at: Installation, command: str) -> SagaState | None:
 
 def _is_scheduled_article(root: Command) -> bool:
     is_waiting = root.phase is Phase.PRE_PIVOT and root.ending is None and not root.is_terminal
-    return root.object_kind == ARTICLE and root.not_before_ms is not None and is_waiting
+    return root.saga_kind.writes_article and root.not_before_ms is not None and is_waiting
 
 
 async def _cancel_schedule(at: Installation, command_id: str, operator: OperatorOption, output: Output) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 from execution.core.agent_withdrawal import was_approved, withdrawal_obstacle
 from execution.core.command import Command, SagaState
 from execution.core.person import is_own_change, person_of
-from execution.core.plans.groups import is_group, progress_of
+from execution.core.plans.groups import is_started_plan
 from execution.core.principals import PERSON
 from execution.core.states import Blocker
 from server.configuration.settings import Settings
@@ -34,7 +34,7 @@ def obstacle_to_withdrawal(visit: OperatorRequest, saga: SagaState) -> str | Non
         return "It has already ended."
     if root.capability_id == PERSON + visit.operator and not any(each.given for each in saga.approvals):
         return None  # an undo or repeat that they asked for themselves
-    is_waiting = Blocker.AWAITING_APPROVAL in root.blocked_by and not (is_group(root) and progress_of(saga).calls)
+    is_waiting = Blocker.AWAITING_APPROVAL in root.blocked_by and not is_started_plan(saga)
     if was_approved(saga) and not is_waiting:
         return "It has been approved. Your agent can withdraw it until it begins, and an operator can cancel it."
     return withdrawal_obstacle(saga, root.principal)

@@ -9,7 +9,6 @@ from typing import Final
 
 from execution.core.command import Command
 from execution.core.person import is_own_change
-from execution.core.plans.groups import link_of
 from execution.core.principals import PERSON
 from execution.core.root_kinds import GROUP
 from execution.core.states import Blocker, ReviewKind
@@ -127,7 +126,7 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
         unknown=unlisted(list(registry.roots_with_unknown_outcome(conn, at.tenant, LISTED_MAX))),
         held=unlisted([root.command_id for root in stopped]),
         stalled=unlisted([due.root_id for due in overdue]),
-        failed=unlisted([root.command_id for root in failed if link_of(root) is None]),  # its plan is listed
+        failed=unlisted([root.command_id for root in failed if not root.role.is_in_plan]),  # its plan is listed
         for_others=for_others if visit.viewer.sees_all else 0,
         own=own,
         emergencies=list_emergencies(visit, conn),

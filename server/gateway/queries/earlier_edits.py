@@ -9,7 +9,6 @@ from capabilities.reads import read_resource
 from capabilities.token import Capability
 from execution.articles.ports.site_parts import part_kind
 from execution.core.command import Command, parse_params
-from execution.core.plans.groups import link_of
 from execution.ports.reads import DEFAULT_SCOPE, PARTS_SCOPE, UNPUBLISHED_SCOPE
 from execution.store.commands import artifacts
 from execution.store.connection import Connection
@@ -45,13 +44,12 @@ def describe_edit(conn: Connection, root: Command, capability: Capability) -> di
     scope = PARTS_SCOPE if part_kind(base.post_id) else DEFAULT_SCOPE if is_public else UNPUBLISHED_SCOPE
     if read_resource(GrantAction.PUBLISH, root.site, scope) not in claims.reads:
         return None
-    link = link_of(root)
     described = {
         "command_id": root.command_id,
         "at": format_time(root.completed_at_ms or root.created_at_ms),
         "content": changed_passages(base.content, content.decode()),
         "fields": changed_values(params, base),
-        "together_with_others_in": link and link.group_id,
+        "together_with_others_in": root.plan_id,
         "undoes": params.undoes,
         "undone_by": undone_by(conn, root),
     }

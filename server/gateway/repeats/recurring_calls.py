@@ -15,7 +15,6 @@ from execution.catalog import Catalog
 from execution.core.command import Command
 from execution.core.events import canonical
 from execution.core.identity import workflow_id
-from execution.core.plans.groups import link_of
 from execution.ports import Clock
 from execution.proposal import CommandView, Proposal
 from execution.store.commands import deliveries, requests
@@ -81,7 +80,7 @@ class RecurringCalls:
         if earlier and earlier.principal == claims.sub and not earlier.is_terminal:
             return proposal.object_id
         named = requests.commands_with_values(conn, workflow_id(claims.tenant, kind, proposal.site, proposal.object_id))
-        own = next((root for root in named if root.principal == claims.sub and link_of(root) is None), None)
+        own = next((root for root in named if root.principal == claims.sub and not root.role.is_in_plan), None)
         if own and not deliveries.is_delivered(conn, own.command_id):
             return own.object_id  # a retry that has lost its request ID
         return id_of_run(deliveries.current_run(conn, lambda number: newest_root(id_of_run(number))))

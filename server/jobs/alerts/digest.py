@@ -14,14 +14,12 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Final, NamedTuple, TypeAlias
 
-from execution.core.calls.undo import undoes
 from execution.core.command import Command
 from execution.core.events import canonical
-from execution.core.identity import ARTICLE
 from execution.core.person import agent_with_person, person_of, requester_of
-from execution.core.plans.groups import is_group
 from execution.core.plans.readiness import FOLLOW_MS
 from execution.core.principals import PERSON
+from execution.core.root_kinds import Kind
 from execution.ports.alerts import Alert, Notifier
 from execution.store.access import token_replays
 from execution.store.access.token_replays import ReplayedToken
@@ -232,14 +230,14 @@ def _describe_items(conn: Connection, group: PendingGroup) -> str:
     agent = agent_with_person(group.principal, person_of(example)).removeprefix("agent:").removeprefix(PERSON)
     if group.count == 1 and person_of(example) and requester_of(example):  # a larger group can have several
         agent = f"{agent}, requested by {requester_of(example)}"
-    if is_group(example):
+    if example.saga_kind is Kind.PLAN:
         return f"{group.count} plan{plural} for {agent}"
-    noun = "undo request" if undoes(example) else "change"
+    noun = "undo request" if example.is_undo else "change"
     return f"{group.count} {noun}{plural} in {_system_name(example)} for {agent}"
 
 
 def _system_name(root: Command) -> str:
-    if root.object_kind == ARTICLE:
+    if root.saga_kind.writes_article:
         return root.site
     return root.object_kind if root.site == "default" else f"{root.object_kind} ({root.site})"
 

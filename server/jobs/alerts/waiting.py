@@ -8,7 +8,7 @@ from typing import Final
 from execution.core.calls.attachments import SEALED
 from execution.core.calls.tools import wrapped_tool_name
 from execution.core.command import parse_params
-from execution.core.plans.groups import is_group
+from execution.core.root_kinds import Kind
 from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound
@@ -29,9 +29,9 @@ def describe_change(conn: Connection, root_id: str) -> str:
         saga = registry.load_saga(conn, root_id)
     except CommandNotFound:  # the review of an orphan has no command
         return "An object that no command accounts for"
-    is_call_or_plan = is_group(saga.root) or wrapped_tool_name(saga.root.command_type) not in ("", "undo")
+    is_call_or_plan = saga.kind is Kind.PLAN or wrapped_tool_name(saga.root.command_type) not in ("", "undo")
     if SEALED in parse_params(saga.root.params or "{}") and not is_call_or_plan:
         return f"A change in {saga.root.object_kind}"
     title = _LINK.sub(lambda link: link[0].replace(".", "[.]").replace(":", "[:]"), command_title(saga))
-    calls = load_group(conn, saga).calls if is_group(saga.root) else ()
+    calls = load_group(conn, saga).calls if saga.kind is Kind.PLAN else ()
     return f"{title} ({plan_sum(calls)})" if calls and all(call.changes for call in calls) else title

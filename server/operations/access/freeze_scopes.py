@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 from execution.core.command import SagaState, parse_params
 from execution.core.follow_up import ADDED_STEPS
-from execution.core.plans.groups import calls_of_steps, is_group, listed_calls, progress_of, shown_request
+from execution.core.plans.groups import calls_of_steps, listed_calls, progress_of, shown_request
+from execution.core.root_kinds import Kind
 from execution.core.windows import FreezeWindow, FreezeWindows
 from execution.policy.fence import command_scopes
 from execution.store.commands.groups import load_documents
@@ -46,7 +47,7 @@ def _added_steps(conn: Connection, saga: SagaState) -> Iterator[Mapping[str, Any
         return
     subject = parse_params(saga.approvals[-1].subject)
     previews = [subject]
-    if is_group(saga.root):
+    if saga.kind is Kind.PLAN:
         digests = [call["preview"] for call in subject["steps"] if call.get(ADDED_STEPS)]
         previews = [document["preview"] for document in load_documents(conn, digests).values()]
     for preview in previews:
@@ -68,7 +69,7 @@ def freeze_windows(at: Installation, saga: SagaState) -> FreezeWindows:
 
 def _remaining_calls(at: Installation, saga: SagaState) -> Iterator[tuple[SagaDefinition[Ports], str]]:
     """Yield each definition and site once. The call that was admitted last may still be waiting."""
-    if not is_group(saga.root):
+    if saga.kind is not Kind.PLAN:
         return
     calls = listed_calls(saga.root)
     if request := shown_request(saga):  # the undo of an agent's work may leave some out

@@ -22,13 +22,10 @@ from execution.core.calls.attachments import full_subject
 from execution.core.calls.order import held_after
 from execution.core.calls.requests import SAME_VALUES_AS, VALUES_KEYS
 from execution.core.calls.risk_kinds import Risk, RiskKind, risks_of_kind
-from execution.core.calls.undo import undoes
 from execution.core.command import Approval, SagaState, parse_params
-from execution.core.follow_up import is_step_run, step_link_of
-from execution.core.identity import ARTICLE
-from execution.core.plans.groups import is_group
 from execution.core.plans.selection import SELECTION, SORTING
 from execution.core.principals import PERSON
+from execution.core.root_kinds import Kind, Role
 from execution.core.run_time import run_time_ms, split_run_time, timed_signature
 from execution.core.states import ApprovalState
 from execution.engine.approval.reauthorization import load_authorizations
@@ -227,7 +224,7 @@ def _unsigned_risks(at: Installation, conn: Connection, screen: RequestScreen) -
 def _correction_risks(at: Installation, conn: Connection, screen: RequestScreen) -> list[Risk]:
     """Return the risks that follow from people's changes to an article's draft or to its earlier versions."""
     saga = screen.saga
-    has_earlier = saga.root.object_version > 1 and not undoes(saga.root)
+    has_earlier = saga.root.object_version > 1 and not saga.root.is_undo
     if not has_earlier and "revision" not in screen.subject:
         return []
     from server.operations.approvals.articles.editor_changes import (
@@ -250,9 +247,9 @@ def _correction_risks(at: Installation, conn: Connection, screen: RequestScreen)
 def _concerns_copies(at: Installation, screen: RequestScreen) -> bool:
     """Whether the request is an added step, or may change an article that has been sent elsewhere."""
     root = screen.saga.root
-    if step_link_of(root) or is_step_run(root) or screen.action == "withdraw":
+    if root.role is Role.ADDED_STEP or root.saga_kind is Kind.STEP_RUN or screen.action == "withdraw":
         return True
-    return bool(at.catalog.added_steps.by_site) and (root.object_kind == ARTICLE or is_group(root))
+    return bool(at.catalog.added_steps.by_site) and (root.saga_kind.writes_article or root.saga_kind is Kind.PLAN)
 
 
 def _with_risks_of_edits(at: Installation, conn: Connection, screen: RequestScreen) -> RequestScreen:
@@ -286,7 +283,7 @@ def _read_screen(
     """Load the content that the signature covers, as the screen of a plan, a call or a built-in intent."""
     subject = with_revision(subject)
     plan = None
-    if is_group(saga.root):
+    if saga.kind is Kind.PLAN:
         plan = load_group(conn, saga)
     proposed = read_referenced_text(conn, subject.get("content_ref"))
     live = None

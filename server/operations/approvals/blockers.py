@@ -5,7 +5,7 @@ from typing import Final
 from execution.core.command import Command, SagaState
 from execution.core.decisions.schedules import long_schedule_of, signed_renewal_ms
 from execution.core.person import responsible_person
-from execution.core.plans.groups import is_group
+from execution.core.root_kinds import Kind
 from execution.engine.approval.renewals import offered_renewal_ms
 from execution.policy.fence import command_scopes
 from execution.policy.signed_undos import find_signed_undo, without_agents_access
@@ -76,7 +76,7 @@ def _grant_problem(at: Installation, conn: Connection, saga: SagaState) -> str |
     policy = at.catalog.policy_hash(root)
     now_ms = expiry_clock_ms(conn, at.clock.now_ms())
     if any(
-        terms["until_ms"] > now_ms and (terms["policy_hash"] == policy or is_group(root))
+        terms["until_ms"] > now_ms and (terms["policy_hash"] == policy or root.saga_kind is Kind.PLAN)
         for terms in unused_reauthorizations(conn, saga)
     ):
         return None

@@ -16,7 +16,6 @@ from execution.core.calls.member_order import MEMBER_ORDER
 from execution.core.calls.risk_kinds import Lists, Risk, RiskKind, risks_of_kind
 from execution.core.calls.shown_values import is_on_request
 from execution.core.calls.tools import wrapped_tool_name
-from execution.core.calls.undo import undoes
 from execution.core.plans.groups import Reversibility
 from execution.core.plans.same_finding import has_only_own_fields
 from execution.engine.gates import approval_subject
@@ -93,7 +92,7 @@ class CustomApprovalScreen(RequestScreen):
             intent=self.saga.root.command_type,
             arguments=self.subject.get("arguments"),
             results=[result["data"] for result in self.subject["facts"].values()],
-            is_undo=bool(undoes(self.saga.root)),
+            is_undo=self.saga.root.is_undo,
             undeclared=self.undeclared,
             undo=self.undo_outlook.kind if self.undo_outlook else "",
             undo_note=self.undo_outlook.note if self.undo_outlook else "",
@@ -142,7 +141,7 @@ class CustomApprovalScreen(RequestScreen):
         own = [each for each in self._previews() if has_only_own_fields(each.stored())]
         is_described = any(each.context_switch_id is None for each in own) or bool(self.articles_read())
         is_harmless = all(step.get("harmless") for step in self.subject["steps"])
-        if self.signed_diffs() or is_described or is_harmless or undoes(self.saga.root):
+        if self.signed_diffs() or is_described or is_harmless or self.saga.root.is_undo:
             return ""
         return missing_diff_note(self.arguments)
 

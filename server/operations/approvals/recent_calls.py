@@ -10,7 +10,8 @@ from typing import Final
 
 from execution.admission.groups import StoredCall
 from execution.core.command import Command, parse_params
-from execution.core.plans.groups import calls_of_steps, is_group
+from execution.core.plans.groups import calls_of_steps
+from execution.core.root_kinds import Kind
 from execution.proposal import CommandView
 from execution.store.batches.lockstep import read_each
 from execution.store.commands import registry
@@ -97,7 +98,7 @@ def _first_possible_retry(
 
 
 def _is_single_call(screen: RequestScreen) -> bool:
-    return "arguments" in screen.subject and not is_group(screen.saga.root)
+    return "arguments" in screen.subject and screen.saga.kind is not Kind.PLAN
 
 
 def _tool_of(call: Command) -> _Tool:

@@ -9,7 +9,8 @@ from execution.core.calls.attachments import full_params
 from execution.core.calls.requests import CORRECTS, SAME_REQUEST, SAME_VALUES_AS, request_id_of
 from execution.core.calls.tools import wrapped_tool_name
 from execution.core.command import SagaState, parse_params
-from execution.core.plans.groups import Outcome, is_group, link_of, outcome_of
+from execution.core.plans.groups import Outcome, outcome_of
+from execution.core.root_kinds import Kind
 from execution.core.saga_outcome import Extent, command_outcome
 from execution.store.commands import registry
 from execution.store.connection import Connection
@@ -52,9 +53,8 @@ def request_notes(conn: Connection, saga: SagaState, now_ms: int) -> list[str]:
 
 
 def _same_request_note(conn: Connection, earlier: SagaState) -> str:
-    root = earlier.root
-    kind = "plan" if is_group(root) else "proposal"
-    note = _naming(f"An earlier {kind} with the same request ID {_outcome_in_words(conn, earlier)}", earlier)
+    outcome = _outcome_in_words(conn, earlier)
+    note = _naming(f"An earlier {earlier.kind.noun} with the same request ID {outcome}", earlier)
     if outcome_of(earlier) is Outcome.FAILED:
         return note
     return join_phrases((note, "Check that this does not do the same work again."))
@@ -68,7 +68,7 @@ def _naming(opening: str, saga: SagaState) -> str:
 def _likeness(other: SagaState, own: SagaState) -> str:
     if other.root.request_fingerprint == own.root.request_fingerprint:
         return "has the same values"
-    if is_group(other.root):
+    if other.kind is Kind.PLAN:
         return "is a plan with the same call,"
     return "makes the same call, apart from its spelling or options,"
 
@@ -77,8 +77,7 @@ def _name_of(conn: Connection, other: SagaState, own: SagaState) -> str:
     if other.root.principal != own.root.principal:
         # People who may not see that agent's commands can read this page.
         return "A proposal of another agent"
-    link = link_of(other.root)
-    request_id = request_id_of(registry.load_saga(conn, link.group_id) if link else other)
+    request_id = request_id_of(registry.load_job(conn, other))
     return f"Request “{request_id}”" if request_id else "An earlier proposal"
 
 
@@ -98,8 +97,8 @@ def _correction_note(corrected: SagaState) -> str:
     root = corrected.root
     note = _naming("This corrects an earlier proposal for the same request", corrected)
     arguments = full_params(corrected)["plan"].get("arguments")
-    if not arguments or is_group(root) or root.ending == "rejected":  # a rejected one has a comparison of its own
-        return note
+    if not arguments or corrected.kind is Kind.PLAN or root.ending == "rejected":
+        return note  # a rejected one has a comparison of its own
     if wrapped_tool_name(root.command_type):
         arguments = arguments.get("arguments", arguments)
     values = json.dumps(arguments, ensure_ascii=False)

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any, Final
 from execution.core.calls.risk_kinds import Lists, Risk, RiskKind
 from execution.core.command import Approval, SagaState
 from execution.core.draft_state import DraftState
-from execution.core.follow_up import ADDED_STEPS, is_step_run
+from execution.core.follow_up import ADDED_STEPS
+from execution.core.root_kinds import Kind
 from execution.engine.gates import approval_subject
 from execution.proposal import CommandView
 from execution.views.titles import article_verb, command_title
@@ -231,7 +232,7 @@ class RequestScreen:
             return None
         from server.operations.approvals.added_steps import steps_view
 
-        return steps_view(self.subject[ADDED_STEPS], is_run=is_step_run(self.saga.root))
+        return steps_view(self.subject[ADDED_STEPS], is_run=self.saga.kind is Kind.STEP_RUN)
 
     def sends_for_good(self) -> bool:
         """Whether an article is followed by a step or a notification that its undo does not recall."""

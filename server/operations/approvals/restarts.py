@@ -9,7 +9,6 @@ from typing import Any
 from execution.core.calls.attachments import full_receipt
 from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.risk_kinds import Risk, RiskKind
-from execution.core.calls.undo import undoes
 from execution.core.command import parse_receipt
 from execution.core.outcomes import Receipt
 from execution.plans.preview import Preview
@@ -61,7 +60,7 @@ def restart_risks(at: Installation, conn: Connection, screen: RequestScreen) -> 
 def _calls_of(at: Installation, screen: RequestScreen) -> Iterator[_Call]:
     if not isinstance(screen, PlanApprovalScreen):
         root = screen.saga.root
-        yield _Call(root.object_kind, None, bool(undoes(root)))
+        yield _Call(root.object_kind, None, root.is_undo)
         return
     for call in screen.group.calls:
         if entry := at.catalog.intents.get(call.intent):

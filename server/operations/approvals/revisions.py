@@ -11,8 +11,8 @@ from execution.core.calls.attachments import REQUEST_ID, full_subject
 from execution.core.calls.requests import CORRECTS
 from execution.core.calls.tools import wrapped_tool_name
 from execution.core.command import Approval, Command, SagaState
-from execution.core.plans.groups import is_group
 from execution.core.principals import PERSON
+from execution.core.root_kinds import Kind
 from execution.core.states import RejectionReason, State
 from execution.store.approvals import attention
 from execution.store.batches.lockstep import read_each
@@ -90,7 +90,7 @@ def read_comparison(conn: Connection, shown: RequestScreen) -> RevisionCompariso
     root = shown.saga.root
     candidates = _rejected_version(root, conn)
     corrected_id = shown.subject.get(CORRECTS)
-    if not candidates and corrected_id and not is_group(root):
+    if not candidates and corrected_id and root.saga_kind is not Kind.PLAN:
         candidates = _if_rejected(corrected_id, conn)
     # With a request ID, there is no need to guess: the agent's other calls belong to other requests.
     if not candidates and "arguments" in shown.subject and REQUEST_ID not in shown.subject:

@@ -8,7 +8,8 @@ from typing import Final
 
 from capabilities.details import RULE_OR_HUMAN
 from execution.core.command import Command, parse_params
-from execution.core.plans.groups import is_group, listed_calls
+from execution.core.plans.groups import listed_calls
+from execution.core.root_kinds import Kind
 from execution.engine.approval.rule_approval import REJECTION_MS, _rules_covering, rule_permission
 from execution.policy.approval_rules import ApprovalRule, RuleState
 from execution.policy.draft_rules import rule_subject
@@ -48,7 +49,7 @@ def read_suspensions(at: Installation, conn: Connection) -> dict[tuple[str, str]
         if root is None or root.tenant != at.tenant:
             continue
         # The engine counts from a plan's rejection, and from the proposal of a single call.
-        ends_ms = (rejected_ms if is_group(root) else root.created_at_ms) + REJECTION_MS
+        ends_ms = (rejected_ms if root.saga_kind is Kind.PLAN else root.created_at_ms) + REJECTION_MS
         for tool in _tools_without_key(at, root):
             is_longer = ends_ms > ends.get((root.principal, tool), now_ms)
             if is_longer and not tool_calls.was_approved_after(conn, root, tool.upper(), rejected_ms):
@@ -71,7 +72,7 @@ def suspension_notices(rule: ApprovalRule, suspensions: Mapping[tuple[str, str],
 
 def _tools_without_key(at: Installation, root: Command) -> list[str]:
     """Where a tool declares a key, a rejection concerns only that object."""
-    if not is_group(root):
+    if root.saga_kind is not Kind.PLAN:
         return [rule_subject(root)] if parse_params(root.params)["plan"].get("by_arguments") else []
     tools = set()
     for call in listed_calls(root):

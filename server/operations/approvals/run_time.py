@@ -7,7 +7,7 @@ from typing import Final
 from _remit.error_codes import ErrorCode
 from execution.core.command import SagaState
 from execution.core.decisions.run_later import earlier_run_time_ms, missed_run_time_ms
-from execution.core.follow_up import is_step_run
+from execution.core.root_kinds import Kind
 from execution.core.run_time import run_time_ms
 from execution.text.phrases import Timestamp, phrase
 from execution.text.timestamps import InvalidTimestamp, format_timestamp, parse_instant
@@ -40,7 +40,7 @@ def run_time_to_sign(installation: Installation, screen: RequestScreen, text: st
 def check_run_time(installation: Installation, screen: RequestScreen, run_at_ms: int) -> None:
     """Raise CommandFailed if the change could not run at this time."""
     root = screen.saga.root
-    if is_step_run(root):
+    if root.saga_kind is Kind.STEP_RUN:
         raise _refusal("a run of steps sends the article as it is now")
     if root.not_before_ms is not None:
         raise _refusal(f"the proposal has its own time, {format_timestamp(root.not_before_ms)}")

@@ -10,7 +10,8 @@ from execution.admission.groups import StoredCall
 from execution.catalog import Catalog
 from execution.core.calls.risk_kinds import Risk, RiskKind, risks_of_kind
 from execution.core.command import parse_params
-from execution.core.plans.groups import calls_of_steps, is_group
+from execution.core.plans.groups import calls_of_steps
+from execution.core.root_kinds import Kind
 from execution.store.commands.groups import load_documents
 from execution.store.connection import Connection
 from server.operations.approvals.request import RequestScreen
@@ -31,7 +32,7 @@ def search_cautions(conn: Connection, catalog: Catalog, screen: RequestScreen) -
 def _article_writes(conn: Connection, screen: RequestScreen) -> list[Mapping[str, Any]]:
     """Return the frozen parameters of the article, or of each edit in a plan."""
     root = screen.saga.root
-    if not is_group(root):
+    if root.saga_kind is not Kind.PLAN:
         return [parse_params(root.params)["plan"]] if "search" in screen.subject else []
     calls = calls_of_steps(screen.subject["calls"], screen.subject["steps"])
     digests = [call["sha256"] for call in calls if call["intent"] == GrantAction.PUBLISH.action]

@@ -11,12 +11,13 @@ from execution.articles.added_steps.outdated.article_state import compare_with_e
 from execution.catalog import Catalog
 from execution.core.calls.risk_kinds import Risk, RiskKind, risks_of_kind
 from execution.core.command import SagaState, StepContext, parse_params
-from execution.core.follow_up import ADDED_STEPS, StepLink, is_step_run, step_link_of
+from execution.core.follow_up import ADDED_STEPS, StepLink, step_link_of
 from execution.core.plans.added_steps import MAY_HAVE_RUN, Occasion, ShownStep, StepProgress
-from execution.core.plans.groups import calls_of_steps, is_group
+from execution.core.plans.groups import calls_of_steps
 from execution.core.plans.step_notices import StepNotice, may_have_run_before_restore, name_values
 from execution.core.plans.step_runs import RunParams, article_workflow
 from execution.core.root_context import root_context
+from execution.core.root_kinds import Kind
 from execution.core.states import EffectClass, State
 from execution.store.commands import registry
 from execution.store.commands.added_steps import load_listed_steps, load_runs, versions_with_open_steps
@@ -30,9 +31,9 @@ def step_cautions(conn: Connection, catalog: Catalog, screen: RequestScreen) -> 
     saga = screen.saga
     if link := step_link_of(saga.root):
         return _describe_notice(StepNotice.of(screen.approval), link)
-    if is_step_run(saga.root):
+    if saga.kind is Kind.STEP_RUN:
         return risks_of_kind(RiskKind.OUTDATED_RUN, _changes_since_request(conn, saga))
-    if is_group(saga.root):
+    if saga.kind is Kind.PLAN:
         return risks_of_kind(RiskKind.WAITING_STEP, _steps_outdated_by_plan(conn, catalog, screen))
     if not _leaves_post_hidden(parse_params(saga.root.params)["plan"]):
         return risks_of_kind(RiskKind.WAITING_STEP, _outdated_steps(conn, catalog, version_of(saga)))

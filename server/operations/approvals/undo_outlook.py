@@ -6,9 +6,9 @@ from dataclasses import replace
 
 from execution.catalog import UndoOutlook
 from execution.core.calls.attachments import full_receipt, unsealed_plan
-from execution.core.calls.undo import undoes
 from execution.core.command import SagaState, parse_receipt
-from execution.core.plans.groups import Reversibility, is_group
+from execution.core.plans.groups import Reversibility
+from execution.core.root_kinds import Kind
 from server.operations.approvals.call_screen import CustomApprovalScreen
 from server.operations.approvals.request import RequestScreen
 from server.runtime.installation import Installation
@@ -22,7 +22,7 @@ def outlook_of(at: Installation, saga: SagaState) -> UndoOutlook | None:
     is_new_draft = plan.get("mode") == "first" and plan.get("status") == "draft"
     is_article = plan.get("shared") and not is_new_draft
     has_outlook = "arguments" in plan or plan.get("edit") or is_article
-    if definition is None or not has_outlook or is_group(root) or undoes(root):
+    if definition is None or not has_outlook or root.saga_kind is Kind.PLAN or root.is_undo:
         return None
     rows = (row for row in saga.members if row.receipt)
     results = {row.command_type: full_receipt(saga, parse_receipt(row.receipt or "")) for row in rows}

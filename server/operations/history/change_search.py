@@ -13,7 +13,6 @@ from execution.core.calls.requests import reason_of
 from execution.core.calls.undo import undoes
 from execution.core.command import Command, SagaState
 from execution.core.person import person_of, requester_of
-from execution.core.plans.groups import link_of
 from execution.core.principals import PERSON
 from execution.proposal import CommandView
 from execution.store.access import authority
@@ -174,8 +173,8 @@ def _writes_of_request(tenant: str, request_id: str, before: str, conn: Connecti
 
 
 async def _reason_contains(at: Installation, saga: SagaState, wanted: str) -> bool:
-    if link := link_of(saga.root):
-        saga = await at.store.read(partial(registry.load_saga, root_id=link.group_id))
+    if plan_id := saga.root.plan_id:
+        saga = await at.store.read(partial(registry.load_saga, root_id=plan_id))
     return with_plain_i(wanted) in with_plain_i(normalize(reason_of(saga) or ""))
 
 
@@ -209,8 +208,7 @@ async def _describe(at: Installation, write: Write, wanted: str, viewer: Viewer)
     if not objects and not is_erased(saga):
         note = ""  # it was found by its request ID or reason, and its tool lists no objects
     view = await find_status(at, write.command_id)
-    link = link_of(saga.root)
-    plan = await find_status(at, link.group_id) if link else None
+    plan = await find_status(at, saga.root.plan_id) if saga.root.plan_id else None
     approval = view.approval if view.approval.given or plan is None else plan.approval
     if plan and not viewer.sees(await at.store.read(partial(registry.find, command_id=plan.command_id))):
         plan = None

@@ -9,7 +9,6 @@ from typing import Final, TypeAlias
 
 from execution.catalog import Catalog
 from execution.core.calls.changes import ChangeAction
-from execution.core.calls.undo import undoes
 from execution.core.command import Command, SagaState
 from execution.core.states import State
 from execution.store.commands import registry
@@ -54,7 +53,7 @@ def _standing_changes(
 
     own_ids = {original.root.command_id for original, _ in written}
     others = {each.command_id: each for each in found if each.command_id not in own_ids}
-    standing = [each for each in others.values() if not undoes(each) and not undone_by(conn, each)]
+    standing = [each for each in others.values() if not each.is_undo and not undone_by(conn, each)]
     return sorted(standing, key=lambda each: each.completed_at_ms or 0, reverse=True)
 
 

@@ -13,7 +13,6 @@ from capabilities.access_limits import AccessLimits
 from capabilities.revocation import RevocationKind, RevocationScope
 from execution.admin.operations import OperationRefused
 from execution.core.person import requester_of
-from execution.core.plans.groups import link_of
 from execution.policy.restrictions import ITSELF
 from execution.store.access import authority
 from execution.store.access import people as _people
@@ -68,7 +67,7 @@ async def cancel_proposals(at: Installation, decision_id: str, *, by: str, reaso
     scope = RevocationScope(tenant=at.tenant, kind=RevocationKind.DECISION, value=decision_id)
     for root_id in await at.store.read(lambda conn: authority.roots_under(conn, scope)):
         saga = await at.status.saga(root_id)
-        if saga is None or link_of(saga.root) is not None or requester_of(saga.root):
+        if saga is None or saga.root.role.is_in_plan or requester_of(saga.root):
             continue
         try:
             await at.operations().cancel(root_id, operator=by, reason=reason, if_restored=True)

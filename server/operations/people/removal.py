@@ -18,7 +18,6 @@ from execution.admin.operations import OperationRefused
 from execution.core.command import Command, SagaState
 from execution.core.events import canonical
 from execution.core.person import person_of, requester_of
-from execution.core.plans.groups import link_of
 from execution.core.principals import PERSON
 from execution.core.states import Phase
 from execution.policy.approval_rules import RuleState, parse_rules
@@ -173,7 +172,7 @@ async def _end_everything(at: Installation, name: str, reason: str, ended: Ended
     async with explain_refusals():
         for root_id in await at.store.read(partial(people.unfinished_root_ids, tenant=at.tenant)):
             saga = await at.store.read(partial(registry.load_saga, root_id=root_id))
-            if link_of(saga.root) is not None or saga.root.ending is not None:
+            if saga.root.role.is_in_plan or saga.root.ending is not None:
                 continue  # a call follows its plan
             if await at.store.read(partial(_requester, owners, saga.root)) == name:
                 await _cancel(at, root_id, reason, ended)

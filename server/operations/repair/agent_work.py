@@ -14,7 +14,6 @@ from execution.core.calls.attachments import full_receipt
 from execution.core.calls.changes import ChangeAction
 from execution.core.calls.undo import NOT_YET, NOTHING_TO_UNDO
 from execution.core.command import SagaState, parse_params, parse_receipt
-from execution.core.identity import ARTICLE
 from execution.core.plans.selection import Selected, Selection
 from execution.core.states import CommandKind, Phase
 from execution.intents.undo.jobs import jobs_in
@@ -137,7 +136,7 @@ async def summarize_work(at: Installation, selection: Selection, *, operator: st
 
 def _count_change(tally: Tally, saga: SagaState) -> None:
     root = saga.root
-    if root.object_kind != ARTICLE:
+    if not root.saga_kind.writes_article:
         stored = [row.receipt for row in saga.members if row.kind is CommandKind.GATE and row.receipt]
         results = [full_receipt(saga, parse_receipt(each)).data for each in stored]
         tally.add_call(root, results)

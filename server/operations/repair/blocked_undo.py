@@ -12,7 +12,6 @@ from typing import Final
 
 from execution.core.calls.undo import CHANGED_SINCE
 from execution.core.command import Command, SagaState
-from execution.core.plans.groups import link_of
 from execution.core.states import State
 from execution.outcome_events.requests import undone_command
 from execution.proposal import CommandView
@@ -20,7 +19,6 @@ from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.store.objects.undone import undone_by
 from server.operations.history.later_changes import later_changes
-from server.operations.repair.undo import commands_to_sign
 from server.permissions.viewer import ADMINISTRATOR, Viewer
 from server.runtime.installation import Installation
 
@@ -53,10 +51,9 @@ class BlockedUndo:
 
 
 def _describe_origin(root: Command) -> str:
-    link = link_of(root)
-    if link is None:
+    if root.plan_id is None:
         return f"by {root.principal}"
-    return f"by {root.principal}, in the plan {link.group_id}"
+    return f"by {root.principal}, in the plan {root.plan_id}"
 
 
 async def find_blocked_undo(at: Installation, view: CommandView, viewer: Viewer = ADMINISTRATOR) -> BlockedUndo | None:
@@ -77,6 +74,5 @@ def _load_original(undo_id: str, conn: Connection) -> tuple[str, list[SagaState]
     original_id = undone_command(conn, registry.load_saga(conn, undo_id).root)
     if original_id is None:
         return "", []
-    write_ids = commands_to_sign(registry.load_saga(conn, original_id))
-    writes = [registry.load_saga(conn, each) for each in write_ids]
+    writes = registry.load_calls(conn, registry.load_saga(conn, original_id))
     return original_id, [each for each in writes if each.root.state is State.SUCCESS and not undone_by(conn, each.root)]

@@ -9,8 +9,7 @@ from _remit.error_codes import ErrorCode
 from execution.admin.operations import OperationRefused
 from execution.core.calls.attachments import sealed_digest
 from execution.core.command import Command, SagaState
-from execution.core.identity import ARTICLE
-from execution.core.plans.groups import link_of
+from execution.core.plans.groups import call_link_of, link_of
 from execution.core.plans.selection import Selected, selection_digest
 from execution.store.commands import artifacts, attachments, groups, registry
 from execution.store.commands.saved_values import saved_value_digests
@@ -85,7 +84,7 @@ def _documents_of_undos(conn: Connection, root: Command) -> Iterator[str]:
     for undo in undos_of(conn, root):
         _check_not_in_use(undo)
         yield from attachments.attachment_digests(conn, undo.command_id)
-        if (link := link_of(undo)) and not link.rollback:
+        if link := call_link_of(undo):
             yield from groups.documents_about_call(registry.load_saga(conn, link.group_id), link.position)
 
 
@@ -133,7 +132,7 @@ async def erase_content(at: Installation, sha256: str, *, operator: str, reason:
 
 def _saved_posts(conn: Connection, command_ids: Iterable[str]) -> list[str]:
     roots = filter(None, (registry.find(conn, command_id) for command_id in command_ids))
-    articles = {(root.tenant, root.workflow_id) for root in roots if root.object_kind == ARTICLE}
+    articles = {(root.tenant, root.workflow_id) for root in roots if root.saga_kind.writes_article}
     versions = [root for article in articles for root in registry.workflow_roots(conn, *article) if root.is_terminal]
     return [digest for root in versions for digest in saved_value_digests(conn, root.command_id)]
 

@@ -9,7 +9,6 @@ from execution.admission.history import load_object_history
 from execution.admission.precedence import next_version, superseded_commands
 from execution.core.calls.undo import NO_LONGER_CONFIGURED
 from execution.core.command import Command
-from execution.core.identity import ARTICLE
 from execution.proposal import IntakeRefused
 from execution.store.access import authority
 from execution.store.connection import Connection
@@ -27,7 +26,7 @@ class Obstacle:
 def obstacle_to_change(at: Installation, conn: Connection, root: Command) -> Obstacle | None:
     """Return why nothing can be proposed now for the command's object, other than a freeze."""
     settings = at.config.settings
-    if root.object_kind != ARTICLE:
+    if not root.saga_kind.writes_article:
         section = settings.intent.get(root.object_kind)
         return Obstacle(NO_LONGER_CONFIGURED) if section and root.site not in section.places() else None
     definition = at.catalog.find_or_newest(root.command_type, root.definition_version)

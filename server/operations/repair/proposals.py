@@ -12,7 +12,6 @@ from execution.admission.repeat import GRANT_S, build_repeat_proposal, operator_
 from execution.core.command import Command, SagaState
 from execution.core.events import canonical
 from execution.core.follow_up import step_link_of
-from execution.core.identity import ARTICLE
 from execution.policy.approvers import approvers_needed
 from execution.policy.people import proposers
 from execution.policy.permissions import Action
@@ -77,7 +76,7 @@ def check_other_approver(at: Installation, conn: Connection, saga: SagaState, op
 async def publication_to_withdraw(at: Installation, command_id: str) -> SagaState:
     """Return the publication to withdraw. Raises CommandFailed if the command is not about an article."""
     found = await saga_of(at, command_id)
-    if found.root.object_kind != ARTICLE:
+    if not found.kind.writes_article:
         fix = "To end a service, change it in your business database, then run `remit audit --open-reviews`."
         raise CommandFailed(
             "not_an_article", f"Command {command_id} did not publish an article. Only articles can be withdrawn.", fix

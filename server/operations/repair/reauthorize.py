@@ -10,13 +10,8 @@ from execution.admission.groups import StoredCall
 from execution.catalog import Catalog
 from execution.core.command import SagaState
 from execution.core.definition import StepDefinition
-from execution.core.plans.groups import (
-    GroupLink,
-    calls_to_run,
-    is_group,
-    link_of,
-    progress_of,
-)
+from execution.core.plans.groups import GroupLink, calls_to_run, link_of, progress_of
+from execution.core.root_kinds import Kind
 from execution.engine.approval.reauthorization import _call_terms, authorization_texts, steps_left
 from execution.store.commands.groups import load_document
 from execution.store.connection import Connection
@@ -32,7 +27,7 @@ async def reauthorize_command(
     """Return the steps that are now authorized. Raises CommandFailed."""
     at, root = who.at, saga.root
     terms: dict[str, Any] = {"until_ms": until_ms, "reason": reason, "in_window": in_window}
-    if not is_group(root):
+    if root.saga_kind is not Kind.PLAN:
         return await _reauthorize_steps(who, saga, terms)
     later = await at.store.read(lambda conn: list(_later_calls(conn, at.catalog, saga)))
     texts = [

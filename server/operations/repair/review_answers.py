@@ -7,12 +7,12 @@ from typing import Final, NamedTuple, assert_never
 
 from execution.core.calls.tools import wrapped_tool_name
 from execution.core.decisions.restored_steps import STATE_CHANGED
-from execution.core.follow_up import step_link_of
 from execution.core.left_unknown import INCONCLUSIVE_READINGS, rules_out_and_rolls_back
 from execution.core.next_action import steps_to_compensate
 from execution.core.plans.groups import RESTORED
 from execution.core.reviews.abandonment import Abandonment, abandonment_of
 from execution.core.reviews.verdicts import FINDINGS, has_unknown_outcome
+from execution.core.root_kinds import Role
 from execution.core.saga_outcome import StepOutcome, step_outcome
 from execution.core.states import CommandKind, ReviewKind, State, Verdict
 from execution.core.stop_here import holds_remaining_steps, is_stopping
@@ -113,7 +113,7 @@ def _abandoning_rolls_back(case: ReviewCase) -> bool:
 
 
 def _abandon_gist(case: ReviewCase) -> str:
-    if step_link_of(case.saga.root) and not steps_to_compensate(case.saga) and not is_about_rollback(case):
+    if case.saga.root.role is Role.ADDED_STEP and not steps_to_compensate(case.saga) and not is_about_rollback(case):
         return "Remit does not send it again. The article stays as it is."
     is_step = case.saga.member(case.review.command_id).kind is CommandKind.STEP
     if not is_step or is_about_rollback(case):

@@ -259,7 +259,7 @@ def _describe_finding(case: ReviewCase) -> str:
 
 
 def _describe_finished_steps(case: ReviewCase) -> str:
-    if case.saga.root.object_kind == ARTICLE:  # its state says more than a list of its many steps
+    if case.saga.kind.writes_article:  # its state says more than a list of its many steps
         return ""
     if case.saga.root.state is State.SUCCESS:
         return ""

@@ -26,8 +26,7 @@ from execution.articles.added_steps.outdated.earlier_steps import (
 from execution.core.calls.attachments import document_digest
 from execution.core.command import Command, DueSaga
 from execution.core.events import canonical
-from execution.core.follow_up import STEP_RUN_INTENT, frozen_step_names, has_steps_to_run, is_step_run, step_link_of
-from execution.core.identity import ARTICLE
+from execution.core.follow_up import STEP_RUN_INTENT, frozen_step_names, has_steps_to_run, step_link_of
 from execution.core.plans.added_steps import AddedStep, Occasion, StepProgress, StepState, in_starting_order, state_of
 from execution.core.plans.step_runs import RUN_KIND, RunParams, article_workflow, chain_of, runs_workflow
 from execution.core.states import State
@@ -71,7 +70,7 @@ def runnable_steps(at: Installation, site: str) -> list[AddedStep]:
 async def offered_steps(at: Installation, root: Command) -> list[str]:
     """Name the steps that the command's page offers to run. It has none unless its article is public."""
     names = [step.name for step in runnable_steps(at, root.site)]
-    if not names or (root.object_kind != ARTICLE and not is_step_run(root)):
+    if not names or not root.saga_kind.concerns_article:
         return []
     state = await at.store.read(lambda conn: load_object_state(conn, root.tenant, article_workflow(root)))
     return names if state is not None and state.live else []
@@ -97,7 +96,7 @@ async def _article_command(at: Installation, command_id: str) -> Command:
     root = (await saga_of(at, command_id)).root
     if link := step_link_of(root):
         root = (await saga_of(at, link.command_id)).root
-    if root.object_kind != ARTICLE and not is_step_run(root):
+    if not root.saga_kind.concerns_article:
         fix = "Name the article or one of its commands. `remit ls --articles` lists them."
         raise CommandFailed("not_an_article", f"Command {command_id} is not about one article.", fix)
     return root

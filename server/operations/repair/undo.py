@@ -12,10 +12,9 @@ from execution.admission.history import load_object_state
 from execution.admission.repeat import operator_proposer
 from execution.admission.repeats import undone_recorded_calls
 from execution.core.calls.batches import has_left_some_for_later
-from execution.core.calls.undo import ALREADY_UNDONE, NOT_YET, UNDER_WAY, undoes
+from execution.core.calls.undo import ALREADY_UNDONE, NOT_YET, UNDER_WAY
 from execution.core.command import Command, SagaState, parse_params
-from execution.core.identity import ARTICLE
-from execution.core.plans.groups import is_group, progress_of
+from execution.core.plans.groups import call_ids
 from execution.core.principals import PERSON
 from execution.core.states import State
 from execution.intents.undo.requests import UndoRequest, undo_request
@@ -70,7 +69,7 @@ def undo_obstacle(at: Installation, conn: Connection, root: Command, operator: s
 
 
 def _is_withdrawn(conn: Connection, root: Command) -> bool:
-    state = load_object_state(conn, root.tenant, root.workflow_id) if root.object_kind == ARTICLE else None
+    state = load_object_state(conn, root.tenant, root.workflow_id) if root.saga_kind.writes_article else None
     return state is not None and not state.live and not state.saved_as
 
 
@@ -94,9 +93,7 @@ def _is_wholly_undone(conn: Connection, root: Command) -> bool:
 
 def commands_to_sign(saga: SagaState) -> list[str]:
     """Return the `commands` of the act that asks for the undo of this command or plan."""
-    if is_group(saga.root):
-        return list(progress_of(saga).commands)
-    return [saga.root.command_id]
+    return list(call_ids(saga))
 
 
 async def start_undo(at: Installation, act: OperatorAct) -> ProposedUndo:
@@ -158,7 +155,7 @@ def _advice_to_reinstate(saga: SagaState, conn: Connection) -> str:
     """The only way back from an undo is to repeat the original, which needs its agent's access."""
     root = saga.root
     writes = (find(conn, each) for each in commands_to_sign(saga))
-    is_undo = any(each is not None and undoes(each) for each in writes)
+    is_undo = any(each is not None and each.is_undo for each in writes)
     if not is_undo or not restricted_scopes(conn, (f"revoked:agent:{root.principal}",)):
         return ""
     agent = root.principal.removeprefix(AGENT_PREFIX)

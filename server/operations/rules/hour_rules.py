@@ -12,8 +12,7 @@ from typing import Any, Final
 
 from execution.core.calls.check_fields import LOCATION_CHECK
 from execution.core.calls.tools import intent_name
-from execution.core.calls.undo import undoes
-from execution.core.follow_up import step_link_of
+from execution.core.root_kinds import Role
 from execution.engine.approval.rule_approval import rule_permission
 from execution.policy.approval_rules import SHORT_RULE_S, RuleTerms
 from execution.policy.approvers import approvers_needed
@@ -113,7 +112,7 @@ class HourOffer:
 async def hour_offer(at: Installation, shown: RequestScreen, operator: str | None) -> HourOffer | None:
     """Return what this operator, or any, can allow for an hour. Return None if nothing can be confined."""
     root = shown.saga.root
-    if not root.principal.startswith("agent:") or undoes(root) or step_link_of(root):
+    if not root.principal.startswith("agent:") or root.is_undo or root.role is Role.ADDED_STEP:
         return None
     if shown.high_risk or approvers_needed(shown.saga) > 1:
         return None

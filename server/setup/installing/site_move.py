@@ -14,8 +14,9 @@ from execution.articles.publishing.site.target import for_post_type
 from execution.catalog import PreviousVersion
 from execution.core.command import SagaState
 from execution.core.outcomes import CannotTell, Present
-from execution.core.plans.groups import is_group, link_of, listed_calls
+from execution.core.plans.groups import listed_calls
 from execution.core.quiescence import Bounds
+from execution.core.root_kinds import Kind
 from execution.policy.schedules import approved_until_ms
 from execution.store.access import authority, people
 from execution.store.commands import registry
@@ -111,8 +112,8 @@ def unfinished_commands(at: Installation, name: str, conn: Connection) -> dict[s
     commands = {}
     for root_id in people.unfinished_root_ids(conn, tenant=at.tenant):
         saga = registry.load_saga(conn, root_id)
-        sites = [call["site"] for call in listed_calls(saga.root)] if is_group(saga.root) else [saga.root.site]
-        if name in sites and link_of(saga.root) is None and saga.root.object_kind not in at.config.settings.intent:
+        sites = [call["site"] for call in listed_calls(saga.root)] if saga.kind is Kind.PLAN else [saga.root.site]
+        if name in sites and not saga.root.role.is_in_plan and saga.root.object_kind not in at.config.settings.intent:
             commands[root_id] = _authorized_until_ms(at, saga, conn)
     return commands
 

@@ -17,7 +17,7 @@ from _remit import files as _files
 from capabilities.keyfile import is_script, replace_file
 from execution.core.calls.batches import is_amid_batches
 from execution.core.command import Command, SagaState
-from execution.core.plans.groups import is_group
+from execution.core.root_kinds import Kind
 from execution.core.states import Phase
 from execution.store.commands.registry import active_roots_by_definition
 from execution.store.connection import Connection
@@ -88,7 +88,7 @@ async def _unfinished_commands(at: Installation, name: str) -> list[Command]:
     sagas = [await saga_of(at, command_id) for ids in active.values() for command_id in ids]
 
     def calls_server(conn: Connection, saga: SagaState) -> bool:
-        calls = load_group(conn, saga, contents=False).calls if is_group(saga.root) else ()
+        calls = load_group(conn, saga, contents=False).calls if saga.kind is Kind.PLAN else ()
         entries = (at.catalog.intents.get(call.intent) for call in calls)
         return saga.root.object_kind == name or any(entry and entry.object_kind == name for entry in entries)
 

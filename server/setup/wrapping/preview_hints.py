@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Final
 
 from execution.core.calls.changes import ChangeList
 from execution.core.calls.signed_changes import UNKNOWN, signed_changes
-from execution.core.calls.undo import undoes
 from execution.views.results.change_lists import changes_of
 from server.configuration.isolation import isolated_home
 from server.configuration.loader import Config, ConfigError
@@ -42,7 +41,7 @@ def _calls_without_diff(shown: RequestScreen) -> Iterator[tuple[str, ChangeList]
         for call in shown.group.calls:
             if not (call.diff or call.undoes):
                 yield call.intent.removeprefix("propose_"), changes_of(call)
-    elif isinstance(shown, CustomApprovalScreen) and not (shown.signed_diffs() or undoes(root)):
+    elif isinstance(shown, CustomApprovalScreen) and not (shown.signed_diffs() or root.is_undo):
         is_harmless = all(step.get("harmless") for step in shown.subject["steps"])
         if not is_harmless:
             yield root.command_type, signed_changes(signed_results(shown))

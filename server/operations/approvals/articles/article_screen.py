@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
 from execution.core.calls.risk_kinds import SIGNED_IN_ARTICLES, Lists, Risk, RiskKind, risks_of_kind
-from execution.core.calls.undo import undoes
 from execution.core.command import parse_receipt
 from execution.core.decisions.schedules import RENEWS_UNTIL
 from execution.core.editor_changes import SCHEDULE, as_of_the_proposal
@@ -87,7 +86,7 @@ class ApprovalScreen(RequestScreen):
     @property
     def action(self) -> str:
         """What the request does: `undo`, `edit`, `draft`, `publish_draft` or the target's mode, if it has one."""
-        if undoes(self.saga.root):
+        if self.saga.root.is_undo:
             return "undo"
         if "edits" in self.subject:
             return "publish_draft" if self.subject.get("status") == "publish" else "edit"
@@ -215,7 +214,7 @@ class ApprovalScreen(RequestScreen):
 
     def _describe_lost_text(self) -> Iterator[str]:
         """The content is compared as readers get it, because other markup for the same text is no loss."""
-        if self.live is None or undoes(self.saga.root):
+        if self.live is None or self.saga.root.is_undo:
             return
         texts = {name: self.live_and_proposed_text(name) for name in self.changes()}
         if self.proposed:

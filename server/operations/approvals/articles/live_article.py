@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from execution.core.command import Command, SagaState, parse_params
-from execution.core.identity import ARTICLE
 from execution.core.states import Verdict
 from execution.engine.gates import approval_subject
 from execution.engine.observer import step_context
@@ -34,7 +33,7 @@ def read_live_article(
     Texts that a `rebase` ruling accepted as the new baseline override the journal's.
     """
     root, rebased = saga.root, _rebased_text_refs(saga)
-    if root.object_kind != ARTICLE or subject.get("target", {}).get("mode") == "recreate":
+    if not root.saga_kind.writes_article or subject.get("target", {}).get("mode") == "recreate":
         return None
     known = _newest_live_version(at, conn, root)
     fields = _approved_fields(known) if known is not None and "edits" not in subject else {}

@@ -14,14 +14,9 @@ from execution.core.calls.batches import runs_in_batches, shortfall_of
 from execution.core.calls.requests import request_id_of
 from execution.core.command import SagaState
 from execution.core.events import EventType, FactType, JournalEvent
-from execution.core.plans.groups import (
-    PARTLY_DONE,
-    calls_to_run,
-    is_group,
-    link_of,
-    progress_of,
-)
+from execution.core.plans.groups import PARTLY_DONE, calls_to_run, link_of, progress_of
 from execution.core.principals import PERSON
+from execution.core.root_kinds import Kind
 from execution.core.run_time import split_run_time
 from execution.core.states import ApprovalState
 from execution.policy.emergency import emergency_note
@@ -111,8 +106,8 @@ class CommandEntries:
         return await self.at.store.read(lambda conn: registry.load_saga(conn, command_id))
 
     async def _request_id(self, saga: SagaState) -> str:
-        link = link_of(saga.root)
-        return request_id_of(await self._load(link.group_id) if link else saga) or ""
+        plan_id = saga.root.plan_id
+        return request_id_of(await self._load(plan_id) if plan_id else saga) or ""
 
     def _is_wanted(self, entry: Entry) -> bool:
         return self.query.covers(entry.at_ms) and self.query.asks_about(entry.person, entry.agent)
@@ -121,7 +116,7 @@ class CommandEntries:
         objects = await asyncio.to_thread(changed_objects, saga)
         if not self.query.name or self.query.name == normalize(await self._request_id(saga)):
             return _Relevance(Match.CERTAIN, objects)
-        if is_group(saga.root):
+        if saga.kind is Kind.PLAN:
             return await self._relevance_of_plan(saga)
         if objects:
             return await asyncio.to_thread(_relevance_of_objects, objects, self.query.name)

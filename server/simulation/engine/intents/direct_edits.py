@@ -11,6 +11,7 @@ from execution.admission.intake import Intake
 from execution.core.command import Review, SagaState, parse_params
 from execution.core.follow_up import step_link_of
 from execution.core.plans.step_notices import StepNotice
+from execution.core.root_kinds import Role
 from execution.core.states import ApprovalState, State, Verdict
 from execution.intents.calls import AnyContext
 from execution.store.writer import Store
@@ -85,7 +86,7 @@ class DirectEditSchedule(AddedStepSchedule):
         request = saga.approval_pending_or_given()
         if request is None or request.state is not ApprovalState.PENDING or self._is_editing_draft:
             return
-        if step_link_of(saga.root) is None:
+        if saga.root.role is not Role.ADDED_STEP:
             revision = parse_params(request.subject).get("revision", {})
             self._signed_title = revision.get("values", {}).get("title", TITLE)
         elif StepNotice.of(request).changed:
@@ -94,7 +95,7 @@ class DirectEditSchedule(AddedStepSchedule):
         await self._approve_if_pending(operations, saga)
 
     def _choose_review_verdict(self, saga: SagaState, review: Review) -> Verdict:
-        if step_link_of(saga.root) is not None:
+        if saga.root.role is Role.ADDED_STEP:
             return super()._choose_review_verdict(saga, review)
         self._is_abandoned = True  # a conflict voids the article's approval, and no step starts without that
         return Verdict(self._rng.choice(review.verdicts.split(",")))

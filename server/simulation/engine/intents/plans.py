@@ -17,7 +17,8 @@ from execution.catalog import Catalog, ToolServer
 from execution.core.calls.undo import undoes
 from execution.core.command import Review, SagaState, parse_params
 from execution.core.events import canonical
-from execution.core.plans.groups import RESTORED, is_group, link_of, progress_of
+from execution.core.plans.groups import RESTORED, progress_of
+from execution.core.root_kinds import Kind
 from execution.core.states import ApprovalState, CommandKind, ReviewKind, State, Verdict
 from execution.intents.calls import AnyContext
 from execution.intents.clients import Clients
@@ -73,7 +74,7 @@ class PlanSchedule(WatchedSchedule):
         for write in (write for write in self._world.writes if write.is_undo):
             what = f"the undo of {write.text} overwrote {write.replaced}"
             self._check_invariant(Invariant.UNDO_KEEPS_CHANGES, write.replaced == write.text, what)
-        plans = (saga for saga in self._sagas.values() if is_group(saga.root))
+        plans = (saga for saga in self._sagas.values() if saga.kind is Kind.PLAN)
         return [FinishedProposal({}, saga.root.state.value, saga) for saga in plans]
 
     async def _run_to_end(
@@ -113,7 +114,7 @@ class PlanSchedule(WatchedSchedule):
         await self._until(partial(self._has_reached, position))
         if self._event != "alter":
             await asyncio.sleep(self._rng.random() * _TICK_S)
-        plan_id = next(root_id for root_id, saga in self._sagas.items() if is_group(saga.root))
+        plan_id = next(root_id for root_id, saga in self._sagas.items() if saga.kind is Kind.PLAN)
         match self._event:
             case "edit":
                 await self._until(lambda: not self._is_between_read_and_write())
@@ -134,7 +135,7 @@ class PlanSchedule(WatchedSchedule):
                 pass
 
     def _has_reached(self, position: int) -> bool:
-        admitted = sum(link_of(saga.root) is not None for saga in self._sagas.values())
+        admitted = sum(saga.root.role.is_in_plan for saga in self._sagas.values())
         return admitted >= position or (bool(self._sagas) and self._is_finished())
 
     def _is_between_read_and_write(self) -> bool:
@@ -169,10 +170,10 @@ class PlanSchedule(WatchedSchedule):
         """Change the arguments of the call that was just admitted, or the order of the plan's calls."""
         self._is_journal_altered = True
         saga = self._sagas[plan_id if self._rng.random() < 0.3 else next(iter(self._sagas))]
-        if saga.attempts or saga.root.is_terminal or undoes(saga.root):
+        if saga.attempts or saga.root.is_terminal or saga.root.is_undo:
             return
         params, columns = parse_params(saga.root.params), schema.COMMANDS.c
-        if is_group(saga.root):
+        if saga.kind is Kind.PLAN:
             changed = {"calls": params["plan"]["calls"][::-1]}
         else:
             changed = {"arguments": {**params["plan"]["arguments"], "text": _ALTERED}}
@@ -184,7 +185,7 @@ class PlanSchedule(WatchedSchedule):
         await store.transact(lambda conn: conn.execute(update).close())
 
     async def _approve_if_pending(self, operations: Operations, saga: SagaState, after: str | None = None) -> None:
-        if is_group(saga.root) and any(each.state is ApprovalState.PENDING for each in saga.approvals):
+        if saga.kind is Kind.PLAN and any(each.state is ApprovalState.PENDING for each in saga.approvals):
             self._note_consent()
         await super()._approve_if_pending(operations, saga, after)
 
@@ -212,7 +213,7 @@ class PlanSchedule(WatchedSchedule):
 
     def _check_attempt(self, saga: SagaState, before: Mapping[str, SagaState]) -> None:
         if saga.attempts[-1].request_digest:  # a restore adds attempts that send nothing
-            is_stopped = self._stop == _FREEZE or (bool(self._stop) and not undoes(saga.root))
+            is_stopped = self._stop == _FREEZE or (bool(self._stop) and not saga.root.is_undo)
             self._check_invariant(Invariant.STOPS_HOLD, not is_stopped, f"a call was sent despite {self._stop}")
 
     def _on_send(self, ctx: AnyContext, digest: str) -> None:

@@ -118,7 +118,7 @@ class AgentUndoSchedule(ConnectorSchedule):
                     await self._approve_if_pending(operations, saga)
         await story
         self._check_repair()
-        jobs = (saga for saga in self._sagas.values() if link_of(saga.root) is None)
+        jobs = (saga for saga in self._sagas.values() if not saga.root.role.is_in_plan)
         return [FinishedProposal({}, saga.root.state.value, saga) for saga in jobs]
 
     async def _run_night_and_morning(self, store: Store) -> None:

@@ -7,7 +7,6 @@ from collections.abc import Callable, Mapping
 
 from execution.core.calls.attachments import full_receipt
 from execution.core.calls.batches import has_stopped_early
-from execution.core.calls.undo import undoes
 from execution.core.command import SagaState, parse_receipt
 from execution.core.decisions.restored_steps import STATE_NOT_RECORDED
 from execution.core.states import EffectClass, State
@@ -86,13 +85,13 @@ class BatchChecker:
             return
         step = next(row for row in saga.members if row.effect_class is EffectClass.PIVOT)
         result = full_receipt(saga, parse_receipt(step.receipt or "")).data
-        reported = (result.get("rows" if undoes(root) else "updated"), result.get("batches"))
+        reported = (result.get("rows" if root.is_undo else "updated"), result.get("batches"))
         actual = (rows, self._batches[root.command_id])
         what = f"the result has the rows and batches {reported}, and the database {actual}"
         self._check(Invariant.SUCCESS_IS_TRUE, reported == actual, what)
         if has_stopped_early(root):
             return
-        if undoes(root):
+        if root.is_undo:
             left = [row for row, (_, after) in self._written.items() if values[row] == after]
             self._check(Invariant.SUCCESS_IS_TRUE, not left, f"a whole undo left the rows {left}")
         else:

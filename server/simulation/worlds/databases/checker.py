@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from execution.core.calls.attachments import unsealed_plan
 from execution.core.calls.undo import undoes
 from execution.core.command import SagaState
-from execution.core.plans.groups import is_group, link_of, progress_of
+from execution.core.plans.groups import link_of, progress_of
+from execution.core.root_kinds import Kind
 from execution.core.states import AttemptSettlement, State
 from server.simulation.engine.monitors.witness import Invariant
 from server.simulation.worlds.databases.shop import Cell, Commit
@@ -108,9 +109,9 @@ class Checker:
         if original := undoes(root):
             stands = statement_of(sagas[original]) in self.standing(self._owners[original])
             self._check(Invariant.SUCCESS_IS_TRUE, root.state is not State.SUCCESS or not stands, "an undo did nothing")
-        elif is_group(root):
+        elif root.saga_kind is Kind.PLAN:
             calls = progress_of(saga).calls
-            if root.ending == "completed" and not undoes(sagas[calls[0]].root):
+            if root.ending == "completed" and not sagas[calls[0]].root.is_undo:
                 is_true = standing == self._statements or self._confirmed_in_backup.issuperset(calls)
                 self._check(Invariant.PLAN_IS_TRUE, is_true, f"the plan completed with only {standing}")
             elif root.state is not State.SUCCESS:
@@ -121,7 +122,7 @@ class Checker:
             sql = statement_of(saga)
             is_true = sql in standing or root.command_id in self._confirmed_in_backup
             self._check(Invariant.SUCCESS_IS_TRUE, is_true, f"{sql} succeeded without its write")
-        elif link_of(root) is None:
+        elif not root.role.is_in_plan:
             self._check(Invariant.UNWOUND_IS_TRUE, not self._changes(root.command_id), f"a failure left {standing}")
 
     def _changes(self, owner: str) -> bool:

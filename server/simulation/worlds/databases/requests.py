@@ -97,7 +97,7 @@ class RequestSchedule(ConnectorSchedule):
                     await self._decide(operations, saga)
         await pipeline
         self._check_tickets()
-        proposals = (saga for saga in self._sagas.values() if link_of(saga.root) is None)
+        proposals = (saga for saga in self._sagas.values() if not saga.root.role.is_in_plan)
         return [FinishedProposal({}, saga.root.state.value, saga) for saga in proposals]
 
     async def _work_on(self, store: Store, ticket: str) -> None:

@@ -14,7 +14,7 @@ from execution.admission.groups import group_proposal
 from execution.admission.reads import ReadQuotas
 from execution.core.calls.undo import undoes
 from execution.core.command import Review, SagaState
-from execution.core.plans.groups import RESTORED, link_of, progress_of
+from execution.core.plans.groups import RESTORED, progress_of
 from execution.core.states import ReviewKind, Verdict
 from execution.core.unit_of_work import CommitUnit
 from execution.intents.calls import AnyContext
@@ -134,7 +134,7 @@ class DatabaseSchedule(ConnectorSchedule):
                     await self._restore(store)
             is_interrupted = following == "restore" and self._rng.random() < 0.3
             await self._settle(store, self._rng.randrange(2 * _COMMITS_PER_CALL) if is_interrupted else None)
-        roots = (saga for saga in self._sagas.values() if link_of(saga.root) is None)
+        roots = (saga for saga in self._sagas.values() if not saga.root.role.is_in_plan)
         return [FinishedProposal({}, saga.root.state.value, saga) for saga in roots]
 
     async def _propose(self, store: Store) -> None:
@@ -215,7 +215,7 @@ class DatabaseSchedule(ConnectorSchedule):
         elif review.kind is ReviewKind.OUTCOME_UNKNOWN:
             call = self._sagas[undoes(root) or root.command_id]
             stands = statement_of(call) in self._checker.standing(self._checker.owner(call.root.command_id))
-            verdict = Verdict.PRESENT if stands != bool(undoes(root)) else Verdict.ABSENT
+            verdict = Verdict.PRESENT if stands != root.is_undo else Verdict.ABSENT
         else:
             verdict = Verdict.CONTINUE
         if self._was_refused(review, verdict) and Verdict.ABANDON in review.verdicts:
