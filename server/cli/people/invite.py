@@ -112,7 +112,8 @@ def _print_advice(settings: Settings, people: tuple[str, ...], replaced: list[st
     if not settings.team.is_shared:
         print("They can read all commands, including those that they cannot approve.")
     if settings.console.public_url is None:
-        print("The link works only on this machine. For other devices, first run `remit up --url https://HOST`.")
+        advice = f"For a phone, run `remit people add-phone {people[0]} --approve` instead."
+        print(with_home(f"The link works only on this machine. {advice}", home))
     pairs = " ".join(f"{name} CODE" for name in people)
     print(with_home(f"They will send you a code. Then run `remit people confirm {pairs}`.", home))
 

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 import typer
 
 from _remit.error_codes import ErrorCode
-from server.cli.options import HomeOption, JsonOption, with_home, with_installation
+from server.cli.options import HomeOption, JsonOption, distinct_values, with_home, with_installation
 from server.cli.output import Output
 from server.exits import CommandFailed, ExitCode
 
@@ -36,17 +36,20 @@ def add_phone(
     ntfy: Annotated[str | None, typer.Option(metavar="URL", help="ntfy server for alerts (default: ask).")] = None,
     home: HomeOption = None,
     as_json: JsonOption = False,
+    approve: Annotated[bool, typer.Option("--approve", help="Add NAME as a new person who may approve.")] = False,
+    system: Annotated[
+        list[str] | None, typer.Option(help="With --approve: limit them to this system (default: all). Repeatable.")
+    ] = None,
 ) -> None:
-    """Approve and get alerts on your phone.
+    """Approve and get alerts on your phone, or on that of a colleague.
 
     This gives the console an HTTPS address, sets up alerts through ntfy, and shows a QR code with which the phone
     creates a passkey. Keep `remit up` running. With --json it asks nothing, and `remit people confirm` completes it.
     """
     from server.configuration.loader import load_config
-    from server.permissions.operators import named_operator
 
     config, output = load_config(home), Output(as_json)
-    who = named_operator(config.settings, name)
+    who, section = _person(config, name, distinct_values(system), is_new=approve)
     if ntfy is not None:
         _check_ntfy_server(ntfy)
     public_url = _console_address(config, url, ask=not as_json)
@@ -61,7 +64,7 @@ def add_phone(
         notes = [with_home(note, home) for note in await _apply_to_running_remit(at, public_url)]
         for note in notes:
             output.note(note)
-        invitation = await invitations.invite(at, who, None, WAIT_S)
+        invitation = await invitations.invite(at, who, section, WAIT_S)
         if as_json:
             urls = {"url": invitation.url, "console_url": public_url, "ntfy_url": topic_url}
             output.show({"operator": who, **urls, "notes": notes})
@@ -74,6 +77,23 @@ def add_phone(
             _show_subscription(topic_url, home)
 
     with_installation(home, run_add_phone)
+
+
+def _person(
+    config: Config, name: str | None, systems: tuple[str, ...], *, is_new: bool
+) -> tuple[str, dict[str, Any] | None]:
+    """Return whose phone it is, and a new person's role and systems. Raises CommandFailed."""
+    from server.operations.people.invitation_terms import approver_section
+    from server.permissions.operators import named_operator
+
+    if is_new and name:
+        return name, approver_section(config.settings, name, systems)
+    if is_new or systems:
+        fix = "For a colleague who is new, run `remit people add-phone NAME --approve`."
+        raise CommandFailed(
+            ErrorCode.USAGE, "--approve needs a name, and --system needs --approve.", fix, ExitCode.USAGE
+        )
+    return named_operator(config.settings, name), None
 
 
 def _check_ntfy_server(url: str) -> None:

@@ -62,6 +62,12 @@ def _section(
     return new_section(at, name, roles, systems, sites)
 
 
+def approver_section(settings: Settings, name: str, systems: Collection[str]) -> dict[str, Any]:
+    """Return the settings of a new person who only approves, on these systems or on all. Raises CommandFailed."""
+    check_new_name(settings, name)
+    return {"roles": ["approve"], **systems_key(settings, systems)}
+
+
 def check_new_name(settings: Settings, name: str) -> None:
     if not is_segment(name) or len(name) > PERSON_CHARS_MAX:
         fix = f"Use at most {PERSON_CHARS_MAX} lower-case letters, digits, dots and dashes."

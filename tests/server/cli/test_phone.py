@@ -232,6 +232,20 @@ async def test_one_command_adds_a_phone(office, program, monkeypatch, is_confirm
     assert (await office.asks(*words)).document["ntfy_url"] == topic
 
 
+async def test_one_command_adds_a_colleague_who_approves_on_her_phone(office):
+    origin = "https://remit.example.org"
+    configure(office, "[console]\nenabled = true")
+    added = await office.asks("people", "add-phone", "ann", "--approve", "--system", "blog", "--url", origin)
+    assert "ann" not in load_config(office.home).settings.operator
+    async with open_installation(load_config(office.home)) as at:
+        phone = passkeys.Device(console_app(at), address=origin)
+        await phone.joins(added.document["url"])
+    assert (await office.asks("people", "confirm", "ann", phone.code)).code == 0
+    ann = tomllib.loads(office.settings.read_text())["operator"]["ann"]
+    assert (ann["roles"], ann["systems"]) == (["approve"], ["blog"])
+    assert [each["origin"] for each in ann["passkeys"]] == [origin]
+
+
 async def test_an_address_that_tailscale_does_not_publish_is_not_used(office, program, monkeypatch):
     tailscale = program("tailscale", f"print({json.dumps(STATUS)!r})")
     monkeypatch.setattr("typer.confirm", lambda text, default: default)
@@ -253,6 +267,10 @@ async def test_adding_a_phone_without_a_usable_address_changes_nothing(office, p
         "--url https://192.168.1.2": "usage",
         "--url https://remit.example.org --ntfy https://ntfy.example.org/topic": "usage",
         "ben --url https://remit.example.org": "unknown_operator",
+        "--approve --url https://remit.example.org": "usage",
+        "olivia --system blog --url https://remit.example.org": "usage",
+        "olivia --approve --url https://remit.example.org": "operator_exists",
+        "ben --approve --system nothing --url https://remit.example.org": "unknown_system",
     }
     found = {words: (await office.asks("people", "add-phone", *words.split())).error for words in mistakes}
     assert (found, office.settings.read_text()) == (mistakes, before)
