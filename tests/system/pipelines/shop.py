@@ -79,10 +79,10 @@ class Bot:
 
 
 @contextmanager
-def new_shop(folder):
+def new_shop(folder, tables=TABLES):
     """Yield a shop whose server has not started yet."""
     with closing(sqlite3.connect(folder / "shop.db")) as database:
-        database.executescript(TABLES)
+        database.executescript(tables)
     with ExitStack() as cleanup:
         shop = Shop(folder, cleanup)
         wrapped = shop.desk.remit("wrap", "shop", "--database", str(folder / "shop.db"), "--yes")
