@@ -97,7 +97,8 @@ def _confine_with_mounts(homes: list[str], read_only: list[str], environment: di
 
 def _ssh_files_of_root(user_folder: str) -> dict[str, bytes]:
     """Return the configuration files that ssh would refuse, because root's files get no owner in a user namespace."""
-    system, user = "/etc/ssh", os.path.join(user_folder, ".ssh")
+    system = "/etc/ssh"
+    user = os.path.join(user_folder, ".ssh")
     waiting = [(os.path.join(user, "config"), user), (os.path.join(system, "ssh_config"), system)]
     seen: set[str] = set()
     found = {}
