@@ -97,6 +97,8 @@ if TYPE_CHECKING:
     from execution.secrets.secrecy import Judgment, Secrecy, judge_setting, judge_values
     from execution.store.drivers.libpq import libpq_parameters
     from execution.text.diffs.cut_text import is_cut_copy
+    from execution.text.plurals import plural
+    from execution.text.sizes import format_size
 
 __all__ = [
     "CREDENTIAL_MASK",
@@ -175,6 +177,7 @@ __all__ = [
     "client_tls_context",
     "compare",
     "find_secrets",
+    "format_size",
     "is_cut_copy",
     "is_secret_name",
     "judge_setting",
@@ -183,6 +186,7 @@ __all__ = [
     "mask_credentials",
     "may_name_secret",
     "parse_object",
+    "plural",
     "read_text",
     "report_edit",
     "report_progress",
@@ -206,6 +210,8 @@ _MODULES = (
     "execution.secrets.names",
     "execution.intents.connectors.login_backoff",
     "execution.text.diffs.cut_text",
+    "execution.text.plurals",
+    "execution.text.sizes",
     "_remit.files",
     "_remit.progress",
     "_remit.tls",

@@ -23,6 +23,7 @@ from execution.core.outcomes import Refused, Unsent
 from execution.core.quiescence import Bounds
 from execution.ports.media import DownloadFailed
 from execution.text.images import EXTENSIONS, IMAGE_BYTES_MAX, image_type, is_complete_image
+from execution.text.sizes import format_size
 
 DOWNLOAD_S: Final = 10.0
 """For all redirects together. The gate's deadline must also cover a lookup in the media library."""
@@ -120,7 +121,7 @@ def _private_address_error(host: str, addresses: Sequence[str]) -> DownloadFaile
 
 def _download_error(code: str) -> DownloadFailed:
     if code == ErrorCode.ANSWER_TOO_LARGE:
-        return DownloadFailed(reason=f"it is larger than {IMAGE_BYTES_MAX // 2**20} MiB")
+        return DownloadFailed(reason=f"it is larger than {format_size(IMAGE_BYTES_MAX)}")
     return DownloadFailed(reason=f"the download failed ({code.replace('_', ' ')})", transient=True)
 
 

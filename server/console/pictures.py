@@ -22,6 +22,7 @@ from capabilities.keys import ACT_DOMAIN
 from execution.policy import signed_acts
 from execution.store.commands import acts, artifacts
 from execution.store.connection import Connection
+from execution.text.sizes import format_size
 from server.configuration.roles import ROLES, OperatorVerb
 from server.console.rendering import OperatorRequest, render_page
 from server.endpoints.forms import BadForm, read_body
@@ -95,7 +96,7 @@ async def store_upload(visit: OperatorRequest) -> dict[str, str]:
     try:
         content = await read_body(visit.request, IMAGE_BYTES_MAX, within_s=UPLOAD_S)
     except BadForm as error:
-        limits = f"at most {IMAGE_BYTES_MAX // 2**20} MiB and arrive within {UPLOAD_S:.0f} seconds"
+        limits = f"at most {format_size(IMAGE_BYTES_MAX)} and arrive within {UPLOAD_S:.0f} seconds"
         raise CommandFailed(error.code, f"The file must have {limits}. Use a smaller one.") from None
     media_type, name = await asyncio.to_thread(_validate_image_type, content, act.subject), json.loads(act.what)["name"]
 

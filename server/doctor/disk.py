@@ -10,6 +10,7 @@ from typing import Final
 
 from _remit import platform
 from execution.ports import Clock, Severity, Symptom
+from execution.text.sizes import format_size
 from server.configuration.loader import DATABASE_NAME
 from server.jobs.backups.disk import disk_room
 
@@ -93,7 +94,7 @@ def check_filesystem(home: Path) -> Symptom:
 def _check_free_space(home: Path) -> Symptom:
     room = disk_room(home)
     free = room.free_bytes
-    detail = f"{free // (1024 * 1024)} MiB free"
+    detail = f"{format_size(free)} free"
     if free < ROOM_LOW_BYTES or room.is_nearly_full:
         severity = Severity.PROBLEM if free < ROOM_OUT_BYTES else Severity.WARNING
         return Symptom(

@@ -22,6 +22,7 @@ from execution.store.incarnation import has_changed
 from execution.store.maintenance import archives, diagnostics, erased
 from execution.store.maintenance.diagnostics import WAL_BYTES_MAX, Backlog, FileCondition
 from execution.store.opening import HEAD, read_without_migrating
+from execution.text.sizes import format_size
 from execution.text.timestamps import format_age
 from execution.views.wait_reason import KEEP_OLDER_VERSION
 from server.configuration.home_role import exported_role
@@ -70,7 +71,7 @@ def file_symptoms(database: Path) -> Iterator[Symptom]:
 
 
 def _check_journal_mode(found: FileCondition) -> Symptom:
-    size = f"{found.bytes // 1024} KiB ({found.free_bytes // 1024} KiB reusable)"
+    size = f"{format_size(found.bytes)} ({format_size(found.free_bytes)} reusable)"
     detail = f"SQLite {found.sqlite_version}, {size}, journal_mode {found.journal_mode}"
     if found.journal_mode == "wal":
         return Symptom(code="database_readable", detail=detail)
@@ -79,7 +80,7 @@ def _check_journal_mode(found: FileCondition) -> Symptom:
 
 
 def _check_wal(found: FileCondition) -> Symptom:
-    detail = f"{found.wal_bytes // 1024} KiB, {found.frames_kept} pages held back by a reader"
+    detail = f"{format_size(found.wal_bytes)}, {found.frames_kept} pages held back by a reader"
     if found.frames_kept > FRAMES_KEPT_MAX:
         fix = "Stop the program that has a long read open. The write-ahead log grows until then."
         return Symptom(code="log_held_back", severity=Severity.WARNING, detail=detail, fix=fix)
@@ -169,7 +170,7 @@ def _check_size(at: Installation, used_bytes: int) -> Iterator[Symptom]:
     """Suggest archiving for a large journal, unless workers already archive it."""
     if used_bytes < _LARGE_BYTES or at.config.settings.retention.older_than_days is not None:
         return
-    detail = f"{used_bytes / 10**9:.1f} GB, and each small change adds about 30 KB"
+    detail = f"{format_size(used_bytes, decimal=True)}, and each small change adds about 30 KB"
     fix = (
         "Run `remit archive --older-than 180d --shrink` to move old commands out of it, "
         "or set older_than_days under [retention] to let workers archive daily."

@@ -13,6 +13,7 @@ from execution.store.drivers.history import ServerWitness, SynchronousStandbys
 from execution.store.maintenance import diagnostics
 from execution.store.maintenance.diagnostics import ServerCondition
 from execution.store.opening import HEAD
+from execution.text.sizes import format_size
 from server.jobs.journal.archive import archive_folder
 from server.runtime.installation import Installation
 
@@ -31,7 +32,7 @@ async def check_postgresql(at: Installation) -> tuple[Symptom, ...]:
     """Check the server, and the files that this host keeps beside it."""
     found = await at.store.read(diagnostics.examine_server)
     server, known = await at.store.read(lambda conn: (history.describe_server(conn), history.stored_witness(conn)))
-    detail = f"{display_name(at.store.engine.url)}, version {found.version}, {found.bytes // 1024} KiB"
+    detail = f"{display_name(at.store.engine.url)}, version {found.version}, {format_size(found.bytes)}"
     return (
         Symptom(code="database_readable", detail=detail),
         _check_durability(found),

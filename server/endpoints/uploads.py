@@ -17,12 +17,13 @@ from starlette.responses import Response
 from capabilities.details import GrantAction, grant_action_named
 from capabilities.scope import find_detail
 from capabilities.token import Capability, Claims
-from execution.admission.uploads import MIB, Uploader, accept_upload, check_before_body
+from execution.admission.uploads import Uploader, accept_upload, check_before_body
 from execution.ports import Clock
 from execution.proposal import IntakeRefused
 from execution.store.commands import uploads
 from execution.store.writer import Store
 from execution.text.images import IMAGE_BYTES_MAX, image_type, is_complete_image
+from execution.text.sizes import format_size
 from server.configuration.settings import Settings
 from server.endpoints.http_guard import HttpRefused, json_response
 from server.gateway.errors import GatewayRefused, Refusal, intake_refusal
@@ -122,7 +123,7 @@ def _declared_size(request: Request, bytes_max: int) -> int:
         raise IntakeRefused("content_type_not_supported", detail=detail)
     size = int(request.headers.get("content-length", 0))
     if size > bytes_max:
-        detail = f"A picture may have at most {bytes_max // MIB} MiB. Scale it down, or save it as JPEG or WebP."
+        detail = f"A picture may have at most {format_size(bytes_max)}. Scale it down, or save it as JPEG or WebP."
         raise IntakeRefused("payload_too_large", detail=detail, limit=bytes_max, actual=size)
     return size
 

@@ -21,7 +21,7 @@ from adapters.database.batches.move import MOVE_FORM
 from adapters.database.batches.sample import sample_by_key, sample_first_rows
 from adapters.database.batches.survey import Survey, outer_keys, survey
 from adapters.database.batches.target import Target, not_in_batches
-from adapters.database.batches.terms import UNDO_BYTES_MAX, with_margin
+from adapters.database.batches.terms import UNDO_BYTES_MAX, UNDO_LIMIT, with_margin
 from adapters.database.batches.undo_outlook import estimate_bytes
 from adapters.database.batches.violations import find_violations
 from adapters.database.connection.client import Database
@@ -135,7 +135,7 @@ async def _assess(database: Database, requested: Requested, ignored: Sequence[st
     if writes[-1].survey.rows != writes[0].survey.rows:
         raise not_in_batches("Each deleted row must give exactly one new row.")
     if retest.stored and writes[0].undo_bytes > UNDO_BYTES_MAX:
-        raise not_in_batches(f"Its new values would take over {UNDO_BYTES_MAX // 10**9} GB. Propose it in parts.")
+        raise not_in_batches(f"Its new values would take over {UNDO_LIMIT}. Propose it in parts.")
     notes = choice_notes(target, retest)
     if clock_reads(target.proposed):
         notes.append(moment_note(target.proposed, moment))

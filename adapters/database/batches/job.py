@@ -27,7 +27,7 @@ from adapters.database.markers import Marker, Record
 from adapters.database.preview.prediction import COUNT_DIFFERS
 from adapters.database.rows.source import RowSource, TooManyRows, open_catalog
 from adapters.database.write.verification import CHANGED
-from remit import Batch, Call, ErrorCode, Progress, Rejected, Result, Unavailable
+from remit import Batch, Call, ErrorCode, Progress, Rejected, Result, Unavailable, format_size
 
 _RACES: Final = (CHANGED, COUNT_DIFFERS)
 """Someone changed a row between two statements of a batch."""
@@ -158,7 +158,7 @@ class Job(ABC):
                 raise _Setback from None
             raise Rejected(
                 "batch_too_large",
-                f"One row and its cascades exceed {CHUNK_ROWS_MAX:,} rows or {CHUNK_CHARS_MAX >> 20} MiB. "
+                f"One row and its cascades exceed {CHUNK_ROWS_MAX:,} rows or {format_size(CHUNK_CHARS_MAX)}. "
                 "Delete the rows that refer to it first, or change it without `in_batches`.",
             ) from None
         except Rejected as error:

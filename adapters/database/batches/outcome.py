@@ -8,6 +8,7 @@ from typing import Any, Final
 from adapters.database.batches.ledger import Tally
 from adapters.database.review.summary import rows
 from adapters.database.rows.display import joined
+from remit import plural
 
 SHORTFALL: Final = "remit_shortfall"
 """The key in a result's data that makes the status lead with what was left out."""
@@ -25,7 +26,7 @@ def write_shortfall(tally: Tally, *, has_names: bool = False) -> dict[str, Any] 
         return None
     if not tally.skipped:
         return {"outcome": _NONE_MATCHED, "is_total": True}
-    chosen = f"{tally.done + tally.skipped:,} chosen {'rows' if tally.done + tally.skipped > 1 else 'row'}"
+    chosen = f"{tally.done + tally.skipped:,} chosen {plural('row', tally.done + tally.skipped)}"
     remaining = tally.skipped - tally.gone
     outcome = f"skipped {tally.skipped:,} of the {chosen}"
     advice = ""

@@ -8,8 +8,10 @@ from dataclasses import dataclass
 from typing import Final
 
 from adapters.database.batches.target import Target
+from remit import format_size
 
 UNDO_BYTES_MAX: Final = 4 * 10**9
+UNDO_LIMIT: Final = format_size(UNDO_BYTES_MAX, decimal=True)
 _MARGIN_DIVISOR: Final = 100
 
 

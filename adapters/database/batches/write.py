@@ -29,7 +29,14 @@ from adapters.database.batches.outcome import SHORTFALL, skipped_note, write_sho
 from adapters.database.batches.pacing import Pace
 from adapters.database.batches.skipped_names import keys_of, unchanged_keys, with_names
 from adapters.database.batches.target import Target
-from adapters.database.batches.terms import UNDO_BYTES_MAX, Terms, called_code_digest, schema_digest, with_margin
+from adapters.database.batches.terms import (
+    UNDO_BYTES_MAX,
+    UNDO_LIMIT,
+    Terms,
+    called_code_digest,
+    schema_digest,
+    with_margin,
+)
 from adapters.database.connection.client import Database
 from adapters.database.markers import Marker, Record
 from adapters.database.preview.bookkeeping import bookkeeping_columns
@@ -284,7 +291,7 @@ class WriteJob(Job):
         record = Record({}, self.call.command_id)
         position.stored_bytes += await chunk_marker(marker, position.chunks).write(record, chunk.document())
         if position.stored_bytes > UNDO_BYTES_MAX:
-            message = f"The rows for the undo have reached {UNDO_BYTES_MAX // 10**9} GB. Propose a change for the rest."
+            message = f"The rows for the undo have reached {UNDO_LIMIT}. Propose a change for the rest."
             raise Rejected("undo_space_exceeded", message)
         for group in groups:
             position.saved[group.event] = position.saved.get(group.event, 0) + group.rows

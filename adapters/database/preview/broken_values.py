@@ -15,7 +15,7 @@ from adapters.database.rows.changes import RowChange, Unknown, Value
 from adapters.database.rows.dialect import Dialect
 from adapters.database.rows.display import row_key
 from adapters.database.rows.php_serialized import SERIALIZED_ADVICE, parse_serialized
-from remit import Finding, RiskKind
+from remit import Finding, RiskKind, plural
 
 _PHP_START: Final = re.compile(rb"\s*(?:[aOCEsidb]:|N;)")
 _JSON_START: Final = re.compile(rb"\s*[\[{]")
@@ -164,7 +164,7 @@ class BrokenValues:
         """Return a finding for each column. Agents get them too, so they quote no value."""
         findings = []
         for (damage, column), rows in self._found.items():
-            place = f"{column} of {'at least ' if is_sample else ''}{rows.count:,} row{'' if rows.count == 1 else 's'}"
+            place = f"{column} of {'at least ' if is_sample else ''}{rows.count:,} {plural('row', rows.count)}"
             if rows.names:
                 place += f" ({', '.join(rows.names)}{', …' if rows.count > len(rows.names) else ''})"
             findings.append(Finding(RiskKind.BROKEN_VALUE, damage.value.format(place), rows.count))

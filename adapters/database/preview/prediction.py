@@ -28,7 +28,7 @@ from adapters.database.rows.changes import Overlay, Row, RowChange, Unknown, by_
 from adapters.database.rows.dialect import column_list
 from adapters.database.rows.source import RowSource, TooManyRows
 from adapters.database.statement.clauses import Action
-from remit import ErrorCode, Rejected
+from remit import ErrorCode, Rejected, plural
 
 SAMPLE_ROWS: Final = 10
 COUNT_DIFFERS: Final = ErrorCode.ROW_COUNT_DIFFERS
@@ -341,7 +341,7 @@ async def _require_count(derivation: Derivation, found: int, rows: int, listed: 
 
 def counted(rows: int) -> str:
     """Return `1 row` or `2 rows`."""
-    return f"{rows} row{'' if rows == 1 else 's'}"
+    return f"{rows} {plural('row', rows)}"
 
 
 async def count_cascades(derivation: SearchDerivation, effect: Effect) -> None:

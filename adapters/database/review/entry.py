@@ -23,7 +23,7 @@ from adapters.database.review.labels import Labels, label_columns
 from adapters.database.rows.catalog import Column, Table
 from adapters.database.rows.changes import LEFT_OUT, Masked, Row, RowChange, Unknown
 from adapters.database.rows.display import ACTIONS, joined, row_key, row_keys, shortened, shown, shown_column
-from remit import Change
+from remit import Change, plural
 
 _OLD_VALUE_CHARS_MAX: Final = 1_000
 
@@ -95,9 +95,7 @@ class Entries:
             before, after = self._cut(found.before), self._cut(found.after)
             whole = _without_unknown(whole, change.after)
             if found.removed:
-                cautions.append(
-                    f"removes the JSON {'key' if len(found.removed) == 1 else 'keys'} {joined(found.removed)}"
-                )
+                cautions.append(f"removes the JSON {plural('key', len(found.removed))} {joined(found.removed)}")
             if self.alters_nothing:  # a page says each caution of the whole call
                 cautions.append("no value changes")
         elif change.after is not None:

@@ -18,7 +18,7 @@ from adapters.database.rows.changes import RowChange, pick
 from adapters.database.rows.display import ACTIONS, joined
 from adapters.database.rows.masking import all_without_secrets, without_secrets
 from adapters.database.statement.clauses import Action
-from remit import Change, ChangeList
+from remit import Change, ChangeList, plural
 
 ENTRIES_MAX: Final = 50
 _SENTENCES_MAX: Final = 8
@@ -194,5 +194,5 @@ def _quotas(groups: Iterable[Sequence[RowChange]], room: int) -> list[int]:
 
 def counted_entry(table: Table, action: Action, count: int, irreversible: str, *, is_rest: bool = False) -> Change:
     """Return one entry for rows that are not shown."""
-    name = f"{table.label}: {count:,} {'more ' if is_rest else ''}row{'' if count == 1 else 's'}"
+    name = f"{table.label}: {count:,} {'more ' if is_rest else ''}{plural('row', count)}"
     return Change(kind="row", name=name, action=ACTIONS[action], count=count, irreversible=irreversible)

@@ -15,6 +15,7 @@ from adapters.database.rows.catalog import Table
 from adapters.database.rows.changes import Masked, Row, RowChange
 from adapters.database.rows.display import joined, shown, shown_safely
 from adapters.database.statement.clauses import Action
+from remit import plural
 
 SUMMED_ROWS_MIN: Final = 4
 _NAMED_MAX: Final = 3
@@ -33,7 +34,7 @@ class Finding:
 
 def rows(count: int) -> str:
     """Return `1 row` or `5,000 rows`."""
-    return f"{count:,} row{'' if count == 1 else 's'}"
+    return f"{count:,} {plural('row', count)}"
 
 
 def findings(patterns: Patterns, labels: Labels) -> list[Finding]:

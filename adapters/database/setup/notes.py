@@ -14,7 +14,7 @@ from adapters.database.setup.plan import SetupError
 from adapters.database.setup.renames import Rename
 from adapters.database.setup.sampling import Sampling
 from adapters.database.setup.survey import Relation
-from remit import Secrecy
+from remit import Secrecy, plural
 
 _NAMES_MAX: Final = 8
 
@@ -66,7 +66,7 @@ def describe_tables(
         raise SetupError("no_tables", "There are no tables for agents to use.", "Check the database and the grants.")
     count = len(usable) - len(empty)
     changes = "They cannot change anything." if settings.read_only else "Changes need approval."
-    notes = [f"Agents can read {count} table{'s' * (count != 1)} without approval. {changes}"]
+    notes = [f"Agents can read {count} {plural('table', count)} without approval. {changes}"]
     if empty:
         notes.append(f"They see no rows of {name_list('.'.join(name) for name in sorted(empty))}.")
     if others := [each.label for each in shown if not each.is_grantable]:

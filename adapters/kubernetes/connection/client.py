@@ -27,6 +27,7 @@ from remit import (
     Unavailable,
     Unsent,
     client_tls_context,
+    format_size,
 )
 
 Response = Reply
@@ -116,7 +117,9 @@ class KubeClient:
         if isinstance(reply, Reply):
             return reply
         if reply.code == ErrorCode.ANSWER_TOO_LARGE:
-            raise Rejected(ErrorCode.TOO_LARGE, f"The response exceeds {RESPONSE_BYTES_MAX >> 20} MiB. Ask for less.")
+            raise Rejected(
+                ErrorCode.TOO_LARGE, f"The response exceeds {format_size(RESPONSE_BYTES_MAX)}. Ask for less."
+            )
         raise self._unreachable(reply.code)
 
     async def _write(self, method: str, target: str, body: bytes, headers: dict[str, str]) -> Response:

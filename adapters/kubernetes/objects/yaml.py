@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import yaml
 
-from remit import ErrorCode, Rejected
+from remit import ErrorCode, Rejected, format_size
 
 TEXT_BYTES_MAX: Final = 1024 * 1024
 EXPANDED_CHARS_MAX: Final = 2 * TEXT_BYTES_MAX
@@ -34,7 +34,7 @@ _SPACE: Final = re.compile(r"\s*")
 def read_documents(text: str) -> list[Any]:
     """Return the documents that are not empty. Raises Rejected, whose message never quotes the text."""
     if len(text.encode(errors="replace")) > TEXT_BYTES_MAX:
-        raise Rejected(ErrorCode.TOO_LARGE, f"The text exceeds {TEXT_BYTES_MAX >> 20} MiB. Split it.")
+        raise Rejected(ErrorCode.TOO_LARGE, f"The text exceeds {format_size(TEXT_BYTES_MAX)}. Split it.")
     text = text.removeprefix("\ufeff")
     try:
         documents = _read_json(text) or _Reader(text).documents()
@@ -67,7 +67,7 @@ def checked_copy(document: Any) -> Any:
 
 
 def _too_complex() -> Rejected:
-    limits = f"{VALUES_MAX:,} values, {EXPANDED_CHARS_MAX >> 20} MiB or {DEPTH_MAX} levels"
+    limits = f"{VALUES_MAX:,} values, {format_size(EXPANDED_CHARS_MAX)} or {DEPTH_MAX} levels"
     return Rejected(ErrorCode.TOO_LARGE, f"With its aliases expanded, a document exceeds {limits}.")
 
 

@@ -16,7 +16,7 @@ from adapters.kubernetes.objects.label_selectors import selects
 from adapters.kubernetes.preview.traffic import pod_labels, runs
 from adapters.kubernetes.workloads.pod_obstacles import is_active, is_ready
 from adapters.kubernetes.workloads.rollouts import is_observed, label_selector
-from remit import ErrorCode, Rejected
+from remit import ErrorCode, Rejected, plural
 
 BREAKS_BUDGET: Final = "breaks_budget"
 """The key in the state of a pod's deletion whose approver was warned."""
@@ -151,7 +151,7 @@ def _breach(budget: Object, pods: list[Object], earlier: list[Draft], draft: Dra
     required = _required(budget, _expected_by_controller(budget) or sum(map(is_active, pods)))
     if left == len(ready) or left >= required:
         return ""
-    needs = f"{required} ready pod{'s' * (required != 1)}"
+    needs = f"{required} ready {plural('pod', required)}"
     return f"This breaks the disruption budget {budget['metadata']['name']}, which requires {needs}: it leaves {left}."
 
 

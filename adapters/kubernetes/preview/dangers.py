@@ -11,6 +11,7 @@ from adapters.kubernetes.objects.fields import Object, dig
 from adapters.kubernetes.objects.kinds import NAMESPACE
 from adapters.kubernetes.objects.list_items import ItemDiff
 from adapters.kubernetes.objects.name_lists import list_first
+from remit import plural
 
 NAMES_MAX: Final = 4
 RIGHTS_PER_RULE_MAX: Final = 2_000
@@ -66,9 +67,9 @@ def removals(diff: ItemDiff) -> list[str]:
     phrases = []
     for path in dict.fromkeys(each.path for each in diff.removed_items):
         labels = [each.label for each in diff.removed_items if each.path == path]
-        phrases.append(f"removes {len(labels)} item{'s' * (len(labels) > 1)} from {path}: {_some(labels)}")
+        phrases.append(f"removes {len(labels)} {plural('item', len(labels))} from {path}: {_some(labels)}")
     if count := diff.removed_fields:
-        phrases.append(f"removes {count} field{'s' * (count > 1)}")
+        phrases.append(f"removes {count} {plural('field', count)}")
     return phrases
 
 

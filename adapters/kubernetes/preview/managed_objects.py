@@ -10,7 +10,7 @@ from adapters.kubernetes.drafting.drafts import Draft
 from adapters.kubernetes.objects.fields import Object, dig
 from adapters.kubernetes.objects.kinds import DEFINITION, NAMESPACE, is_built_in_group
 from adapters.kubernetes.preview.actions import ARGO_APPLICATION
-from remit import Change, ChangeAction
+from remit import Change, ChangeAction, plural
 
 _ARGO_FINALIZER: Final = "resources-finalizer.argocd.argoproj.io"
 _HELM_RELEASE: Final = "HelmRelease.helm.toolkit.fluxcd.io"
@@ -39,7 +39,7 @@ class Managed:
         holders = [f"{each.kind} {each.name}" for each in self.changes if each.kind in _HOLDS_DATA]
         data = f", including {holders[0]} and its data" if holders else ""
         count = len(self.changes)
-        return [f"{self.program} also deletes the {count:,} object{'s' * (count > 1)} that it manages{data}"]
+        return [f"{self.program} also deletes the {count:,} {plural('object', count)} that it manages{data}"]
 
 
 def managed_objects(draft: Draft) -> Managed:

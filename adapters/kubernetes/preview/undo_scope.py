@@ -26,7 +26,7 @@ from adapters.kubernetes.preview.adoption import (
 )
 from adapters.kubernetes.preview.dependents import Dependents, find_dependents, list_metadata
 from adapters.kubernetes.workloads.rollouts import WORKLOADS, waits_for_each_pod
-from remit import Rejected
+from remit import Rejected, plural
 
 NAMED_MAX: Final = 5
 SAVED_ADOPTIONS_MAX: Final = 200
@@ -226,5 +226,5 @@ def _names(objects: Iterable[tuple[str, str]]) -> str:
         named.pop()
     others = len(ordered) - len(named)
     if not named:
-        return f"{others} object{'s' * (others != 1)}"
+        return f"{others} {plural('object', others)}"
     return ", ".join(named) + and_more(others)

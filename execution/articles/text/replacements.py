@@ -30,6 +30,7 @@ from execution.articles.text.text_matches import (
 )
 from execution.articles.text.visible_text import DELIMITER, Span, TextRun, fold, text_runs
 from execution.text.html_tokens import VOID, HtmlComment, HtmlTag, tokenize_with_source
+from execution.text.plurals import plural
 
 MATCHES_MAX: Final = 200
 _BLOCK: Final = "<!-- wp:"
@@ -287,7 +288,7 @@ def _overlaps(splice: Splice, spans: Sequence[Span]) -> bool:
 
 
 def _places(count: int) -> str:
-    return "1 place" if count == 1 else f"{count} places"
+    return f"{count} {plural('place', count)}"
 
 
 def _words_around(matches: list[TextMatch]) -> str:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from _remit.error_codes import ErrorCode
+from execution.text.sizes import format_size
 from server.cli.help_text import new_command_group
 from server.cli.options import (
     HomeOption,
@@ -65,7 +66,7 @@ def move(
             else:
                 freed = vacuum_file(at.config.database) if shrink else 0
         data = {"commands": done.commands, "file": str(done.file), "freed_bytes": freed}
-        rest = f" Freed {freed // 1024} KiB of disk space." if shrink else ""
+        rest = f" Freed {format_size(freed)} of disk space." if shrink else ""
         told = (
             f"Archived {pluralize(done.commands, 'command')} to {done.file}."
             if done.commands

@@ -9,7 +9,7 @@ from typing import Final
 
 from execution.text.html_tokens import tokenize_html
 from execution.text.invisible_chars import escape_invisible
-from execution.text.plurals import list_few
+from execution.text.plurals import list_few, plural
 from execution.text.whole_words import has_words
 from server.gateway.arguments import TITLE_CHARS_MAX, ProposePublish
 
@@ -103,4 +103,4 @@ def _short(text: str) -> str:
 
 
 def _count(number: int, noun: str) -> str:
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
+    return f"{number} {plural(noun, number)}"

@@ -32,6 +32,8 @@ from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from execution.store.fleet import periodic_jobs
 from execution.store.maintenance.diagnostics import WAL_BYTES_MAX, held_back_bytes
+from execution.text.plurals import count_of
+from execution.text.sizes import format_size
 from execution.text.timestamps import format_timestamp
 from server.configuration.settings import Settings
 from server.jobs import schedule
@@ -223,17 +225,16 @@ def _review_cause(kind: str) -> str:
 
 def _describe_items(conn: Connection, group: PendingGroup) -> str:
     """Return, for example, `2 changes in shop for ann.claude-code`."""
-    plural = "" if group.count == 1 else "s"
     example = registry.find(conn, group.example) if group.example else None
     if example is None:
-        return f"{group.count} object{plural} in {group.site}"
+        return f"{count_of(group.count, 'object')} in {group.site}"
     agent = agent_with_person(group.principal, person_of(example)).removeprefix("agent:").removeprefix(PERSON)
     if group.count == 1 and person_of(example) and requester_of(example):  # a larger group can have several
         agent = f"{agent}, requested by {requester_of(example)}"
     if example.saga_kind is Kind.PLAN:
-        return f"{group.count} plan{plural} for {agent}"
+        return f"{count_of(group.count, 'plan')} for {agent}"
     noun = "undo request" if example.is_undo else "change"
-    return f"{group.count} {noun}{plural} in {_system_name(example)} for {agent}"
+    return f"{count_of(group.count, noun)} in {_system_name(example)} for {agent}"
 
 
 def _system_name(root: Command) -> str:
@@ -248,7 +249,7 @@ def _replayed_tokens_alert(
     count, found = token_replays.replays_between(conn, settings.gateway.tenant, after_ms, until_ms, TOKENS_MAX)
     if not found:
         return None
-    summary, more = f"{count} token{'s' * (count != 1)} presented after being used up or revoked", count - len(found)
+    summary, more = f"{count_of(count, 'token')} presented after being used up or revoked", count - len(found)
     if more:
         summary, until_ms = f"{summary}; {more} of them will be listed in the next alert", found[-1].at_ms
     return Alert(kind="tokens.returned", summary=summary, lines=tuple(_describe_replayed_tokens(conn, found))), until_ms
@@ -306,7 +307,7 @@ def _wal_growth_alert(conn: Connection, settings: Settings, after_ms: int, until
     held = held_back_bytes(conn.engine)
     if held <= WAL_BYTES_MAX:
         return None
-    summary = f"the journal's write-ahead log is growing: a long-running read is holding back {held // 2**20} MiB"
+    summary = f"the journal's write-ahead log is growing: a long-running read is holding back {format_size(held)}"
     line = "Run `remit doctor` to see which processes have the journal open, and stop the one that is reading."
     return Alert(kind="journal.held_back", summary=summary, lines=(line,)), until_ms
 

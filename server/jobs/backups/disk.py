@@ -12,6 +12,7 @@ from typing import Final
 
 from execution.ports.alerts import Alert, Notifier
 from execution.store.errors import StoreError
+from execution.text.sizes import format_size
 from server.jobs import schedule
 from server.runtime.installation import Installation
 
@@ -63,8 +64,9 @@ class DiskWatch:
         if not room.is_nearly_full or not await self._claim(now_ms):
             return
         self._alerted_ms = now_ms
+        free, total = format_size(room.free_bytes), format_size(room.total_bytes)
         lines = (
-            f"{room.free_bytes // MIB} of {room.total_bytes // MIB} MiB are free for {home} on {socket.gethostname()}.",
+            f"{free} of {total} are free for {home} on {socket.gethostname()}.",
             "Remit cannot work once the disk is full. Free some space, or enlarge the disk.",
         )
         await self._notifier.alert(Alert(kind="disk.nearly_full", summary="the disk is nearly full", lines=lines))

@@ -11,7 +11,7 @@ from typing import IO, Any, Final
 
 from cryptography.fernet import Fernet, InvalidToken
 
-from adapters.database.batches.terms import UNDO_BYTES_MAX
+from adapters.database.batches.terms import UNDO_BYTES_MAX, UNDO_LIMIT
 from adapters.database.marker_table import MarkerTable
 from adapters.database.markers import Marker
 from adapters.database.sets.packing import pack_numbers, unpack_numbers
@@ -74,7 +74,7 @@ class Spool:
         self.portions += 1
         self.rows += len(portion)
         if self._file.tell() > UNDO_BYTES_MAX:
-            message = f"The chosen rows exceed {UNDO_BYTES_MAX // 10**9} GB. Propose the change in several parts."
+            message = f"The chosen rows exceed {UNDO_LIMIT}. Propose the change in several parts."
             raise Rejected("undo_space_exceeded", message)
 
     async def store(self, marker: Marker) -> None:
