@@ -1,4 +1,4 @@
-"""Reads and writes the files that hold keys, tokens and secrets. Every function raises KeyFileError.
+"""Reads and writes the files that hold keys, tokens and secrets. Failures raise KeyFileError.
 
 A private file must be a regular file that only this user can read, or a mounted secret: owned by root and shared at
 most with a group. These checks use the open descriptor, so the file cannot be swapped between check and read. A
@@ -128,25 +128,35 @@ def create_private_file(path: Path, content: bytes) -> None:
         raise KeyFileError(KeyFileCode.EXISTS, str(path)) from None
     except OSError:
         raise KeyFileError(KeyFileCode.UNREADABLE, str(path)) from None
-    _write_and_sync(descriptor, content, PRIVATE_MODE)
+    with _synced_file(descriptor, PRIVATE_MODE) as file:
+        file.write(content)
     sync_to_disk(path.parent)
 
 
 def replace_file(path: Path, content: bytes, *, mode: int) -> None:
     """Write `content` beside `path` and rename it over: a reader sees the old file or the new one, never a part.
     Devices, links and folders are not replaced (code `not_regular`)."""
-    temporary: str | None = None
     try:
         if os.path.lexists(path) and not stat.S_ISREG(os.lstat(path).st_mode):
             raise KeyFileError(KeyFileCode.NOT_REGULAR, str(path))
-        descriptor, temporary = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
-        _write_and_sync(descriptor, content, mode)
-        platform.retry_while_in_use(partial(os.replace, temporary, path))
+        with replacing(path, mode=mode) as file:
+            file.write(content)
     except OSError:
-        if temporary is not None:
-            with suppress(OSError):
-                os.unlink(temporary)
         raise KeyFileError(KeyFileCode.UNREADABLE, str(path)) from None
+
+
+@contextmanager
+def replacing(path: Path, *, mode: int) -> Iterator[BinaryIO]:
+    """Yield a new file that durably takes the place of `path` when the block ends. Raises OSError."""
+    descriptor, temporary = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
+    try:
+        with _synced_file(descriptor, mode) as file:
+            yield file
+        platform.retry_while_in_use(partial(os.replace, temporary, path))
+    except BaseException:
+        with suppress(OSError):
+            os.unlink(temporary)
+        raise
     sync_to_disk(path.parent)
 
 
@@ -215,11 +225,12 @@ def _check_folder(path: Path) -> None:
         raise KeyFileError(KeyFileCode.OPEN_PERMISSIONS, str(path), field="folder")
 
 
-def _write_and_sync(descriptor: int, content: bytes, mode: int) -> None:
+@contextmanager
+def _synced_file(descriptor: int, mode: int) -> Iterator[BinaryIO]:
     with os.fdopen(descriptor, "wb") as file:
         if platform.POSIX:
             os.fchmod(descriptor, mode)  # the umask may have taken bits away, or mkstemp chosen others
-        file.write(content)
+        yield file
         file.flush()
         platform.full_sync(descriptor)
 

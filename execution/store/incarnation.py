@@ -33,7 +33,7 @@ from typing import Any, Final
 from sqlalchemy import Connection, insert, select, update
 
 from _remit import platform
-from capabilities.keyfile import sync_to_disk
+from capabilities.keyfile import replacing
 from execution.store import schema
 from execution.store.commands.journal import last_position
 from execution.store.connection import READING
@@ -389,10 +389,8 @@ def _parse_side_file(said: dict[str, Any]) -> _SideFile:
 def _write_side_file(database: Path, side: _SideFile) -> None:
     """Replace the side file atomically and durably."""
     path = _side_path(database)
-    fresh = path.with_name(path.name + ".new")
-    fresh.unlink(missing_ok=True)  # a file left by a crash would have an old birth time
-    descriptor = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, FILE_MODE)
-    with os.fdopen(descriptor, "wb") as file:
+    with replacing(path, mode=FILE_MODE) as file:
+        descriptor = file.fileno()
         begun = replace(
             side, written_ms=os.fstat(descriptor).st_mtime_ns // 1_000_000, file_id=_file_id(descriptor, path.parent)
         )
@@ -401,7 +399,3 @@ def _write_side_file(database: Path, side: _SideFile) -> None:
             with suppress(PermissionError):
                 os.fchown(descriptor, owner.st_uid, owner.st_gid)
         file.write(json.dumps(asdict(begun)).encode())
-        file.flush()
-        platform.full_sync(file.fileno())
-    fresh.replace(path)
-    sync_to_disk(path.parent)

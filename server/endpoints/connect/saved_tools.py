@@ -7,8 +7,6 @@ from __future__ import annotations
 
 import base64
 import json
-import os
-import tempfile
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -18,7 +16,7 @@ from mcp_types import Tool
 from pydantic import BaseModel
 
 from capabilities.errors import CredentialError, KeyFileError
-from capabilities.keyfile import read_private_file
+from capabilities.keyfile import PRIVATE_MODE, read_private_file, replacing
 from server.endpoints.mcp_server import listed_tool
 from server.gateway.callers import read_token
 
@@ -57,14 +55,11 @@ def saved_instructions(url: str, token_file: Path) -> str | None:
 
 
 def _update(url: str, token_file: Path, **changes: object) -> None:
-    """Unlike `replace_file`, this also works on Windows."""
     saved = _load(url, token_file)
     if (updated := saved.model_copy(update=changes)) != saved:
         text = updated.model_dump_json(by_alias=True, exclude_unset=True)
-        with suppress(OSError), tempfile.TemporaryDirectory(prefix=".remit-", dir=token_file.parent) as folder:
-            with tempfile.NamedTemporaryFile(dir=folder, delete=False) as file:
-                file.write(text.encode())
-            os.replace(file.name, _saved_tools_file(token_file))
+        with suppress(OSError), replacing(_saved_tools_file(token_file), mode=PRIVATE_MODE) as file:
+            file.write(text.encode())
 
 
 def _load(url: str, token_file: Path) -> _SavedToolList:

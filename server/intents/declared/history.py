@@ -7,6 +7,8 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
+from capabilities.keyfile import sync_to_disk
+
 
 def store_once(file: Path, text: str) -> str:
     """Durably store the text unless the file exists, and return what the file holds. Raises OSError."""
@@ -20,9 +22,5 @@ def store_once(file: Path, text: str) -> str:
             with suppress(FileExistsError):  # another process was first
                 os.link(temporary.name, file)
         for folder in file.parents[:3]:
-            descriptor = os.open(folder, os.O_RDONLY)
-            try:
-                os.fsync(descriptor)
-            finally:
-                os.close(descriptor)
+            sync_to_disk(folder)
     return file.read_bytes().decode()

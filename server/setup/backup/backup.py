@@ -338,7 +338,8 @@ def _copy_journal(config: Config, copy: Path) -> None:
 def _entries(folder: Path, home: Path) -> Iterator[Path]:
     for path in sorted(folder.iterdir()):
         is_side_file = path.name.endswith(snapshot.SIDE_SUFFIXES) and Path(str(path).rpartition("-")[0]).is_file()
-        if not (is_side_file or path.name == "__pycache__" or (folder == home and path.name in _LEFT_OUT)):
+        is_left_out = folder == home and (path.name in _LEFT_OUT or path.name.startswith(f".{_INCARNATION}."))
+        if not (is_side_file or is_left_out or path.name == "__pycache__"):
             yield path
             if path.is_dir() and not path.is_symlink():
                 yield from _entries(path, home)

@@ -17,6 +17,7 @@ import sys
 import time
 from pathlib import Path
 
+from capabilities.keyfile import PUBLIC_MODE, replacing
 from server.simulation.sandbox.running import INCOMPLETE_S, MAX_RUN_S, Sandbox, SandboxSettings
 
 
@@ -76,9 +77,8 @@ def write_port_file(port_file: Path, sandbox: Sandbox) -> None:
             "accounts": {account.login: account.app_password for account in settings.accounts},
         }
     )
-    fresh = port_file.with_name(port_file.name + ".new")
-    fresh.write_text(text)
-    fresh.replace(port_file)
+    with replacing(port_file, mode=PUBLIC_MODE) as file:
+        file.write(text.encode())
 
 
 if __name__ == "__main__":
