@@ -10,6 +10,9 @@ LOOPBACK: Final = ("localhost", "127.0.0.1", "::1")
 
 
 def origin_of(url: str) -> str:
-    """Return a URL's scheme, host and port, or an empty string for a file name or a relative URL."""
-    parts = urlsplit(url)
+    """Return a URL's scheme, host and port, or an empty string for a file name or a relative or malformed URL."""
+    try:
+        parts = urlsplit(url)
+    except ValueError:
+        return ""
     return f"{parts.scheme}://{parts.netloc}" if parts.scheme and parts.netloc else ""

@@ -15,6 +15,7 @@ from urllib.parse import unquote, urljoin, urlsplit
 import yaml
 
 from _remit import files
+from _remit.urls import origin_of
 from adapters.http.addresses import path_and_query
 from adapters.http.network import NetworkSettings
 from adapters.http.responses import NoReply
@@ -98,12 +99,6 @@ def invalid_description_error(problem: str, fix: str) -> CommandFailed:
     return CommandFailed("invalid_description", f"The API description {problem}.", fix)
 
 
-def origin_of(location: str) -> str:
-    """Return a URL's scheme, host and port, or an empty string for a file name or a relative URL."""
-    found = re.match(r"\w+://[^/?#]*", location)
-    return found[0].lower() if found else ""
-
-
 def load_description(
     location: str, network: NetworkSettings, credentials: Mapping[str, str], api_origin: str
 ) -> OpenApiDocument:
@@ -121,7 +116,7 @@ async def _download_api_description(
     url: str, network: NetworkSettings, credentials: Mapping[str, str], api_origin: str
 ) -> bytes:
     for _ in range(REDIRECTS_MAX + 1):
-        check_address("--openapi", origin := origin_of(url))
+        check_address("--openapi", origin := origin_of(url).lower())
         headers = {"Accept": "application/json, */*;q=0.8", **(credentials if origin == api_origin else {})}
         limits: dict[str, Any] = {"bounds": Bounds(), "read_s": DOWNLOAD_S, "body_bytes_max": BYTES_MAX}
         async with aclosing(HttpSystem(origin, headers=headers, network=network, **limits)) as system:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import re
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
@@ -10,6 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 from urllib.parse import urljoin
 
+from _remit.urls import origin_of
 from adapters.http.network import NetworkSettings
 from server.exits import CommandFailed
 from server.intents.declared.schema import suggest_spelling
@@ -19,7 +21,6 @@ from server.setup.wrapping.openapi.document import (
     UnsupportedOperation,
     invalid_description_error,
     load_description,
-    origin_of,
 )
 from server.setup.wrapping.openapi.operations import PLACEHOLDER, ApiOperation, operations_of, reads_above
 from server.setup.wrapping.openapi.tools import tool_for_operation
@@ -70,10 +71,11 @@ def source_from_description(options: ApiOptions, network: NetworkSettings) -> To
     url = options.url or options.known_url
     if options.url:
         check_address("--url", options.url)
-    if origin := origin_of(options.location):
+    origin = origin_of(options.location)
+    if re.match(r"\w+://", options.location):  # a URL without a valid origin must not pass for a file name
         check_address("--openapi", origin)
     headers = _source_and_headers(url or origin, options)[1] if origin else {}
-    document = load_description(options.location, network, headers, origin_of(url or origin))
+    document = load_description(options.location, network, headers, origin_of(url or origin).lower())
     try:
         return _build_source(document, options)
     except UnsupportedOperation as error:
@@ -208,7 +210,7 @@ def _source_and_headers(url: str, options: ApiOptions) -> tuple[ToolSource, dict
 
 def _base_url(document: OpenApiDocument, options: ApiOptions) -> str:
     """A downloaded description must not decide on its own that credentials go to another host."""
-    data, origin = document.data, origin_of(options.location)
+    data, origin = document.data, origin_of(options.location).lower()
     stated = _server_url(data)
     if document.is_swagger:
         scheme = "https" if "https" in (data.get("schemes") or ["https"]) else "http"
@@ -221,7 +223,7 @@ def _base_url(document: OpenApiDocument, options: ApiOptions) -> str:
             "The description does not say where the API runs.", f"Add its base URL, as in --url {example}."
         )
     check_address(f"The description's URL {url} (which --url replaces)", url)
-    if options.has_credentials and origin and origin_of(url) != origin:
+    if options.has_credentials and origin and origin_of(url).lower() != origin:
         raise usage_error(
             "The description names another host for the API.", f"To send credentials there, add --url {url}."
         )
