@@ -26,10 +26,11 @@ ENDINGS: Final = {
     "cancelled": EndingWords("cancelled", "it was cancelled"),
     "superseded": EndingWords("replaced", "a later version was proposed in its place"),
     "withdrawn": EndingWords("withdrawn", "an administrator requested its withdrawal"),
+    "withdrawn_by_agent": EndingWords("withdrawn", "the agent withdrew it"),
     "revoked": EndingWords("revoked", "its authorization was revoked"),
     "abandoned": EndingWords("", "an administrator abandoned it"),
 }
-"""By `Command.ending`. Without a badge, a page shows the command's state."""
+"""By `Command.ending`, or the code of an agent's withdrawal. Without a badge, a page shows the command's state."""
 
 
 def ending_sentences(*endings: str) -> dict[str, str]:

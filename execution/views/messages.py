@@ -8,10 +8,11 @@ from typing import Final
 
 from execution.catalog import StatusWording
 from execution.core import nested
+from execution.core.agent_withdrawal import WITHDRAWN_BY_AGENT, is_withdrawn_by_agent
 from execution.core.calls.batches import has_stopped_early, is_amid_batches
 from execution.core.calls.late_pivots import has_pivot_landed_late
 from execution.core.calls.tools import has_tool_error
-from execution.core.command import SagaState
+from execution.core.command import Command, SagaState
 from execution.core.decisions.stale_gates import pivot_done
 from execution.core.person import person_of
 from execution.core.principals import PERSON
@@ -131,6 +132,11 @@ def status_message(saga: SagaState, told: MessageFacts) -> StatusMessage:
     return _failure_message(presenter, told).with_failures(_unknown_preparation_note(presenter)).with_notes(finding)
 
 
+def _ending_of(root: Command) -> str:
+    """Return the key in `ENDINGS`. An agent's withdrawal is stored with the same ending as an article's takedown."""
+    return WITHDRAWN_BY_AGENT if is_withdrawn_by_agent(root) else root.ending or ""
+
+
 def _delayed_rollback_note(saga: SagaState) -> str:
     """Say that the command was stopped, if its rollback cannot begin before a step's outcome is known."""
     root = saga.root
@@ -141,7 +147,7 @@ def _delayed_rollback_note(saga: SagaState) -> str:
     if not awaited:
         return ""
     wait = phrase("Its rollback waits until the outcome of {steps} is known.", steps=_name_steps(saga, awaited))
-    return join_phrases((_ENDINGS[root.ending], wait))
+    return join_phrases((_ENDINGS[_ending_of(root)], wait))
 
 
 def _unknown_preparation_note(presenter: Presenter) -> str:
@@ -314,7 +320,7 @@ def _failure_message(presenter: Presenter, told: MessageFacts) -> StatusMessage:
         closed = "An administrator closed the review, and Remit will not send it again."
         advice = "Check the system before proposing it again."
         return StatusMessage(lead="It is not known whether", outcome="took effect", details=(closed, advice, left))
-    why = _ENDINGS.get(root.ending or "", f"It failed before it could be {past}.")
+    why = _ENDINGS.get(_ending_of(root), f"It failed before it could be {past}.")
     if root.ending == "failed" and root.error_code:
         hint = OffPage(f"; see `remit why {root.command_id}`")
         why = phrase("It failed with the error {code}{hint}.", code=root.error_code, hint=hint)
@@ -424,7 +430,7 @@ def _describe_ending(saga: SagaState) -> str:
         is_sent_back = root.error_code == RejectionReason.CHANGES_REQUESTED.code
         return f"{name} requested changes" if is_sent_back else f"{name} rejected it"
     if root.ending is not None:
-        return _ENDING_CLAUSES.get(root.ending, "it has ended")
+        return _ENDING_CLAUSES.get(_ending_of(root), "it has ended")
     if saga.approvals and saga.approvals[-1].state in (ApprovalState.APPROVED, ApprovalState.CONSUMED):
         return "it is already approved"
     if root.human_review_required:
