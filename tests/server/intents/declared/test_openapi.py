@@ -173,6 +173,11 @@ def test_invalid_openapi_spec_is_explained_and_creates_no_home(tmp_path, text, o
     assert not (tmp_path / "home").exists()
 
 
+@pytest.mark.parametrize("location", ["https://[api/api.yaml", "file:///api.yaml"])
+def test_a_url_without_a_valid_host_is_not_taken_for_a_file(tmp_path, location):
+    assert "not a valid URL" in str(wrap(Desk(tmp_path / "home"), location).document["error"])
+
+
 async def test_a_wrapped_call_runs_again_after_a_refusal_and_for_another_agent(api, desk):
     responses = [(403, {"message": "ask the owner"}), (201, {}), (201, {})]
     api.routes["POST /v1/notes"] = lambda _: responses.pop(0)
