@@ -57,6 +57,13 @@ async def test_a_backup_taken_under_load_restores_elsewhere_with_its_waiting_app
     assert [call["arguments"]["text"] for call in upstream.received()] == ["finished", "a", "b"]
 
 
+def test_a_backup_leaves_out_a_side_file_that_is_being_written(backed_up, tmp_path):
+    desk, _ = backed_up
+    (desk.home / ".remit.db.incarnation.k3x9").write_text("{}")
+    with tarfile.open(desk.remit("backup", str(tmp_path), "--allow-unencrypted").document["file"]) as backup:
+        assert [name for name in backup.getnames() if "incarnation" in name] == []
+
+
 def test_a_home_is_replaced_only_on_request_and_only_while_stopped(backed_up):
     desk, file = backed_up
     (desk.home / "remit.db.erased").write_text("\n")
