@@ -13,10 +13,9 @@ from execution.intents.model import Secret
 
 
 class SiteSettings(BaseModel):
-    """Settings for a connector whose section has `site = "NAME"`. Use it as it is, or subclass it.
+    """Settings for a connector whose section has `for_site = "NAME"`. Use it as it is, or subclass it.
 
-    Remit fills in the other attributes from `[site.NAME]` and `[network]`, and a freeze of the site stops the
-    connector's writes too.
+    Remit fills in these attributes from `[site.NAME]` and `[network]`, so they follow `remit move-site`.
 
     Attributes:
         site: The name of the site.
@@ -26,9 +25,9 @@ class SiteSettings(BaseModel):
         network: Returns the proxy and the certificates to use.
     """
 
-    FROM_SITE: ClassVar[tuple[str, ...]] = ("url", "user", "password", "network")
+    FROM_SITE: ClassVar[tuple[str, ...]] = ("site", "url", "user", "password", "network")
 
-    site: str = Field(description="The `[site.NAME]` whose URL and account it uses, and whose freezes apply to it.")
+    site: SkipJsonSchema[str]
     url: SkipJsonSchema[str]
     user: SkipJsonSchema[str]
     password: SkipJsonSchema[Secret]

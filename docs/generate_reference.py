@@ -177,8 +177,12 @@ def connector_keys() -> Iterator[str]:
         settings = resolve_name(path).settings
         yield f"## The `{name}` connector"
         yield inspect.getdoc(settings) or ""
-        yield f'These are further keys of an [`[intent.NAME]`](#intentname) that has `{CONNECTOR_KEY} = "{name}"`.'
-        yield table(KEY_COLUMNS, keys(settings))
+        section = f'an [`[intent.NAME]`](#intentname) that has `{CONNECTOR_KEY} = "{name}"`'
+        if rows := list(keys(settings)):
+            yield f"These are further keys of {section}."
+            yield table(KEY_COLUMNS, rows)
+        else:
+            yield f"It is {section}, and has no further keys."
 
 
 def configuration() -> Iterator[str]:

@@ -10,7 +10,7 @@ from remit import Connector, SiteSettings
 
 
 class Settings(SiteSettings):
-    """The comments, categories, tags and redirects of a WordPress site that has the Remit plugin."""
+    """The comments, categories, tags and redirects of the WordPress site that `for_site` names."""
 
 
 connector: Final = Connector(

@@ -122,8 +122,9 @@ class SiteClient:
                 return Rejected("not_permitted", "Remit's WordPress user needs the Editor role for this.")
             case 404, {"code": "rest_no_route"}:
                 return _no_plugin()
-        obstacle = host_obstacle(reply)
-        return UnknownOutcome(f"The site responded with HTTP {reply.status}{f' ({obstacle})' if obstacle else ''}.")
+            case _:
+                obstacle = host_obstacle(reply) or "unexpected"
+                return UnknownOutcome(f"The site responded with HTTP {reply.status} ({obstacle}).")
 
 
 def _no_plugin() -> Unavailable:

@@ -13,6 +13,10 @@ Comment = Mapping[str, Any]
 _STATUSES: Final = ("pending", "approved", "spam", "trash")
 _APPROVED: Final = "approved"
 _PUBLIC: Final = "becomes public"
+_TOO_LONG: Final = (
+    "The approval page cannot show all the text that would become public. Approve fewer comments in each call, and "
+    "a very long one in a call of its own. A plan can have several calls."
+)
 _MAIL_NOTE: Final = "WordPress or a plugin may email the post's author or subscribers. An undo recalls no mail."
 
 
@@ -40,7 +44,7 @@ class _Planned:
         """Count the approved direct replies."""
         known = {*comment["reply_ids"], *(each for each, parent in self.parents.items() if parent == comment["id"])}
         approved = sum(self.statuses.get(each, _APPROVED) == _APPROVED for each in known)
-        return approved + sum(parent == comment["id"] for parent, _ in self.replies)
+        return approved + [parent for parent, _ in self.replies].count(comment["id"])
 
 
 def describe_moderation(call: SiteCall, found: Found, statuses: Mapping[int, str]) -> Preview:
@@ -71,6 +75,7 @@ def describe_moderation(call: SiteCall, found: Found, statuses: Mapping[int, str
             "new_status": sorted({new for _, _, new in changed}),
         },
         has_lasting_harm=publishes,
+        if_cut=_TOO_LONG if publishes and call.original is None else "",
         findings=_hidden_replies(hidden_replies),
     )
 
@@ -99,7 +104,7 @@ def describe_reply(call: SiteCall, found: Found) -> Preview:
     fields = {"author": found["account"], "website": found["account_website"], "text": call.args.text}
     change = Change(
         kind="reply",
-        name=f"reply to comment {comment['id']}",
+        name=f"to comment {comment['id']}",
         action=ChangeAction.CREATE,
         after={name: value for name, value in fields.items() if value},
         caution=_PUBLIC,
@@ -110,6 +115,7 @@ def describe_reply(call: SiteCall, found: Found) -> Preview:
         ChangeList((change,), notes=(_MAIL_NOTE,)),
         state={**found["versions"], f"status {comment['id']}": status, "same reply": "0"},
         has_lasting_harm=True,
+        if_cut="The reply is too long for the approval page. Shorten it.",
     )
 
 
@@ -152,7 +158,7 @@ def _status_change(comment: Comment, old: str, new: str) -> Change:
     publishes = new == _APPROVED
     return Change(
         kind="comment",
-        name=f"comment {comment['id']}",
+        name=f"#{comment['id']}",
         action=ChangeAction.CHANGE,
         before={"status": old},
         after={"status": new, **(content if publishes else {})},

@@ -16,7 +16,11 @@ _ORDER: Final = tuple(RiskClass)
 def risk_minimum_of(settings: Settings, place: str, grant: str = "") -> RiskMinimum:
     """Return the requirements of a site, a service, or a place of the custom intent `grant`."""
     if grant in settings.intent:
-        return RiskMinimum(risk=settings.intent[grant].place(place).risk, approvals=settings.policy.approvals)
+        section = settings.intent[grant]
+        risks = [section.place(place).risk]
+        if section.for_site in settings.site:
+            risks.append(risk_minimum_of(settings, str(section.for_site)).risk)
+        return RiskMinimum(risk=max(risks, key=_ORDER.index), approvals=settings.policy.approvals)
     site = settings.site.get(place)
     risk = settings.service[place].risk if site is None else max(settings.policy.publish, site.risk, key=_ORDER.index)
     return RiskMinimum(risk=risk, approvals=settings.policy.approvals)

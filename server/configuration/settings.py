@@ -463,6 +463,8 @@ class IntentSection(PlaceSection):
 
     file: str | None = None
     """The intent's `.py` or `.toml` file. If unset, the installed entry point NAME of `remit.intents` is used."""
+    for_site: str | None = None
+    """The `[site.NAME]` that it works on. Its one place then has that name, and the site's freezes and risk apply."""
 
     def tables(self) -> dict[str, dict[str, Any]]:
         """Return the tables of the places as they are written."""
@@ -473,12 +475,12 @@ class IntentSection(PlaceSection):
         own = self.tables().get(name, {})
         secrets = [key.rpartition("_")[0] for key in own if key.endswith(("_file", "_env"))]
         replaced = (f"{key}_{source}" for key in secrets for source in ("file", "env"))
-        inherited = self.model_dump(exclude={"file", *self.tables(), *replaced})
+        inherited = self.model_dump(exclude={"file", "for_site", *self.tables(), *replaced})
         return PlaceSection.model_validate_json(json.dumps(inherited | own))
 
     def places(self) -> dict[str, PlaceSection]:
         """Return all places by name."""
-        return {name: self.place(name) for name in self.tables() or ("default",)}
+        return {name: self.place(name) for name in self.tables() or (self.for_site or "default",)}
 
 
 class GithubSection(TimeBoundedSection):

@@ -28,6 +28,18 @@ def require_known_systems(systems: Collection[str], known: Collection[str]) -> N
             raise CommandFailed("unknown_system", f'Unknown system "{name}".', fix, ExitCode.USAGE)
 
 
+def require_unused_name(name: str, known: Collection[str], fix: str = "Choose another name.") -> None:
+    """Raise CommandFailed if a new system would have a known one's name, because limits refer to systems by name."""
+    if name in known:
+        raise CommandFailed("name_taken", f'"{name}" is already the name of a site or system of this home.', fix)
+
+
+def check_intent_name(settings: Settings, name: str) -> None:
+    """Raise CommandFailed if a new `[intent.NAME]` would be named like a site or a service. An existing one may be."""
+    if name not in settings.intent:
+        require_unused_name(name, known_systems(settings))
+
+
 def limits_for(settings: Settings, systems: Collection[str]) -> dict[str, list[str]]:
     """Return the operator's settings for those systems, or none if no system is named. Raises CommandFailed."""
     known = known_systems(settings)

@@ -99,6 +99,9 @@ def _intent_problems(settings: Settings) -> Iterator[ConfigProblem]:
         if name in RESERVED_INTENTS:
             fix = "Rename the intent. Publishing is enabled by [site.NAME] and SQL provisioning by [service.NAME]."
             yield ConfigProblem(f"intent.{name}", "this name is reserved", fix)
+        if section.for_site is not None and (section.for_site not in settings.site or section.tables()):
+            fix = f"Name one [site.NAME], and give [intent.{name}] no tables. If the site is gone, delete the section."
+            yield ConfigProblem(f"intent.{name}.for_site", "it must name a site, as the intent's only place", fix)
         for place in section.tables():
             try:
                 section.place(place)

@@ -81,7 +81,7 @@ def validated_places(config: Config, name: str, model: type[BaseModel] | None) -
     """Return the places of `[intent.NAME]` with their settings as instances of the model. Raises ConfigError."""
     return {
         place: Place(
-            settings=_validate_settings(config, model, section, values),
+            settings=_validate_settings(config, model, section, values, config.settings.intent[name].for_site),
             least=risk_minimum_of(config.settings, place, name),
         )
         for place, section, values in _place_sections(config, name)
@@ -130,7 +130,7 @@ def _secret_sources_of(
 
 
 def _validate_settings(
-    config: Config, model: type[BaseModel] | None, section: str, values: Mapping[str, Any]
+    config: Config, model: type[BaseModel] | None, section: str, values: Mapping[str, Any], for_site: str | None
 ) -> object:
     where = f"{config.home / CONFIG_NAME}, {section}"
     own_secrets = set(api.secret_fields(model)) - _inherited_keys(model)
@@ -148,7 +148,7 @@ def _validate_settings(
         source.key: api.Secret(_SecretReader(source)) for source in _secret_sources_of(config, model, section, values)
     }
     if _inherited_keys(model):
-        plain |= _values_of_site(config, where, plain.get("site"))
+        plain |= _values_of_site(config, where, for_site)
     try:
         with catch_user_errors(f"validating [{section}]"):
             try:
@@ -168,19 +168,13 @@ def _inherited_keys(model: type[BaseModel] | None) -> frozenset[str]:
     return frozenset(getattr(model, "FROM_SITE", ()))
 
 
-def _values_of_site(config: Config, where: str, name: object) -> dict[str, Any]:
-    site = config.settings.site.get(name) if isinstance(name, str) else None
-    if site is None:
-        names = ", ".join(config.settings.site)
-        fix = f"Set `site` to one of {names}." if names else "Add a WordPress site first, or remove this section."
-        raise ConfigError(f"{where}.site", "this key must name a [site.NAME]", fix)
+def _values_of_site(config: Config, where: str, name: str | None) -> dict[str, Any]:
+    if name is None:
+        raise ConfigError(f"{where}.for_site", "this key is missing", "Set it to the name of a [site.NAME].")
+    site = config.settings.site[name]
     source = SecretSource(config, f"site.{name}", "password", site.password_file, site.password_env)
-    return {
-        "url": site.url,
-        "user": site.user,
-        "password": api.Secret(_SecretReader(source)),
-        "network": config.network,
-    }
+    password = api.Secret(_SecretReader(source))
+    return {"site": name, "url": site.url, "user": site.user, "password": password, "network": config.network}
 
 
 def _with_label(model: type[BaseModel]) -> type[BaseModel]:
@@ -195,7 +189,11 @@ def _check_keys(where: str, model: type[BaseModel] | None, values: Mapping[str, 
     fields = {} if model is None else model.model_fields
     keys = {field.alias or name for name, field in fields.items()} - _inherited_keys(model)
     for key in sorted(values.keys() & _inherited_keys(model)):
-        raise ConfigError(f"{where}.{key}", "this value comes from the site's own section", "Remove the key.")
+        raise ConfigError(
+            f"{where}.{key}",
+            "this value comes from the site's own section",
+            "Remove it, and name the site with `for_site`.",
+        )
     for key in sorted(keys & PlaceSection.model_fields.keys()):
         raise ConfigError(where, f"Remit uses the key `{key}` itself", "Rename that field of the intent's settings.")
     if model is not None and model.model_config.get("extra") == "allow":

@@ -74,7 +74,7 @@ from execution.intents.model import Check, Compensation, Function, Intent, Resul
 from execution.intents.objects.restored_calls import has_only_placeholders
 from execution.intents.objects.saved_secrets import encrypted
 from execution.intents.objects.watched_calls import saved_values
-from execution.intents.previews.change_results import show_changes
+from execution.intents.previews.change_results import diff_of_changes, is_cut, show_changes
 from execution.intents.previews.lossy_writes import refuse_lossy_changes, unchecked_mask_warning
 from execution.intents.redaction import contains_secret, mask_secrets, secrets_of
 from execution.intents.undo.notes import mask_notes, note_changes
@@ -277,6 +277,8 @@ class ConnectorBinding(BoundIntent):
                 if self.operation is self.write:  # an undo restores values that Remit has saved whole
                     refuse_lossy_changes(preview.changes, call.args.model_dump(), call.settings)
                     report_replacements(preview.replacements or _unlisted_replacements)
+                if preview.if_cut and is_cut(diff_of_changes(preview.changes, secrets_of(call.settings))):
+                    raise Unprepared(FailureClass.BUSINESS, TOO_LARGE, message=preview.if_cut)
                 if not for_page:
                     # Only a page needs the list of all changes, which takes long to mask and compress.
                     preview = replace(preview, changes=replace(preview.changes, all_changes=()))

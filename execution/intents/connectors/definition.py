@@ -121,6 +121,8 @@ class Preview:
         cumulative_effects: A text for each effect that adds up if the write is made again, such as "add 5 to the
             credit of customer 1". No rule approves a call without a request ID that shares one with a write that the
             same agent made within a day. Remit stores only digests. They are not needed at the stage "write".
+        if_cut: Set it if the approver must see every value whole. Where the page would cut one, the call is refused
+            with this advice for the agent.
     """
 
     changes: ChangeList
@@ -142,6 +144,7 @@ class Preview:
     has_lasting_harm: bool = False
     findings: Sequence[Finding] = ()
     cumulative_effects: Sequence[str] = field(default=(), repr=False)
+    if_cut: str = ""
 
     def __post_init__(self) -> None:
         added = [each.text for each in self.findings if each.is_warning and each.text not in self.warning]

@@ -42,7 +42,7 @@ def show_changes(ctx: Context[Any, Any], changes: ChangeList, *, fields: Mapping
 
     secrets = secrets_of(ctx.settings)
     diff = diff_of_changes(changes, secrets)
-    is_whole = len(changes.all_changes) <= len(changes.changes) and "\n… " not in diff
+    is_whole = len(changes.all_changes) <= len(changes.changes) and not is_cut(diff)
     packed = None
     if changes.all_changes and not is_whole:
         packed = pack(changes.all_changes, _masker(secrets)) or None
@@ -58,6 +58,11 @@ def show_changes(ctx: Context[Any, Any], changes: ChangeList, *, fields: Mapping
     if reason := next((change.irreversible for change in changes.changes if change.irreversible), ""):
         data = replace(data, outlook_json=canonical(asdict(UndoOutlook(kind="final", note=_shown(reason, secrets)))))
     return own_result(ctx, {**data.stored(), **(fields or {})})
+
+
+def is_cut(diff: str) -> bool:
+    """Whether a result of `diff_of_changes` leaves out a change, or part of a value."""
+    return "\n… " in diff
 
 
 def _digest(key: str, changes: ChangeList) -> str:

@@ -34,6 +34,9 @@ _ReadDraftsOption = Annotated[
     bool | None,
     typer.Option("--read-drafts/--no-read-drafts", help="Let agents see drafts and scheduled posts (default: ask)."),
 ]
+_UpkeepOption = Annotated[
+    bool, typer.Option("--upkeep", help="Add tools for comments, categories, tags and redirects. Needs the plugin.")
+]
 _GithubOption = Annotated[
     str | None, typer.Option("--github", metavar="OWNER/NAME", help="Archive articles in this GitHub repository.")
 ]
@@ -67,7 +70,7 @@ _CustomFieldOption = Annotated[
 ]
 _INIT_SECTIONS: Final = {
     "A WordPress site": "--wordpress --user --password-file --site --proxy --ca",
-    "What agents may do on the site": "--read-drafts --require --image-host --post-type --custom-field",
+    "What agents may do on the site": "--read-drafts --upkeep --require --image-host --post-type --custom-field",
     "Further steps": ("--github --github-token-file --cloudflare --cloudflare-token-file --monitor --record"),
     "Your own intent": "--intent --set",
 }
@@ -107,6 +110,7 @@ def init(
         list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="Setting of that intent. Repeatable.")
     ] = None,
     read_drafts: _ReadDraftsOption = None,
+    upkeep: _UpkeepOption = False,
     github: _GithubOption = None,
     github_token_file: _GithubTokenOption = None,
     cloudflare: _CloudflareOption = None,
@@ -141,6 +145,7 @@ def init(
         message = "--user, --password-file, --site, --proxy, --ca and --read-drafts describe a WordPress site."
         raise CommandFailed(ErrorCode.USAGE, message, "Add --wordpress URL.", ExitCode.USAGE)
     options = SiteOptions(
+        upkeep=upkeep,
         github=github,
         github_token_file=github_token_file,
         cloudflare=cloudflare,

@@ -13,8 +13,10 @@ from server.cli.output import Output
 from server.cli.setup import wordpress_setup
 from server.cli.setup.site_options import SiteOptions, table_changes, with_answers
 from server.cli.setup.site_report import SiteReport
+from server.cli.setup.site_upkeep import can_add_upkeep
 from server.configuration.loader import Config, load_config
 from server.configuration.settings import Settings, SiteSection
+from server.configuration.system_limits import known_systems, require_unused_name
 from server.exits import CommandFailed, ExitCode
 from server.setup.installing.init_home import WordPressAccount
 from server.setup.installing.site_changes import TableChange, save_changes
@@ -56,7 +58,7 @@ def chosen_changes(
     can_ask = wordpress_setup.can_ask(output)
     options = request.options
     if can_ask and not request.is_scripted:
-        options = with_answers(options, local_journal=local_journal)
+        options = with_answers(options, local_journal=local_journal, offers_upkeep=can_add_upkeep(account, current))
     return table_changes(options, account, current, local_journal=local_journal, can_ask=can_ask)
 
 
@@ -96,6 +98,8 @@ def _site_name(settings: Settings, given: str | None, url: str) -> str:
     if name in settings.site and name not in same:
         fix = f"Name the new site with --site NAME. If the site has moved, run `remit move-site {name} {url}`."
         raise CommandFailed("name_taken", f'The site "{name}" of this home is {settings.site[name].url}.', fix)
+    if name not in settings.site:
+        require_unused_name(name, known_systems(settings), "Name the new site with --site NAME.")
     return name
 
 

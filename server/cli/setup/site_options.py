@@ -15,6 +15,7 @@ from pydantic import ValidationError
 from _remit import files
 from _remit.error_codes import ErrorCode
 from server.cli.output import Output
+from server.cli.setup.site_upkeep import upkeep_changes
 from server.configuration.loader import SECRET_BYTES_MAX
 from server.configuration.settings import RequirementsSection, Settings, SiteSection
 from server.exits import CommandFailed, ExitCode
@@ -27,6 +28,9 @@ _GITHUB_LIMIT: Final = {
     "max_run_s": 10,
     "max_run_source": "GitHub's documentation: Troubleshooting the REST API, Timeouts",
 }
+_UPKEEP_QUESTION: Final = (
+    "May the agent read comments, and propose changes to comments, categories, tags and redirects?"
+)
 _TOKEN_PROMPTS: Final = {
     "github": "GitHub token with read and write access to Contents (hidden)",
     "cloudflare": "Cloudflare token with the Cache Purge permission (hidden)",
@@ -37,6 +41,7 @@ _TOKEN_PROMPTS: Final = {
 class SiteOptions:
     """What to add. An empty value leaves the setting as it is."""
 
+    upkeep: bool = False
     github: str | None = None
     github_token_file: Path | None = None
     cloudflare: str | None = None
@@ -49,9 +54,12 @@ class SiteOptions:
     custom_fields: Sequence[str] = ()
 
 
-def with_answers(options: SiteOptions, *, local_journal: bool) -> SiteOptions:
-    """Offer the further steps of a publication, unless options have already chosen some."""
-    if options != SiteOptions() or not _wants_more():
+def with_answers(options: SiteOptions, *, local_journal: bool, offers_upkeep: bool) -> SiteOptions:
+    """Offer upkeep and the further steps of a publication, unless options have already chosen some."""
+    if options != SiteOptions():
+        return options
+    options = replace(options, upkeep=offers_upkeep and _agrees(_UPKEEP_QUESTION))
+    if not _agrees("Set up GitHub, Cloudflare, monitoring or picture hosts now?"):
         return options
     github = _ask("GitHub repository that archives each article, as OWNER/NAME", _REPOSITORY)
     cloudflare = _ask("ID of the Cloudflare zone whose cache to purge", _ZONE)
@@ -60,9 +68,9 @@ def with_answers(options: SiteOptions, *, local_journal: bool) -> SiteOptions:
     return replace(options, github=github, cloudflare=cloudflare, monitor=monitor, image_hosts=hosts)
 
 
-def _wants_more() -> bool:
+def _agrees(question: str) -> bool:
     try:
-        return typer.confirm("Set up GitHub, Cloudflare, monitoring or picture hosts now?", default=False)
+        return typer.confirm(question, default=False)
     except typer.Abort as stopped:
         if not isinstance(stopped.__context__, EOFError):  # a script that has no answer keeps the default
             raise
@@ -82,6 +90,8 @@ def table_changes(
 ) -> list[TableChange]:
     """Validate the options, and return what they change in remit.toml. Raises CommandFailed."""
     changes = [*_site_changes(options, account), *_database_changes(options, current, local_journal)]
+    if options.upkeep:
+        changes += upkeep_changes(account, current)
     if options.github or options.github_token_file:
         changes.append(_github_change(options, current, can_ask))
     if options.cloudflare or options.cloudflare_token_file:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
+from server.cli.setup.site_upkeep import can_add_upkeep, upkeep_system
 from server.configuration.settings import Settings
 from server.setup.installing.init_home import WordPressAccount
 
@@ -45,6 +46,7 @@ class SiteReport:
             "search_fields": self._search_fields(),
             "plugin_zip": str(self.archive),
             "steps": self._steps(),
+            "upkeep": upkeep_system(self.settings, self.account.name),
             "advice": list(self.advice()),
         }
 
@@ -52,6 +54,7 @@ class SiteReport:
         site = self.account.site
         example = f"like {site.permalinks}" if site.permalinks else "read when you publish"
         installed = "installed" if site.plugin_is_current else "outdated"
+        upkeep = upkeep_system(self.settings, self.account.name)
         return {
             "site name": self.account.name,
             "permalinks": site.public_url or example,
@@ -60,6 +63,7 @@ class SiteReport:
             "Remit plugin": installed if site.plugin else "not installed (optional)",
             "search fields": self._search_fields(),
             "further steps": ", ".join(self._steps()) or "none (see --github, --cloudflare, --monitor and --record)",
+            **({"upkeep": f"the system {upkeep}"} if upkeep else {}),
         }
 
     def advice(self) -> Iterator[str]:
@@ -81,6 +85,8 @@ class SiteReport:
                 f"{_SEO_NAMES[site.seo_plugin]} does not let this account set a post's indexing or canonical URL in "
                 "WordPress. Remit's plugin does, so an approved proposal can set them."
             )
+        if can_add_upkeep(self.account, self.settings):
+            yield "To let agents moderate comments and change categories, tags and redirects, add --upkeep."
         if unused := sorted(site.publishable_types.difference(section.post_types)):
             yield f"To let agents use a custom type ({', '.join(unused)}), add --post-type NAME."
         if self.settings.sandbox.start:

@@ -334,6 +334,7 @@ def _wrap_system(given: SimpleNamespace) -> None:
     if setup := _shipped_setup(given):
         from server.cli.wrap.shipped import wrap_shipped
 
+        _check_not_a_site(given, *setup.sections)
         wrap_shipped(setup, given.answers or (), home=given.home, output=Output(given.as_json), yes=given.yes)
     elif given.database is not None or (not given.kubernetes and _saved_connector(given) == "database"):
         _wrap_database(given)
@@ -453,7 +454,18 @@ def _checked_name(given: SimpleNamespace) -> str:
         raise usage_error("The system has no name.", _how_to_name(given))
     name: str = given.name.replace("-", "_")
     check_name(name)
+    _check_not_a_site(given, name)
     return name
+
+
+def _check_not_a_site(given: SimpleNamespace, *names: str) -> None:
+    """Do this before setup changes anything in the system itself."""
+    from server.configuration.loader import CONFIG_NAME, existing_home, load_config
+    from server.configuration.system_limits import check_intent_name
+
+    home = existing_home(given.home)
+    for name in names if (home / CONFIG_NAME).exists() else ():
+        check_intent_name(load_config(home).settings, name)
 
 
 def _how_to_name(given: SimpleNamespace) -> str:

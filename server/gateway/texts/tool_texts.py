@@ -50,7 +50,7 @@ PROPOSE: Final = ToolText(
         "Reversing a command, or cancelling one that waits, needs only `undo`.\n"
         "To correct a proposal, send it again with the next version. Without `edit.arguments`, a version replaces the "
         "whole article, and omitted fields are removed.\n"
-        "The same values return the same command, so retry after a timeout. Comments cannot be read or written.\n"
+        "The same values return the same command, so retry after a timeout. It cannot read or write comments.\n"
         'Example: {"article_id": "article-0028", "version": 1, "site": "blog", "title": "Coffee", '
         '"content": "Use water."}'
     ),

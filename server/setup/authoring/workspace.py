@@ -18,6 +18,7 @@ from execution.core.outcomes import Unprepared
 from execution.intents.compiler import compile_intent
 from execution.intents.model import Intent, secret_fields
 from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError, load_config
+from server.configuration.system_limits import check_intent_name
 from server.configuration.validation import RESERVED_INTENTS
 from server.exits import CommandFailed, ExitCode
 from server.intents.declared.loader import parse_declared_intent
@@ -115,6 +116,7 @@ def write_skeleton(
         parse_declared_intent(skeleton.text, source=str(path))
     added = f"\n{skeleton.config_section_lines(name, file)}"
     if enable_in:
+        check_intent_name(enable_in.settings, name)
         raw = files.read_bytes(enable_in.home / CONFIG_NAME, bytes_max=CONFIG_BYTES_MAX)
         try:
             tomllib.loads(raw.decode("utf-8-sig") + added)

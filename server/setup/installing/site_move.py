@@ -113,7 +113,8 @@ def unfinished_commands(at: Installation, name: str, conn: Connection) -> dict[s
     for root_id in people.unfinished_root_ids(conn, tenant=at.tenant):
         saga = registry.load_saga(conn, root_id)
         sites = [call["site"] for call in listed_calls(saga.root)] if saga.kind is Kind.PLAN else [saga.root.site]
-        if name in sites and not saga.root.role.is_in_plan and saga.root.object_kind not in at.config.settings.intent:
+        intent = at.config.settings.intent.get(saga.root.object_kind)
+        if name in sites and not saga.root.role.is_in_plan and (intent is None or intent.for_site == name):
             commands[root_id] = _authorized_until_ms(at, saga, conn)
     return commands
 

@@ -23,6 +23,7 @@ from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.intents.model import secret_fields
 from server.configuration.loader import CONFIG_BYTES_MAX, CONFIG_NAME, Config, ConfigError, load_config
 from server.configuration.secret_files import choose_secret_file, delete_unused_secret, needs_writing
+from server.configuration.system_limits import check_intent_name
 from server.exits import CommandFailed
 from server.intents.declared.runtime import IntentRuntime
 from server.intents.declared.schema import suggest_spelling
@@ -87,6 +88,7 @@ def install(home: Path, name: str, source: ToolSource, text: str, before: str | 
     with (home / "wrap.lock").open("a") as lock, ExitStack() as undo:
         platform.lock_file(lock.fileno(), wait=True)
         config = load_config(home)
+        check_intent_name(config.settings, name)
         if current_text(config, name) != before:
             raise CommandFailed(
                 ErrorCode.CONFLICT, f"The file of {name} was edited meanwhile.", "Run this command again."

@@ -33,7 +33,7 @@ def desk(site, tmp_path):
     secrets = {"blog.password": editor.application_password}
     desk = connector_home(tmp_path / "home", secrets)
     section = {"url": site.url, "user": editor.login, "password_file": "blog.password"}
-    upkeep = {"blog_upkeep": {"connector": "upkeep", "site": "blog"}}
+    upkeep = {"blog_upkeep": {"connector": "upkeep", "for_site": "blog"}}
     added = tomlkit.dumps({"site": {"blog": section}, "intent": upkeep})
     desk.settings.write_text(desk.settings.read_text() + added)
     return desk
