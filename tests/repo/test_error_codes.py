@@ -7,7 +7,7 @@ import tomllib
 import pytest
 
 from tests.repo.error_codes import CodeFinder, is_member
-from tests.repo.tree import PRODUCT, modules, nodes, text
+from tests.repo.tree import PRODUCT, files, modules, nodes, text
 
 pytestmark = pytest.mark.xdist_group("source")
 FAKES_AND_DIAGNOSTICS = re.compile(r"simulat|/sandbox/|/demo/|/migrations/|^server/doctor/")
@@ -45,6 +45,8 @@ def test_every_explained_code_is_still_in_the_source(used):
     explained = {code for section in sections for key in section if key != "_intro" for code in key.split()}
     source = [node for path in modules(*PRODUCT) if path != "_remit/error_codes.py" for node in nodes(path)]
     literals = {node.value for node in source if isinstance(node, ast.Constant)}
+    plugin = " ".join(text(path) for path in files() if path.startswith("adapters/wordpress/plugin/"))
+    literals |= set(re.findall(r"new Refusal\('(\w+)'", plugin))
     members = {node.attr.lower() for node in source if is_member(node)}
     assert explained - used.keys() - literals - members == set()
 

@@ -35,6 +35,7 @@ AMBIENT_ALLOWED: Final = {
     "server/machine.py": "the real clock, IDs and randomness",
     "_remit/platform.py": "selects the clock that counts sleep",
     "adapters/wordpress/rest.py": "a cache-busting parameter; nothing depends on its value",
+    "adapters/upkeep/client.py": "a cache-busting parameter; nothing depends on its value",
     "adapters/upstream/sign_ins.py": "when a token expires, which processes share through a file",
     "adapters/kubernetes/connection/client_credentials.py": "whether the token of a credential plugin has expired",
     "adapters/kubernetes/reads/logs.py": "whether a log reaches back as far as the requested period",

@@ -45,7 +45,7 @@ def upkeep_changes(account: WordPressAccount, settings: Settings | None) -> list
 def _obstacle(account: WordPressAccount) -> CommandFailed | None:
     if not account.site.plugin_is_current:
         fix = "Nothing was changed. Run this without --upkeep, install the plugin as it says, and then add --upkeep."
-        return CommandFailed("plugin_outdated", "--upkeep needs the current Remit plugin on the site.", fix)
+        return CommandFailed("plugin_missing", "--upkeep needs the current Remit plugin on the site.", fix)
     if account.own_posts_only:
         fix = "Nothing was changed. Give it that role in WordPress, and run this command again."
         return CommandFailed("not_permitted", f'--upkeep needs the Editor role, which "{account.user}" lacks.', fix)

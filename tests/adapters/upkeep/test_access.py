@@ -111,7 +111,7 @@ async def test_setup_adds_it_only_on_request_and_no_token_gains_a_tool(site, tmp
     (tmp_path / "password").write_text(editor.application_password)
     init = ("init", "--wordpress", site.url, "--user", editor.login, "--password-file", str(tmp_path / "password"))
     with with_plugins(site, remit=False):
-        assert ((await desk.asks(*init, "--upkeep")).error, desk.home.exists()) == ("plugin_outdated", False)
+        assert ((await desk.asks(*init, "--upkeep")).error, desk.home.exists()) == ("plugin_missing", False)
     assert "--upkeep" in str((await desk.asks(*init)).document["advice"])
     assert "intent" not in tomllib.loads(desk.settings.read_text())
     token = await desk.asks(
