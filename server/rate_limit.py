@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 from collections import Counter, OrderedDict
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from execution.ports import Clock
@@ -12,6 +14,18 @@ from execution.store.rate_limits import Rate, SharedRates
 NAMES_COUNTED_MAX: Final = 1_024
 WINDOW_S: Final = 900.0
 """The maximum token lifetime."""
+BLOCKS_PER_LIMIT: Final = 50
+USES_PER_SPARE_REQUEST: Final = 4
+"""A process that ends loses what it took in advance. So a block is a small part of the limit and of its own use."""
+
+
+@dataclass(slots=True)
+class _Allowance:
+    """This process's part of a shared bucket: how many requests it has `used`, and how many are `left` of its block."""
+
+    used: int = 0
+    left: int = 0
+    lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
 
 class RateLimiter:
@@ -21,6 +35,7 @@ class RateLimiter:
         self._shared = shared
         self._clock = clock
         self._left: OrderedDict[str, tuple[float, float]] = OrderedDict()
+        self._allowances: OrderedDict[str, _Allowance] = OrderedDict()
 
     def take(self, name: str, most: int) -> float:
         """Take one of `most` requests per window in this process. Return 0 if allowed, or the seconds to wait."""
@@ -37,7 +52,25 @@ class RateLimiter:
         """Like `take`, for all processes together. The count in memory keeps a flood away from the database."""
         if (wait_s := self.take(name, most)) or self._shared is None:
             return wait_s
-        return math.ceil(await self._shared.take(name, Rate(interval_s=WINDOW_S / most, burst=most)))
+        rate = Rate(interval_s=WINDOW_S / most, burst=most)
+        allowance = self._allowance_of(name)
+        block = min(most // BLOCKS_PER_LIMIT, 1 + allowance.used // USES_PER_SPARE_REQUEST)
+        allowance.used += 1
+        if block > 1:
+            async with allowance.lock:  # otherwise each simultaneous caller would take a block of its own
+                if not allowance.left and not await self._shared.take(name, replace(rate, count=block)):
+                    allowance.left = block
+                if allowance.left:
+                    allowance.left -= 1
+                    return 0.0
+        return math.ceil(await self._shared.take(name, rate))
+
+    def _allowance_of(self, name: str) -> _Allowance:
+        allowance = self._allowances.pop(name, None) or _Allowance()
+        self._allowances[name] = allowance
+        while len(self._allowances) > NAMES_COUNTED_MAX:
+            self._allowances.popitem(last=False)
+        return allowance
 
 
 class ConcurrencyLimiter:

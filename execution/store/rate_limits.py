@@ -46,6 +46,8 @@ class Rate:
     interval_s: float
     burst: int = 1
     reserve: bool = False
+    count: int = 1
+    """How many requests are taken together, all or none."""
 
     def take(self, bucket: TokenBucket | None, now_ms: int) -> tuple[TokenBucket, float]:
         """Return the bucket after one request, and the seconds until that request is allowed."""
@@ -53,9 +55,9 @@ class Rate:
         if at_ms - now_ms < CLOCK_STEP_MS:
             now_ms = max(now_ms, at_ms)
             tokens = min(self.burst, tokens + (now_ms - at_ms) / 1000 / self.interval_s)
-        wait_s = max(0.0, 1 - tokens) * self.interval_s
+        wait_s = max(0.0, self.count - tokens) * self.interval_s
         if self.reserve or not wait_s:
-            tokens -= 1
+            tokens -= self.count
         return TokenBucket(tokens, now_ms, now_ms + int((self.burst - tokens) * self.interval_s * 1000) + 1), wait_s
 
 

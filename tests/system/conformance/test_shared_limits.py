@@ -47,6 +47,33 @@ async def test_a_token_has_one_budget_on_all_gateways(stores):
     assert [await later.take("token", Rate(interval_s=90, burst=10)) for _ in range(2)] == [0, 90]
 
 
+class CountedRates(SharedRates):
+    commits = 0
+
+    async def take(self, name, rate):
+        self.commits += 1
+        return await super().take(name, rate)
+
+
+async def test_simultaneous_callers_share_blocks_and_get_the_whole_budget(stores):
+    rates = CountedRates(stores[0], CLOCK.now_ms)
+    busy = RateLimiter(CLOCK, rates)
+    for _ in range(15):
+        assert await asyncio.gather(*(busy.take_shared("token", 500) for _ in range(32))) == [0] * 32
+    assert rates.commits <= 65
+    other = RateLimiter(CLOCK, SharedRates(stores[1], CLOCK.now_ms))
+    waits = [await each.take_shared("token", 500) for each in (other, busy) for _ in range(30)]
+    assert waits.count(0) == 500 - 15 * 32
+
+
+async def test_processes_that_make_few_requests_take_none_in_advance(stores):
+    waits = []
+    for _ in range(26):
+        gateway = RateLimiter(CLOCK, SharedRates(stores[0], CLOCK.now_ms))
+        waits += [await gateway.take_shared("token", 100) for _ in range(4)]
+    assert waits == [0] * 100 + [9] * 4
+
+
 async def test_reservations_are_spaced_even_after_the_clock_is_set_back(stores):
     rate = Rate(interval_s=10, burst=2, reserve=True)
     waits = await asyncio.gather(*(SharedRates(store, CLOCK.now_ms).take("api", rate) for store in stores * 2))
