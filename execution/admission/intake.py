@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from _remit.error_codes import ErrorCode
 from execution.admission import groups, requests
@@ -36,7 +36,7 @@ from execution.admission.spent_tokens import token_exhausted_error
 from execution.admission.unread_calls import UnreadCalls, has_unread_calls
 from execution.catalog import Catalog, CatalogEntry, Plan, PreviousVersion
 from execution.core.command import Command, DueSaga
-from execution.core.identity import fingerprint
+from execution.core.identity import BusinessKey, fingerprint
 from execution.core.principals import PERSON
 from execution.policy.fence import restriction_scopes
 from execution.policy.signed_undos import requested_command_id, without_agents_access
@@ -53,6 +53,16 @@ from execution.store.incarnation import expiry_clock_ms
 from execution.store.writer import Store
 
 PLAN_TRIES: Final = 5
+
+
+class _KnownObject(NamedTuple):
+    """What planning needs from the journal. `proposal` has the ID under which the journal knows its object."""
+
+    intent: CatalogEntry
+    proposal: Proposal
+    key: BusinessKey
+    previous: PreviousVersion
+    is_duplicate: bool
 
 
 class Intake:
@@ -94,9 +104,9 @@ class Intake:
         # Planning can be slow, so it holds no lock. If the journal changes meanwhile, the transaction writes
         # nothing and the proposal is planned again.
         for _ in range(PLAN_TRIES):
-            intent, identified = await self._planner.identify(proposal, proposer)
-            async with self._planner.advise_on_conflict(intent, identified, proposer):
-                incoming = await self._plan(intent, identified, proposer)
+            known = await self._look_up(proposal, proposer)
+            async with self._planner.advise_on_conflict(known.intent, known.proposal, proposer):
+                incoming = await self._plan(known, proposer)
                 try:
                     accepted = await self._admit_concurrently(incoming)
                 except Stale:
@@ -113,26 +123,33 @@ class Intake:
     async def dry_run(self, proposal: Proposal, proposer: Proposer) -> PlannedProposal:
         """Plan and check the proposal as `propose` does, but write and count nothing. Raises IntakeRefused."""
         for _ in range(PLAN_TRIES):
-            intent, identified = await self._planner.identify(proposal, proposer)
-            async with self._planner.advise_on_conflict(intent, identified, proposer):
-                incoming = await self._plan(intent, identified, proposer)
+            known = await self._look_up(proposal, proposer)
+            async with self._planner.advise_on_conflict(known.intent, known.proposal, proposer):
+                incoming = await self._plan(known, proposer)
                 checked = await self._store.hot(partial(self._dry_run, incoming=incoming))
                 if checked is not None:
                     return checked
         raise IntakeRefused(ErrorCode.BUSY, retryable=True)
 
-    async def _plan(self, intent: CatalogEntry, proposal: Proposal, proposer: Proposer) -> PlannedProposal:
-        """Read the object's history and freeze the parameters, outside the transaction."""
-        proposal, sha256 = await self._planner.with_content(proposal)
-        key = business_key(intent, proposal, proposer)
+    async def _look_up(self, given: Proposal, proposer: Proposer) -> _KnownObject:
+        """Identify the proposal's object and read its history, in one read before the transaction."""
+        intent = self._planner.intent_of(given)
 
-        def read_history(conn: Connection) -> tuple[PreviousVersion, bool]:
+        def read_history(conn: Connection) -> _KnownObject:
+            proposal = self._planner.with_known_id(conn, given, proposer)
+            key = business_key(intent, proposal, proposer)
             retried = requests.retried_command(conn, proposal, proposer)
             newest = registry.newest_generation(conn, key.tenant, key.shown())
             previous = load_previous(conn, intent, proposer.tenant, proposal)
-            return previous, retried is not None or (newest is not None and _is_same_generation(proposal, newest))
+            is_duplicate = retried is not None or (newest is not None and _is_same_generation(proposal, newest))
+            return _KnownObject(intent, proposal, key, previous, is_duplicate)
 
-        previous, is_duplicate = await self._store.hot(PrefetchingWork(read_history))
+        return await self._store.hot(PrefetchingWork(read_history))
+
+    async def _plan(self, known: _KnownObject, proposer: Proposer) -> PlannedProposal:
+        """Freeze the parameters, outside the transaction."""
+        intent, proposal, key, previous, is_duplicate = known
+        proposal, sha256 = await self._planner.with_content(proposal)
         arguments_fingerprint = fingerprint(proposal.arguments)
         calls: tuple[PlannedProposal, ...] = ()
         if is_duplicate:

@@ -73,24 +73,34 @@ class Planner:
         caller = tenant if proposer is None else proposer
         if caller is None:
             raise TypeError("identify() needs a proposer or a tenant")
-        tenant_name = caller if isinstance(caller, str) else caller.tenant
+        intent = self.intent_of(proposal)
+        if not _may_have_known_id(proposal):
+            return intent, proposal
+        read_journal = partial(self.with_known_id, proposal=proposal, caller=caller, is_signed=is_signed)
+        return intent, await self._store.hot(PrefetchingWork(read_journal))
+
+    def intent_of(self, proposal: Proposal) -> CatalogEntry:
+        """Return the proposal's intent. Raises IntakeRefused."""
         intent = self._catalog.intents.get(proposal.intent)
         if intent is None:
             raise IntakeRefused("unknown_intent", field="intent")
-        if not (proposal.other_id or proposal.repeat_of or proposal.calls or proposal.request):
-            return intent, proposal
+        return intent
 
-        def read_journal(conn: Connection) -> Proposal:
-            known = proposal
-            if proposal.other_id and has_other_id(intent, proposal, tenant_name, conn):
-                known = replace(proposal, object_id=proposal.other_id, other_id="")
-            if isinstance(caller, str):
-                return known
-            if is_signed:
-                return with_own_object(self._catalog, known, caller)
-            return resolve_object(conn, self._catalog, known, caller)
-
-        return intent, await self._store.hot(PrefetchingWork(read_journal))
+    def with_known_id(
+        self, conn: Connection, proposal: Proposal, caller: Proposer | str, *, is_signed: bool = False
+    ) -> Proposal:
+        """Return the proposal that `identify` does, in a snapshot that is already open."""
+        if not _may_have_known_id(proposal):
+            return proposal
+        tenant = caller if isinstance(caller, str) else caller.tenant
+        known = proposal
+        if proposal.other_id and has_other_id(self.intent_of(proposal), proposal, tenant, conn):
+            known = replace(proposal, object_id=proposal.other_id, other_id="")
+        if isinstance(caller, str):
+            return known
+        if is_signed:
+            return with_own_object(self._catalog, known, caller)
+        return resolve_object(conn, self._catalog, known, caller)
 
     @asynccontextmanager
     async def advise_on_conflict(
@@ -160,6 +170,10 @@ class Planner:
             return intent.plan(proposal, sha256, previous)
         async with self._planner_locks.setdefault(principal, asyncio.Lock()):
             return await self._offload(lambda: intent.plan(proposal, sha256, previous))
+
+
+def _may_have_known_id(proposal: Proposal) -> bool:
+    return bool(proposal.other_id or proposal.repeat_of or proposal.calls or proposal.request)
 
 
 def _without_skipped_steps(intent: CatalogEntry, proposal: Proposal) -> Proposal:

@@ -385,9 +385,10 @@ def asks_leave_to_find_out(patch: Patch) -> None:
 def keys_by_whoever_proposes(patch: Patch) -> None:
     plan = intake.Intake._plan
 
-    async def per_principal(self: intake.Intake, intent: Any, proposal: Any, proposer: Any) -> Any:
-        incoming = await plan(self, intent, proposal, proposer)
-        return replace(incoming, key=replace(incoming.key, object_id=f"{proposal.object_id}-{proposer.principal[-6:]}"))
+    async def per_principal(self: intake.Intake, known: Any, proposer: Any) -> Any:
+        incoming = await plan(self, known, proposer)
+        object_id = f"{known.proposal.object_id}-{proposer.principal[-6:]}"
+        return replace(incoming, key=replace(incoming.key, object_id=object_id))
 
     patch.setattr(intake.Intake, "_plan", per_principal)
 
@@ -519,8 +520,8 @@ def believes_a_journal_that_went_back(patch: Patch) -> None:
 def keys_without_the_site(patch: Patch) -> None:
     plan = intake.Intake._plan
 
-    async def any_site(self: intake.Intake, intent: Any, proposal: Any, proposer: Any) -> Any:
-        incoming = await plan(self, intent, proposal, proposer)
+    async def any_site(self: intake.Intake, known: Any, proposer: Any) -> Any:
+        incoming = await plan(self, known, proposer)
         return replace(incoming, key=replace(incoming.key, site=""))
 
     patch.setattr(intake.Intake, "_plan", any_site)
