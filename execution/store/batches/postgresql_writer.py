@@ -4,7 +4,8 @@ A batch of units, or of admissions, first runs optimistically, in two round trip
 one writes and commits (see `deferred`). If that fails, and for any other batch, each write is executed at once. A
 batch that meets a deadlock or loses its connection before the commit is run again.
 
-A batch that only records the responses to writes decides nothing by what it reads, so it takes one round trip.
+A batch that only records the responses to writes, or ends workers' runs, decides nothing by what it reads, so it takes
+one round trip.
 
 A batch of reads whose queries are known in advance takes one round trip, which also ends its transaction.
 
@@ -36,7 +37,13 @@ from execution.store.batches.jobs import (
     store_error,
 )
 from execution.store.batches.read_ahead import Results, answer_without_server, answering_from_prefetch, read_ahead
-from execution.store.batches.schema_guard import VERSION_QUERY, only_records_response, refuse_if_migrated
+from execution.store.batches.schema_guard import (
+    VERSION_QUERY,
+    only_ends_run,
+    only_records_response,
+    refuse_if_migrated,
+    schema_conditions,
+)
 from execution.store.commands import units
 from execution.store.connection import Statement
 from execution.store.drivers import history
@@ -74,10 +81,10 @@ class PostgresqlWriter:
                 return
 
     def write(self, jobs: Sequence[StoreJob]) -> None:
-        if not (_is_one_wave(jobs) and all(map(only_records_response, jobs))):
+        if not (_is_one_wave(jobs) and all(only_records_response(job) or only_ends_run(job) for job in jobs)):
             self._write_with_retries(self._write, jobs)
             return
-        self._write_with_retries(self._write_responses, jobs)
+        self._write_with_retries(self._write_without_reading, jobs)
         unconfirmed = jobs[0].error
         if isinstance(unconfirmed, UnknownCommit):
             # The connection may have broken while it was idle. Writing again is safe, because each unit expects a
@@ -145,7 +152,7 @@ class PostgresqlWriter:
         else:
             self._commit(conn, jobs, [])
 
-    def _write_responses(self, conn: Connection, jobs: Sequence[StoreJob]) -> None:
+    def _write_without_reading(self, conn: Connection, jobs: Sequence[StoreJob]) -> None:
         """Send the locks, the writes and the COMMIT together. If the server finds a change, read first after all."""
         with suppress(_OptimisticWriteFailed):
             _begin_without_reading(conn, jobs)
@@ -274,12 +281,12 @@ def _prefetch_for_admissions(conn: Connection, jobs: Sequence[StoreJob]) -> Resu
 
 
 def _begin_without_reading(conn: Connection, jobs: Sequence[StoreJob]) -> None:
-    """Queue the locks and the check of the server's history, so that they precede whatever is sent next."""
+    """Queue the locks and the checks of the server's history and schema, so that they precede whatever is sent next."""
     driver: Any = conn.connection.dbapi_connection
     driver.by_key = True
     conn.begin()
     driver.queued += _lock_queries(jobs)
-    driver.queued += map(assertion, history.write_conditions(conn))
+    driver.queued += map(assertion, [*history.write_conditions(conn), *schema_conditions(conn, jobs)])
 
 
 def _lock_queries(jobs: Sequence[StoreJob]) -> list[Statement]:

@@ -45,10 +45,27 @@ def refuse_if_migrated(conn: Connection, jobs: Sequence[StoreJob]) -> None:
     fail_jobs([job for job in jobs if not only_records_response(job)], error)
 
 
+def schema_conditions(conn: Connection, jobs: Sequence[StoreJob]) -> list[Statement]:
+    """Return conditions that hold only if `refuse_if_migrated` would fail none of the jobs."""
+    expected = _EXPECTED.get(conn.engine)
+    if expected is None or all(map(only_records_response, jobs)):
+        return []
+    return [(f"({VERSION_QUERY[0]}) = %s", (expected,))]
+
+
 def only_records_response(job: StoreJob) -> bool:
     """Whether the job updates an attempt, and only a change of its own saga can refuse it."""
+    return isinstance(job.work, CommitUnit) and bool(job.work.attempts) and _needs_only_its_saga(job.work)
+
+
+def only_ends_run(job: StoreJob) -> bool:
+    """Whether the job releases a worker's lease, and only a change of its own saga can refuse it."""
     unit = job.work
-    if not isinstance(unit, CommitUnit):
+    if not isinstance(unit, CommitUnit) or not _needs_only_its_saga(unit):
         return False
-    can_be_refused = unit.fence is not None or bool(unit.locks_take)
-    return bool(unit.attempts) and not can_be_refused and locking.waits_for_root(unit)
+    root, _ = unit.cas[0]
+    return root.lease_owner is None and bool(unit.changed) and "lease_owner" in unit.changed[0]
+
+
+def _needs_only_its_saga(unit: CommitUnit) -> bool:
+    return unit.fence is None and not unit.locks_take and locking.waits_for_root(unit)

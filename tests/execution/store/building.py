@@ -144,6 +144,21 @@ def noted(saga: SagaState, body: dict[str, Any] | None = None) -> tuple[CommitUn
     return unit, draft.committed()
 
 
+async def leased_saga(store: Store, root_id: str) -> SagaState:
+    """A stored saga whose lease a worker holds."""
+    draft = draft_of(await accept(store, root_id))
+    draft.set(root_id, lease_owner="worker", lease_until_ms=NOW)
+    await store.commit(draft.unit())
+    return draft.committed()
+
+
+def end_of_run(saga: SagaState) -> CommitUnit:
+    """A commit that releases the lease."""
+    draft = draft_of(saga)
+    draft.set(saga.root.command_id, lease_owner=None, lease_until_ms=None)
+    return draft.unit()
+
+
 def blocked(saga: SagaState) -> CommitUnit:
     """A commit that raises a blocker."""
     draft = draft_of(saga)

@@ -1,4 +1,4 @@
-"""The response to a write is recorded in one round trip, with the same guards as any other commit."""
+"""The response to a write, or the end of a run, is recorded in one round trip with the guards of any other commit."""
 
 import asyncio
 import json
@@ -10,8 +10,19 @@ import pytest
 from execution.store import incarnation
 from execution.store.batches import postgresql_writer
 from execution.store.errors import StoreUnavailable, UnknownCommit
-from execution.store.opening import open_store
-from tests.execution.store.building import NOW, accept, draft_of, fenced, noted, outcomes, stored, together
+from execution.store.opening import HEAD, open_store
+from tests.execution.store.building import (
+    NOW,
+    accept,
+    draft_of,
+    end_of_run,
+    fenced,
+    leased_saga,
+    noted,
+    outcomes,
+    stored,
+    together,
+)
 
 
 @pytest.fixture
@@ -82,3 +93,26 @@ async def test_a_journal_that_lost_commits_takes_no_response(store, admin):
         with pytest.raises(StoreUnavailable, match="out of date"):
             await store.commit(response(saga))
     assert recorded(admin) == []
+
+
+async def test_a_migrated_journal_takes_a_response_but_not_the_end_of_a_run(store, admin):
+    sent = await sent_saga(store, "cmd_a")
+    leased = await leased_saga(store, "cmd_b")
+    admin.execute("UPDATE alembic_version SET version_num = '9999'")
+    try:
+        with pytest.raises(StoreUnavailable, match="schema changed"):
+            await store.commit(end_of_run(leased))
+        jobs = await together(store.commit(response(sent)), store.commit(end_of_run(leased)))
+    finally:  # later tests use this database
+        admin.execute("UPDATE alembic_version SET version_num = %s", [HEAD])
+    assert outcomes(jobs) == [None, "StoreUnavailable"]
+    assert recorded(admin) == ["cmd_a"]
+    assert await stored(store, "cmd_b") == leased
+
+
+async def test_a_stale_worker_cannot_end_a_run(store):
+    stale = await leased_saga(store, "cmd_a")
+    unit, current = noted(stale)
+    await store.commit(unit)
+    assert outcomes(await together(store.commit(end_of_run(stale)))) == ["Stale"]
+    assert await stored(store, "cmd_a") == current
