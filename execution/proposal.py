@@ -20,6 +20,7 @@ from execution.text.phrases import join_phrases, phrase
 
 if TYPE_CHECKING:
     from execution.core.calls.risk_kinds import Risk
+    from execution.core.command import Command
 
 NOBODY: Final = "nobody"
 """The value of `WaitingFor.who` when no person has to act."""
@@ -176,6 +177,8 @@ class AcceptedProposal:
     """It duplicates a command whose objects have their members in another order."""
     is_final: bool = False
     """It duplicates the command that has completed its request, so that its ID can start no other."""
+    root: Command | None = field(default=None, repr=False, compare=False)
+    """A new command as it was planned, from which the queries of its first status are known in advance."""
 
 
 class IntakeRefused(Exception):
@@ -613,6 +616,13 @@ class CommandView:
     """Like `request_id`, this is the proposing agent's own text, so other agents must not see it."""
     extent: str = "open"
     """How much of its change it had made when it ended: whole, partial, without_effect or unknown."""
+    same_object_warnings: tuple[str, ...] = field(default=(), repr=False, compare=False)
+    """Names the other unfinished commands on its objects. Only the proposing agent may see them."""
+
+    @property
+    def awaits_decision(self) -> bool:
+        """Whether an approver can still approve or reject it."""
+        return self.approval.state == "PENDING" and self.ending is None
 
     @property
     def titled_message(self) -> str:

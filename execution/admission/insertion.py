@@ -140,4 +140,5 @@ def _insert_new_saga(conn: Connection, incoming: PlannedProposal, now: int, ids:
         idempotency_key=saga.root.idempotency_key,
         deduplicated=False,
         original_at_ms=now,
+        root=saga.root,
     )

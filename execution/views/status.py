@@ -118,16 +118,29 @@ class StatusReader:
 
     async def view(self, command_id: str) -> CommandView | None:
         """Return a command's status, or None if it does not exist. A step's ID returns the status of its saga."""
+        read = partial(self._view_for_command_id, command_id=command_id)
+        return await self._store.read(PrefetchingWork(read, partial(_prefetch_status, command_id, None)))
 
-        def prefetch(conn: Connection) -> None:
-            registry.find(conn, command_id)
-            _prefetch_wait(conn, command_id)
-            _prefetch_saga(conn, command_id)
+    async def view_for_agent(self, command_id: str, expected: Command | None = None) -> CommandView | None:
+        """Like `view`, with `same_object_warnings` while it awaits a decision.
 
-        def read_journal(conn: Connection) -> CommandView | None:
-            return self._view_for_command_id(conn, command_id)
+        `expected` is an earlier copy of its root. It only lets PostgreSQL answer everything in one round trip.
+        """
+        read = partial(self._view_for_command_id, command_id=command_id, is_for_agent=True)
+        return await self._store.read(PrefetchingWork(read, partial(_prefetch_status, command_id, expected)))
 
-        return await self._store.read(PrefetchingWork(read_journal, prefetch, reads_more=True))
+    async def row(self, command_id: str) -> Command | None:
+        """Return the command's own row. That is one query, where a status takes about ten."""
+        return await self._store.read(PrefetchingWork(partial(registry.find, command_id=command_id)))
+
+    async def same_object_warnings(self, command_id: str) -> tuple[str, ...]:
+        """Return `CommandView.same_object_warnings` for a command in any state."""
+
+        def read_journal(conn: Connection) -> tuple[str, ...]:
+            root = registry.find(conn, command_id)
+            return () if root is None else _same_object_warnings(conn, root)
+
+        return await self._store.read(read_journal)
 
     async def is_running(self, root_id: str) -> bool:
         """Whether a worker holds the command, or a plan's current call, and nothing blocks it.
@@ -151,13 +164,13 @@ class StatusReader:
         return await self._store.read(PrefetchingWork(read_journal, find_root))
 
     async def by_key(self, tenant: str, idempotency_key: str) -> CommandView | None:
-        """Return the status of the newest command with this key, or None."""
+        """Return the status of the newest command with this key, as `view_for_agent` does, or None."""
 
         def read_journal(conn: Connection) -> CommandView | None:
             command = registry.newest_generation(conn, tenant, idempotency_key)
             if command is None:
                 return None
-            return self._view_for_command_id(conn, command.root_id)
+            return self._view_for_command_id(conn, command.root_id, is_for_agent=True)
 
         return await self._store.read(read_journal)
 
@@ -194,13 +207,18 @@ class StatusReader:
         view = self._load_status_view(conn, root.command_id)
         return self._with_worker_absence(conn, [view], [root])[0]
 
-    def _view_for_command_id(self, conn: Connection, command_id: str) -> CommandView | None:
+    def _view_for_command_id(
+        self, conn: Connection, command_id: str, *, is_for_agent: bool = False
+    ) -> CommandView | None:
         command = registry.find(conn, command_id)
         if command is None:
             return None
         view = self._load_status_view(conn, command.root_id, with_contents=True)
         root = command if command.command_id == command.root_id else registry.find(conn, command.root_id)
-        return self._with_worker_absence(conn, [view], [root or command])[0]
+        root = root or command
+        if is_for_agent and view.awaits_decision and (warnings := _same_object_warnings(conn, root)):
+            view = replace(view, same_object_warnings=warnings)
+        return self._with_worker_absence(conn, [view], [root])[0]
 
     def _load_status_views(self, conn: Connection, roots: Sequence[Command]) -> tuple[CommandView, ...]:
         rehearsals = [partial(_prefetch_listed_saga, root) for root in roots]
@@ -376,6 +394,20 @@ class StatusReader:
         from execution.views.waits.preview_progress import with_preview_progress  # most statuses do not need it
 
         return with_preview_progress(conn, view, saga, self._clock.now_ms())
+
+
+def _same_object_warnings(conn: Connection, root: Command) -> tuple[str, ...]:
+    from execution.views.waits.same_object import warnings_for_agent  # only a gateway needs it
+
+    return tuple(warnings_for_agent(conn, root))
+
+
+def _prefetch_status(command_id: str, expected: Command | None, conn: Connection) -> None:
+    registry.find(conn, command_id)
+    if expected is not None and not expected.is_terminal:
+        _same_object_warnings(conn, expected)
+    _prefetch_wait(conn, command_id)
+    _prefetch_saga(conn, command_id)
 
 
 def _prefetch_wait(conn: Connection, root_id: str) -> None:

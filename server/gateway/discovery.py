@@ -89,7 +89,7 @@ class CommandDiscovery:
 
     async def load_status_views(self, roots: Sequence[Command]) -> list[CommandView]:
         """Load the status of each command."""
-        return [view for root in roots if (view := await self.gateway.statuses.view(root.command_id))]
+        return [view for root in roots if (view := await self.gateway.statuses.view_for_agent(root.command_id, root))]
 
     def summarize_command(self, view: CommandView, capability: Capability) -> CommandLine:
         """Describe a command so that a person can recognize it and act on it."""

@@ -79,6 +79,9 @@ class StatusSource(Protocol):
     """The part of the status reader that the gateway needs."""
 
     async def view(self, command_id: str) -> CommandView | None: ...
+    async def view_for_agent(self, command_id: str, expected: Command | None = None) -> CommandView | None: ...
+    async def row(self, command_id: str) -> Command | None: ...
+    async def same_object_warnings(self, command_id: str) -> tuple[str, ...]: ...
     async def by_key(self, tenant: str, idempotency_key: str) -> CommandView | None: ...
     async def recent(self, tenant: str, principal: str | None, limit: int = 10) -> tuple[CommandView, ...]: ...
 
@@ -280,11 +283,11 @@ class Gateway:
 
     async def reload_status(self, shown: CommandView) -> CommandView:
         """Reload a command that the caller was already allowed to see."""
-        return await self.statuses.view(shown.command_id) or shown
+        return await self.statuses.view_for_agent(shown.command_id) or shown
 
     async def status_of(self, accepted: AcceptedProposal) -> CommandView:
         """Return the status of the command that admission just returned."""
-        view = await self.statuses.view(accepted.command_id)
+        view = await self.statuses.view_for_agent(accepted.command_id, accepted.root)
         if view is None:
             raise refusal_error(ErrorCode.UNAVAILABLE)
         return view
@@ -326,7 +329,7 @@ class Gateway:
 
     async def _find_command(self, arguments: QueryCommandStatus, capability: Capability) -> CommandView | None:
         if arguments.command_id is not None:
-            return await self.statuses.view(arguments.command_id)
+            return await self.statuses.view_for_agent(arguments.command_id)
         assert arguments.idempotency_key is not None, "a query without an id returns a list"
         return await self.statuses.by_key(capability.claims.tenant, arguments.idempotency_key)
 

@@ -24,6 +24,7 @@ from capabilities.token import Capability
 from execution.bus.signals import Signals
 from execution.core.calls.refusals import BASED_ON
 from execution.core.calls.requests import NamedRequest
+from execution.core.command import Command
 from execution.core.principals import BOT_INFIX
 from execution.core.states import ApprovalState, Blocker
 from execution.ports import Clock, IdGenerator
@@ -31,7 +32,6 @@ from execution.proposal import AcceptedProposal, CommandView, IntakeRefused, Pro
 from execution.store.batches.outage_log import OutageLog
 from execution.store.errors import StoreError
 from execution.views.stops.change_requests import NO_REASON
-from execution.views.waits.same_object import warnings_for_agent
 from server.configuration.settings import Settings
 from server.gateway.advice.access_notes import AccessNotes
 from server.gateway.arguments import (
@@ -46,7 +46,7 @@ from server.gateway.brief_tools import brief_texts
 from server.gateway.callers import Caller
 from server.gateway.discovery import CommandDiscovery
 from server.gateway.errors import RETRY_AFTER_S, GatewayRefused, refusal_error, standard_refusal
-from server.gateway.gateway import AuthorizedProposal, Gateway, with_choices
+from server.gateway.gateway import AuthorizedProposal, Gateway, may_see_command, with_choices
 from server.gateway.offers import BUILT_IN, ProposeTool, instructions_for
 from server.gateway.proposals.based_on import parse_based_on, with_based_on
 from server.gateway.proposals.plans import PlanTool, authorize_plan
@@ -445,7 +445,7 @@ class GatewayTools:
     ) -> ResultModel:
         """Return the status of a command that an undo withdraws instead of reversing."""
         mark = self._signals.mark()
-        view = await self.gateway.statuses.view(withdrawn.command_id)
+        view = await self.gateway.statuses.view_for_agent(withdrawn.command_id)
         if view is None:
             raise refusal_error(ErrorCode.UNAVAILABLE)
         if request.preview:
@@ -495,18 +495,8 @@ class GatewayTools:
         if not accepted.deduplicated:
             return status
         if view.done and duplicate:
-            status = await self._with_same_object_warnings(status)
+            status = _with_warnings(status, await self.gateway.statuses.same_object_warnings(view.command_id))
         return as_duplicate(status, view, accepted, self._clock.now_ms(), duplicate)
-
-    async def _with_same_object_warnings(self, status: CommandStatus) -> CommandStatus:
-        """Warn about the unfinished commands that would change the same object."""
-        if self.reads is None:
-            return status
-        warnings = await self.reads.store.read(partial(warnings_for_agent, command_id=status.command_id))
-        if not warnings:
-            return status
-        earlier_warnings = status.warnings or ()
-        return status.model_copy(update={"warnings": [*earlier_warnings, *warnings]})
 
     async def _as_current_run(self, proposal: Proposal, call: IncomingToolCall) -> Proposal:
         """Give the call of a tool with `run_each_time` the business key of its current run."""
@@ -557,16 +547,23 @@ class GatewayTools:
         page = await later_page(self.gateway, arguments.cursor or "", capability)
         if page:
             return page
+        mark = self._signals.mark()
+        row = await self.gateway.statuses.row(arguments.command_id) if arguments.command_id else None
         if self._sites:
-            read_result = await self._sites.answer(arguments, capability)
+            read_result = await self._sites.answer(arguments, capability, is_command=row is not None)
             if read_result:
                 return read_result
-        if id_fields:
-            return await self._query_one_command(arguments, capability, call)
-        return await self._list_commands(arguments, capability)
+        if not id_fields:
+            return await self._list_commands(arguments, capability)
+        began_s = self._clock.awake_s()
+        is_plain_wait = arguments.wait_seconds > 0 and arguments.until is None
+        if is_plain_wait and row and _is_in_work(row, self._clock.now_ms()) and may_see_command(capability, row):
+            # As for a new command, a status from before the worker's next signal would only be thrown away.
+            await self._wait_for_signal_or_poll(row.command_id, mark, waited_s=0.0, left_s=arguments.wait_seconds)
+        return await self._query_one_command(arguments, capability, call, began_s)
 
     async def _query_one_command(
-        self, arguments: QueryCommandStatus, capability: Capability, call: IncomingToolCall
+        self, arguments: QueryCommandStatus, capability: Capability, call: IncomingToolCall, began_s: float
     ) -> CommandStatus | CommandList:
         """Return the status of the command that the query names, or the candidates if an object's ID is ambiguous."""
         mark = self._signals.mark()
@@ -583,7 +580,7 @@ class GatewayTools:
         else:
             view = await self.gateway.visible_command(arguments, capability)
         agent = capability.claims.sub
-        view = await self._wait_as_requested(view, mark, arguments, capability, call)
+        view = await self._wait_as_requested(view, mark, arguments, capability, call, began_s)
 
         detailed = arguments.detail == "detailed"
         cursor = arguments.cursor or ""
@@ -614,10 +611,10 @@ class GatewayTools:
         arguments: QueryCommandStatus,
         capability: Capability,
         call: IncomingToolCall,
+        began_s: float,
     ) -> CommandView:
         """Wait as `until` and `wait_seconds` say. Raises ContinueAsTask if the client can do the waiting."""
         if arguments.until is None:
-            began_s = self._clock.awake_s()
             view = await self._wait_for_command(view, mark, began_s + arguments.wait_seconds)
             await self._check_token_after_wait(capability, view, began_s)
             return view
@@ -670,8 +667,7 @@ class GatewayTools:
         status = _fit_with_next_step(status, view, waits, is_own=is_own, detailed=detailed)
         if is_own:
             status = with_results(status, view, detailed=detailed)
-            if view.approval.state == ApprovalState.PENDING and view.ending is None:
-                status = await self._with_same_object_warnings(status)
+            status = _with_warnings(status, view.same_object_warnings)
             if self._recurring:
                 await self._recurring.note_delivery(view)
         rejection = None if view.approval.rejection == NO_REASON else view.approval.rejection
@@ -743,6 +739,17 @@ class GatewayTools:
         """Wait for a worker's signal or the next poll. Return whether there was a signal."""
         timeout_s = min(self._signals.pause_s(waited_s), left_s)
         return await self._signals.wait(root_id, mark, timeout_s, self._stop)
+
+
+def _with_warnings(status: CommandStatus, warnings: Sequence[str]) -> CommandStatus:
+    return status.model_copy(update={"warnings": [*(status.warnings or ()), *warnings]}) if warnings else status
+
+
+def _is_in_work(row: Command, now_ms: int) -> bool:
+    """Whether a worker holds this root or is about to claim it, so that its status is about to change."""
+    if row.parent_id is not None or row.is_terminal or row.human_review_required:
+        return False
+    return row.lease_owner is not None or (row.next_check_at_ms is not None and row.next_check_at_ms <= now_ms)
 
 
 def _fit_with_next_step(

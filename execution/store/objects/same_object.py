@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
+from functools import cache
 from typing import Any, Final, TypeAlias
 
-from sqlalchemy import ColumnElement, Connection, Select, or_, select, true
+from sqlalchemy import ColumnElement, Connection, Select, and_, bindparam, literal_column, or_, select, true
 
 from execution.core.calls.objects import is_title_hash, objects_of, stored_objects
 from execution.core.calls.readings import from_document, is_same_state
 from execution.core.command import Command
-from execution.core.root_kinds import GROUP, Kind
+from execution.core.root_kinds import GROUP
 from execution.core.states import TERMINAL, State
 from execution.store import schema
 from execution.store.commands.registry import ROOTS, C
 from execution.store.commands.saved_values import load_saved_values
 from execution.store.sql.rows import COMMAND
+from execution.store.sql.statements import CompiledQuery
 
 _UNFINISHED_MAX: Final = 500
 _NEWER_MAX: Final = 1_000
@@ -30,7 +32,7 @@ Unfinished: TypeAlias = Sequence[tuple[Command, set[str]]]
 
 def load_unfinished(conn: Connection, tenant: str) -> Unfinished:
     """Load them once for a list of commands, each of which would otherwise search them all. The quota bounds them."""
-    return _with_objects(conn, _unfinished_roots(tenant))
+    return _with_objects(conn.execute(_unfinished_roots(tenant)))
 
 
 def unfinished_on_same_object(conn: Connection, root: Command, unfinished: Unfinished | None = None) -> list[Command]:
@@ -38,20 +40,32 @@ def unfinished_on_same_object(conn: Connection, root: Command, unfinished: Unfin
     objects = objects_of(root)
     own = [root.command_id, root.job_id]
     if unfinished is None:
-        may_concern = true() if root.saga_kind is Kind.PLAN else _may_concern(objects)
-        others = _unfinished_roots(root.tenant).where(C.command_id.not_in(own), may_concern)
-        unfinished = _with_objects(conn, others.limit(_UNFINISHED_MAX))
+        is_filtered = root.command_type != GROUP and len(objects) <= _FILTERED_OBJECTS_MAX
+        named = sorted(objects) if is_filtered else []
+        query = _other_unfinished_roots(len(named))
+        unfinished = _with_objects(query.rows(conn, root.tenant, own[0], own[-1], *named, *named))
     same = [each for each, theirs in unfinished if each.command_id not in own and not objects.isdisjoint(theirs)]
     return sorted(same, key=lambda each: (each.created_at_ms, each.command_id))
 
 
-def _unfinished_roots(tenant: str) -> Select[Any]:
-    states = [each.value for each in State if each not in TERMINAL]
+@cache
+def _other_unfinished_roots(objects: int) -> CompiledQuery:
+    """Return the query for so many objects, or with 0 for all. Building it takes longer than the rest of a status."""
+    ids = [f"id_{number}" for number in range(objects)]
+    texts = [f"text_{number}" for number in range(objects)]
+    may_concern = _concerns(list(map(bindparam, ids)), list(map(bindparam, texts))) if objects else true()
+    is_other = and_(C.command_id != bindparam("own_"), C.command_id != bindparam("plan_"))
+    others = _unfinished_roots(bindparam("tenant_")).where(is_other, may_concern).limit(_UNFINISHED_MAX)
+    return CompiledQuery(others, "tenant_", "own_", "plan_", *ids, *texts)
+
+
+def _unfinished_roots(tenant: str | ColumnElement[str]) -> Select[Any]:
+    states = [literal_column(f"'{each.value}'", C.state.type) for each in State if each not in TERMINAL]
     return select(schema.COMMANDS).where(ROOTS, C.tenant == tenant, C.state.in_(states), C.ending.is_(None))
 
 
-def _with_objects(conn: Connection, query: Select[Any]) -> Unfinished:
-    return [(each, objects_of(each)) for each in map(COMMAND.load, conn.execute(query)) if not each.role.is_in_plan]
+def _with_objects(rows: Iterable[Any]) -> Unfinished:
+    return [(each, objects_of(each)) for each in map(COMMAND.load, rows) if not each.role.is_in_plan]
 
 
 def overwritten_among(conn: Connection, roots: Collection[Command]) -> set[str]:
@@ -104,7 +118,11 @@ def _may_concern(objects: Collection[str]) -> ColumnElement[bool]:
     """This only saves loading rows. The caller compares the objects exactly."""
     if len(objects) > _FILTERED_OBJECTS_MAX:
         return true()
-    return or_(C.external_resource_id.in_(sorted(objects)), *(C.params.contains(each) for each in sorted(objects)))
+    return _concerns(sorted(objects), sorted(objects))
+
+
+def _concerns(ids: Sequence[Any], texts: Sequence[Any]) -> ColumnElement[bool]:
+    return or_(C.external_resource_id.in_(ids), *(C.params.contains(each) for each in texts))
 
 
 def _changed_nothing(conn: Connection, root: Command) -> bool:

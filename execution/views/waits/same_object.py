@@ -30,11 +30,10 @@ def with_later_write(conn: Connection, view: CommandView, saga: SagaState) -> Co
     return replace(view, live=False, verified_at_ms=None, external_version=None)
 
 
-def warnings_for_agent(conn: Connection, command_id: str) -> list[str]:
+def warnings_for_agent(conn: Connection, root: Command) -> list[str]:
     """Name the unfinished commands on the same object. Those of other agents are mentioned without their IDs."""
-    root = registry.find(conn, command_id)
-    others = unfinished_on_same_object(conn, root) if root else []
-    if root is None or not others:
+    others = unfinished_on_same_object(conn, root)
+    if not others:
         return []
     warnings = []
     waiting = others

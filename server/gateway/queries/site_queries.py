@@ -121,10 +121,14 @@ class SiteQueries:
     reads: ReadService
     settings: Settings | None
 
-    async def answer(self, query: QueryCommandStatus, capability: Capability) -> ReadResult | None:
-        """Answer a query that is only about a read, or return None. Raises GatewayRefused."""
+    async def answer(self, query: QueryCommandStatus, capability: Capability, *, is_command: bool) -> ReadResult | None:
+        """Answer a query that is only about a read, or return None. Raises GatewayRefused.
+
+        is_command: its `command_id` is known to name a command, and so no read.
+        """
         read_id, _, page = (query.cursor or "").partition(".")
-        if named := read_id if page else query.command_id:
+        named = read_id if page else query.command_id
+        if named and (page or not is_command):
             if done := await self.reads.earlier_result(capability, named):
                 return _visible_post_fields(done).page(int(page or 1))
             if page:

@@ -60,6 +60,9 @@ class FakeJournal:
     async def view(self, command_id):
         return COMMANDS.get(command_id)
 
+    async def view_for_agent(self, command_id, expected=None):
+        return COMMANDS.get(command_id)
+
     async def propose(self, proposal, proposer):
         raise IntakeRefused("idempotency_conflict", command_id=proposal.arguments["conflicts_with"])
 
@@ -159,7 +162,7 @@ async def test_a_conflict_names_only_a_command_that_the_agent_may_see(gateway, o
 
 
 async def test_an_accepted_command_that_the_journal_has_lost_is_reported_as_unavailable(gateway):
-    assert (await refusal_of(gateway.status_of(SimpleNamespace(command_id=UNKNOWN)))).code == "unavailable"
+    assert (await refusal_of(gateway.status_of(SimpleNamespace(command_id=UNKNOWN, root=None)))).code == "unavailable"
 
 
 async def test_queries_need_a_permission_and_are_limited(gateway):

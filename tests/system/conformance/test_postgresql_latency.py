@@ -15,6 +15,7 @@ from execution.core.states import State
 from execution.core.unit_of_work import CommitUnit
 from execution.engine.leased_saga import _apply_guarded
 from execution.engine.orchestrator import claim, run_saga
+from execution.proposal import CommandView
 from execution.settings import EngineSettings, TenantQuotas
 from execution.store import incarnation
 from execution.store.access import authority
@@ -31,7 +32,9 @@ from tests.execution.store.building import (
     accept,
     command,
     draft_of,
+    end_of_run,
     fenced,
+    leased_saga,
     noted,
     opened,
     outcomes,
@@ -257,13 +260,22 @@ async def test_a_guarded_fence_takes_three_round_trips_and_loading_a_saga_one(co
     assert (fence, proxy.round_trips - before - fence) == (3, 1)
 
 
+async def test_the_end_of_a_run_takes_one_round_trip(counted):
+    store, proxy = counted
+    for name in ("cmd_0", "cmd_1"):  # the first one prepares the statements
+        saga = await leased_saga(store, name)
+        before = proxy.round_trips
+        await store.commit(end_of_run(saga))
+    assert proxy.round_trips - before == 1
+
+
 async def test_the_statuses_of_a_list_share_their_round_trips(counted):
     store, proxy = counted
     env = new_worker(store, Catalog([INTENT]), Numbers(), concurrency=1).env
     statuses = StatusReader(store, env.catalog, Clock())
     expected = {}
     singly = 0
-    for number in range(4):
+    for number in range(8):
         accepted = await intake(store).propose(proposal(number), proposer(number))
         await run_saga(env, accepted.command_id)
         before = proxy.round_trips
@@ -271,8 +283,29 @@ async def test_the_statuses_of_a_list_share_their_round_trips(counted):
         singly += proxy.round_trips - before
     before = proxy.round_trips
     listed = await statuses.recent("acme", None)
-    assert proxy.round_trips - before <= singly - len(listed)
+    assert proxy.round_trips - before <= singly // 2
     assert {view.command_id: view for view in listed} == expected
+
+
+async def test_a_proposal_with_another_id_reads_once_before_its_transaction(counted):
+    store, proxy = counted
+    for number in range(2):  # the first one prepares the statements
+        named = replace(proposal(number), other_id=f"other-{number}")
+        before = proxy.round_trips
+        await intake(store).propose(named, proposer(number))
+    assert proxy.round_trips - before == 3
+
+
+async def test_a_status_takes_one_round_trip_even_with_its_search_for_the_same_object(counted, monkeypatch):
+    store, proxy = counted
+    monkeypatch.setattr(CommandView, "awaits_decision", True)
+    statuses = StatusReader(store, Catalog([INTENT]), Clock())
+    accepted = await intake(store).propose(proposal(1), proposer(1))
+    await statuses.view_for_agent(accepted.command_id, accepted.root)  # prepares the statements
+    before = proxy.round_trips
+    view = await statuses.view_for_agent(accepted.command_id, accepted.root)
+    assert await statuses.view(accepted.command_id) == view
+    assert proxy.round_trips - before == 2
 
 
 async def test_simultaneous_proposals_share_their_round_trips(counted):

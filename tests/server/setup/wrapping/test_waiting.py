@@ -6,6 +6,7 @@ import re
 import pytest
 from mcp import MCPError
 
+from execution.views.status import StatusReader
 from server.app import open_installation
 from server.cli.options import acting_operator
 from server.cli.run import renewal as renewals
@@ -65,6 +66,39 @@ async def test_a_token_that_is_revoked_during_a_plain_wait_gets_no_status(desk, 
         refusal = line(await client.call_tool(name, {**target, "wait_seconds": 1}))
     assert (refusal.get("code"), refusal.get("command_id")) == ("revoked", status["command_id"]), refusal
     assert "state" not in refusal
+
+
+async def test_a_wait_builds_no_status_before_a_worker_has_had_its_turn(desk, upstream, monkeypatch):
+    events = []
+    build = StatusReader._load_status_view
+
+    def noted_build(*arguments, **options):
+        events.append("status")
+        return build(*arguments, **options)
+
+    async def noted_wait(tools, *arguments, **options):
+        events.append("wait")
+        return True
+
+    async def no_further_wait(tools, view, *arguments):
+        return view
+
+    async def events_of(client, status):
+        events.clear()
+        with monkeypatch.context() as patch:
+            patch.setattr(StatusReader, "_load_status_view", noted_build)
+            patch.setattr(GatewayTools, "_wait_for_signal_or_poll", noted_wait)
+            patch.setattr(GatewayTools, "_wait_for_command", no_further_wait)
+            result = line(await client.call_tool(QUERY, {"command_id": status["command_id"], "wait_seconds": 20}))
+        return result["state"], *events
+
+    await issue(desk, "--intent", "notes")
+    async with HttpGateway(desk.home).running() as gateway, gateway.client() as client:
+        status = line(await client.call_tool("propose_notes_save", {"arguments": {}, "wait_seconds": 0}))
+        assert await events_of(client, status) == ("QUEUED", "wait", "status")
+        async with desk.serving(token=False) as agent:
+            await agent.settled(status)
+        assert await events_of(client, status) == ("AWAITING_APPROVAL", "status")
 
 
 @pytest.mark.parametrize("extensions", [[], [Tasks()]], ids=["held call", "task"])
