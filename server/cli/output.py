@@ -177,7 +177,14 @@ def _with_quoted_lines(text: str) -> str:
 
 
 def text_line(text: str, style: str = "") -> Text:
-    """One line of text."""
+    """One line, with any blank lines around it. A line break inside is spelled out, so a name cannot add a line."""
+    line = text.strip("\n")
+    before, _, after = text.partition(line) if line else (text, "", "")
+    return Text(before + escape_invisible(line) + after, style=style)
+
+
+def text_block(text: str, style: str = "") -> Text:
+    """Several lines that Remit wrote, such as a command to copy. Others' text must go through `text_line`."""
     return Text(escape_invisible(text, keep="\n"), style=style)
 
 

@@ -17,7 +17,7 @@ from server.cli.options import (
     advice_with_home,
     with_installation,
 )
-from server.cli.output import Output, render_document, render_table, text_line
+from server.cli.output import Output, render_document, render_table, text_block, text_line
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 
@@ -149,7 +149,7 @@ def operator_key(
     public = key.public_key().encode()
     output = Output(as_json)
     output.show(
-        {"operator": name, "key": public, "key_file": str(path)}, text_line(_SECTION.format(name=name, key=public))
+        {"operator": name, "key": public, "key_file": str(path)}, text_block(_SECTION.format(name=name, key=public))
     )
     output.note(f"Add these lines to remit.toml. Keep {path} private; {name} passes it with --operator-key.")
 

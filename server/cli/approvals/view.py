@@ -28,7 +28,7 @@ from execution.views.results.change_lists import changes_of
 from execution.views.status import approval_view
 from server.cli.approvals import call_view
 from server.cli.approvals.allowing import Allowing
-from server.cli.output import render_fields, text_line
+from server.cli.output import render_fields, text_block, text_line
 from server.cli.quoting import quote_untrusted
 from server.cli.work_undo import describe_period, render_request
 from server.gateway.results import format_time
@@ -121,7 +121,7 @@ def render_approval(
     if work is not None:
         return list(_render_work_undo(shown, work, facts, whole=whole))
     heading = f"{describe_proposer(shown.saga.root)} asks {_ASKS.get(does, f'for {does}')}:"
-    hinted = [text_line(f"\n{hint.text}\n  `{hint.command}`\n{hint.remark}", "dim") for hint in hints]
+    hinted = [text_block(f"\n{hint.text}\n  `{hint.command}`\n{hint.remark}", "dim") for hint in hints]
     is_single_call = isinstance(shown, CustomApprovalScreen) and not isinstance(shown, PlanApprovalScreen)
     if is_single_call and not whole:
         assert isinstance(shown, CustomApprovalScreen)
@@ -234,7 +234,7 @@ def _render_reason(subject: Mapping[str, Any]) -> Iterator[RenderableType]:
         yield quote_untrusted(request_id.splitlines(), {})
     if reason := subject.get(AGENT_REASON):
         yield text_line("\nThe agent's reason:", "bold")
-        yield quote_untrusted([reason], {})
+        yield quote_untrusted(reason.splitlines(), {})
 
 
 def _origin_rows(shown: RequestScreen) -> list[tuple[str, str]]:
@@ -344,7 +344,7 @@ def _render_all_changes(shown: CustomApprovalScreen) -> Iterator[RenderableType]
         lines.append(" ".join(f"{change.action} {change.name}: {values}".split()))
     if lines:
         yield text_line("\nAll changes:", "bold")
-        yield text_line("\n".join(f"  | {line}" for line in lines))
+        yield text_block("\n".join(f"  | {line}" for line in lines))
     if note := cut_values_note(changes):
         yield text_line(note, "dim")
 
@@ -410,9 +410,9 @@ def render_decision_commands(
         hints.append(f"--full shows {source}all signed fields.")
     return [
         text_line(heading, "bold"),
-        text_line(f"  {folded[0]}"),
+        text_block(f"  {folded[0]}"),
         text_line("To reject (`remit reject --help` lists the reasons):", "bold"),
-        text_line(f"  {folded[1]}"),
+        text_block(f"  {folded[1]}"),
         *([text_line(" ".join(hints), "dim")] if hints else []),
     ]
 

@@ -19,7 +19,7 @@ from execution.text.phrases import for_people, remedy_of, step_label
 from execution.text.timestamps import format_timestamp
 from server.cli.access.freeze import format_restrictions
 from server.cli.options import HomeOption, JsonOption, distinct_values, with_home, with_installation
-from server.cli.output import Output, render_document, render_fields, render_table, text_line
+from server.cli.output import Output, render_document, render_fields, render_table, text_block, text_line
 from server.exits import CommandFailed, ExitCode
 from server.operations.history.lookup import find_status, saga_of
 
@@ -261,7 +261,7 @@ def journal(
             "see them."
         )
         Output(as_json).show(
-            data, shown, text_line(rest + (earlier if told.absent else "")), *_render_bundle_note(data)
+            data, shown, text_block(rest + (earlier if told.absent else "")), *_render_bundle_note(data)
         )
 
     with_installation(home, run_journal)

@@ -11,7 +11,7 @@ import typer
 from rich.console import RenderableType
 
 from server.cli.options import HomeOption, JsonOption, advice_with_home, with_installation
-from server.cli.output import Output, pluralize, render_table, text_line
+from server.cli.output import Output, pluralize, render_table, text_block, text_line
 from server.cli.progress import progress_bar
 from server.exits import CommandFailed, ExitCode
 
@@ -184,7 +184,7 @@ def simulate(
     with progress_bar("Simulating", hidden=as_json) as show:
         report = run_all_schedules(seeds, first_seed, jobs, world, WORLDS, lambda done: show(done, max(done, seeds)))
     Output(as_json).show(
-        report_json(report, first_seed), *(text_line(text) for text in report_lines(report, first_seed))
+        report_json(report, first_seed), *(text_block(text) for text in report_lines(report, first_seed))
     )
     raise typer.Exit(ExitCode.FAILED if report.failed else ExitCode.OK)
 
@@ -205,7 +205,7 @@ def prove(
     for case in run_model_checks(long=long):
         searched.append(case)
         if not as_json:
-            output.show(None, *(text_line(text) for text in case.lines()))
+            output.show(None, *(text_block(text) for text in case.lines()))
     if as_json:
         output.show([{"case": c.name, "states": c.found.states, "broken": c.found.broken} for c in searched])
     raise typer.Exit(ExitCode.OK if all(case.as_expected for case in searched) else ExitCode.FAILED)

@@ -21,7 +21,7 @@ from server.cli.options import (
     with_home,
     with_installation,
 )
-from server.cli.output import Output, render_table, text_line
+from server.cli.output import Output, render_table, text_block, text_line
 from server.configuration.roles import OperatorRole, OperatorVerb
 from server.exits import CommandFailed, ExitCode
 
@@ -116,7 +116,7 @@ def show(
         commands = "".join(
             f"\n  `remit review rule {review_id} {each}`" for each in question.review.verdicts.split(",")
         )
-        advice = [text_line(with_home(f"\nTo rule, run one of:{commands}", home))] if undecided else []
+        advice = [text_block(with_home(f"\nTo rule, run one of:{commands}", home))] if undecided else []
         orphan = await at.store.read(lambda conn: orphans.find(conn, review_id))
         if orphan is not None:
             document = orphan_view.orphan_review_json(

@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from _remit.error_codes import ErrorCode
-from server.cli.output import Output, render_fields, text_line
+from server.cli.output import Output, render_fields, text_block, text_line
 from server.cli.run.up import AGENT_DEFAULT
 from server.cli.run.up_options import TokenOptions, report_limits
 from server.configuration import known_homes
@@ -47,7 +47,7 @@ def install(home: Path | None, agent: str | None, given: TokenOptions, *, print_
     options = list(dict.fromkeys([*given.words, *given.in_effect(earlier).words]))
     if print_only:
         definition = service.definition(agent, options)
-        output.show({"file": service.file, "definition": definition, "installed": False}, text_line(definition))
+        output.show({"file": service.file, "definition": definition, "installed": False}, text_block(definition))
         return
     _require_root(service, "install", "--isolated", *given.words, *["--agent", agent] * (agent != AGENT_DEFAULT))
     is_update = service.is_installed
@@ -76,7 +76,7 @@ def install(home: Path | None, agent: str | None, given: TokenOptions, *, print_
         text_line(f"Remit runs as {service.name}, now and at every boot.", "bold green"),
         render_fields(fields),
         *map(text_line, _kept_folders(service)),
-        *map(text_line, () if is_update else _next_steps(done)),
+        *map(text_block, () if is_update else _next_steps(done)),
     )
 
 
@@ -100,7 +100,7 @@ def uninstall(service: IsolatedService, output: Output) -> None:
     person, files = service.uninstall()
     text = f"The service and its account are removed. {service.origin} is {person}'s again. Run `remit up`."
     text += f"\nThe files in the service account's own folder are now in {files}." if files else ""
-    output.show({"removed": True, "home": service.origin, "service_files": files}, text_line(text))
+    output.show({"removed": True, "home": service.origin, "service_files": files}, text_block(text))
 
 
 def _kept_folders(service: IsolatedService) -> Iterator[str]:

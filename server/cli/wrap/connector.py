@@ -8,7 +8,7 @@ from typing import Any
 
 from server.cli.access.limits import report_wider_access
 from server.cli.options import with_home
-from server.cli.output import Output, text_line
+from server.cli.output import Output, text_block, text_line
 from server.cli.questions import confirm
 from server.cli.setup.setup import create_bare_home
 from server.cli.wrap.draft import existing_config
@@ -71,7 +71,7 @@ def save_connector(
     result = {"home": folder, "created_home": is_new_home, "file": file, "connector": connector, "notes": list(notes)}
     created = f"Created the home {folder}. " if is_new_home else ""
     wrote = text_line(f"\n{created}Wrote [intent.{name}] in {file}.", "bold green")
-    output.show(result | dict(details or {}), wrote, *map(text_line, notes))
+    output.show(result | dict(details or {}), wrote, *map(text_block, notes))
     if is_new_home:
         offer_start_at_login(home, output, yes=yes)
     if not output.as_json:

@@ -16,7 +16,7 @@ from execution.text.invisible_chars import escape_invisible
 from server.cli.confine import ask_about_shell, check_confine_option, is_connected, update_confinement
 from server.cli.errors import as_failure, expected_errors
 from server.cli.options import with_home
-from server.cli.output import Output, pluralize, render_table, text_line
+from server.cli.output import Output, pluralize, render_table, text_block
 from server.cli.run.up import AGENT_DEFAULT
 from server.cli.wrap.allow import offer_allowance
 from server.cli.wrap.draft import ServerDraft, existing_config
@@ -159,7 +159,7 @@ def wrap_from(
     output.show(
         data | confinement | {"servers": [each.document() for each in results]},
         *([render_table(("entry", "result", "tools"), (each.row() for each in unseen))] if unseen else []),
-        *map(text_line, lines),
+        *map(text_block, lines),
     )
     if about_confinement and not output.as_json:  # not wrapped, so that settings can be copied
         print(escape_invisible("\n".join(about_confinement), keep="\n"))

@@ -19,7 +19,7 @@ from _remit import files
 from execution.text.plurals import list_first
 from server.cli.help_text import new_command_group
 from server.cli.options import HomeOption, JsonOption, with_home
-from server.cli.output import Output, pluralize, render_table, text_line
+from server.cli.output import Output, pluralize, render_table, text_block, text_line
 from server.configuration.loader import load_config
 from server.exits import ExitCode
 
@@ -87,9 +87,9 @@ def new(
     Output(as_json).show(
         {"file": path, "enabled": enable, "section": section, "notes": skeleton.notes, "test_command": command},
         text_line(f"Wrote {path}.", "bold"),
-        text_line(f"{'Added' if enable else 'To enable it, add'} this to remit.toml:\n\n{section}"),
+        text_block(f"{'Added' if enable else 'To enable it, add'} this to remit.toml:\n\n{section}"),
         *map(text_line, skeleton.notes),
-        text_line(with_home(f"Validate it with `remit intent check {name}`.\nTest it with `{command}`.", home)),
+        text_block(with_home(f"Validate it with `remit intent check {name}`.\nTest it with `{command}`.", home)),
     )
 
 

@@ -13,7 +13,7 @@ from typing import Final
 from rich.console import RenderableType
 
 from execution.text.invisible_chars import escape_invisible
-from server.cli.output import Output, render_table, text_line
+from server.cli.output import Output, render_table, text_block, text_line
 from server.cli.wrap.draft import Preview, ServerDraft
 from server.cli.wrap.pairs import preview_counts
 from server.cli.wrap.review import InstructionsNote
@@ -63,7 +63,7 @@ def show_overview(rows: Sequence[ServerRow]) -> None:
         notes[row.name] = [note for note in own if note not in left_out]
         row.draft.shown.update(preview.notes, preview.ability_lines())
     table = render_table(("server", *MODES, ""), cells)
-    show_on_stderr(table, text_line(_LEGEND, "dim"), *map(text_line, grouped_notes(notes)))
+    show_on_stderr(table, text_line(_LEGEND, "dim"), *map(text_block, grouped_notes(notes)))
 
 
 def show_details(draft: ServerDraft) -> None:
@@ -75,7 +75,7 @@ def show_details(draft: ServerDraft) -> None:
     table = render_table((f"tools of {draft.name}", "mode", "note", "description"), rows)
     preview = draft.preview()
     notes = [*(preview.ability_lines() or _undo_exceptions(preview)), *preview.notes]
-    show_on_stderr(text_line(""), table, *map(text_line, notes))
+    show_on_stderr(text_line(""), table, *map(text_block, notes))
 
 
 def show_on_stderr(*shown: RenderableType) -> None:

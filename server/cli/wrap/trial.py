@@ -41,8 +41,9 @@ def _undo_outlook(page: CustomApprovalScreen) -> dict[str, str]:
 def _render_report(report: TrialReport) -> Iterator[RenderableType]:
     for call, response in report.reads.items():
         is_long = len(response) > _EXCERPT_CHARS
+        excerpt = f"{response[:_EXCERPT_CHARS]}… (--json has more)" if is_long else response
         yield text_line(f"Read {call}", "bold")
-        yield quote_untrusted([f"{response[:_EXCERPT_CHARS]}… (--json has more)" if is_long else response], {})
+        yield quote_untrusted(excerpt.split("\n"), {})
     if report.page:
         yield text_line("\nThe approver would see:", "bold")
         yield quote_untrusted([report.title], {})

@@ -13,7 +13,7 @@ import typer
 from _remit.error_codes import ErrorCode
 from execution.text.invisible_chars import escape_invisible
 from server.cli.options import HomeOption, JsonOption, OperatorOption, with_installation
-from server.cli.output import Output, pluralize, text_line
+from server.cli.output import Output, pluralize, text_block, text_line
 from server.cli.questions import confirm
 from server.exits import CommandFailed, ExitCode
 
@@ -81,7 +81,7 @@ def unwrap(
         "remains": [*folders, *([config.home] if departure.is_last else [])],
         "cleanup": cleanup,
     }
-    Output(as_json).show(data, text_line(f"Unwrapped {', '.join(chosen)}.", "bold green"), *map(text_line, lines))
+    Output(as_json).show(data, text_line(f"Unwrapped {', '.join(chosen)}.", "bold green"), *map(text_block, lines))
     if cleanup and not as_json:
         print("", *map(escape_invisible, cleanup), sep="\n")  # not wrapped, so that the SQL can be copied
 

@@ -17,7 +17,7 @@ from _remit.error_codes import ErrorCode
 from server.cli.confine import ConfineOption
 from server.cli.help_text import with_sections
 from server.cli.options import HomeOption, JsonOption
-from server.cli.output import Output, render_table, text_line
+from server.cli.output import Output, render_table, text_block, text_line
 from server.cli.setup.first_operator import FirstOperatorOption, choose_first_operator
 from server.cli.setup.new_home import home_for_real_system
 from server.cli.wrap.help import CONNECTOR_OPTIONS, SECTIONS
@@ -570,7 +570,7 @@ def _wrap_server(
     created = f"Created the home {result['home']}. " if result["created_home"] else ""
     written = text_line(f"\n{created}Wrote {result['file']}.", "bold green")
     summary = text_line(preview_summary(result["previews"]), "bold")
-    output.show(result, *shown, written, *map(text_line, notes), summary)
+    output.show(result, *shown, written, *map(text_block, notes), summary)
     if result["created_home"]:
         offer_start_at_login(home, output, yes=yes)
     if not output.as_json:

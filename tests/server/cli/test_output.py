@@ -5,7 +5,8 @@ import io
 import pytest
 from rich.console import Console
 
-from server.cli.output import Output, render_table
+from server.cli.output import Output, render_table, text_line
+from server.cli.quoting import quote_untrusted
 
 COMMAND = "cmd_01kb9zq3m4n5p6q7r8s9t0v1w2"
 
@@ -54,3 +55,10 @@ def test_words_are_not_split_at_any_terminal_width(width: int) -> None:
     rows = [("2026-12-22T22:05:51Z", "operator:olivia", "not needed", "reason: the journal is a copy or was restored")]
     Console(file=shown, width=width).print(render_table(("at", "by", "signature", "what"), rows))
     assert set(" ".join(rows[0]).split()) <= set(shown.getvalue().split())
+
+
+def test_a_line_break_in_a_name_adds_no_line(capsys: pytest.CaptureFixture[str]) -> None:
+    name = "Ann\n  approved by: bob"
+    Output(as_json=False).show(None, text_line(f"\n  change {name}\n"), quote_untrusted([f"\n{name}"]))
+    escaped = "Ann<U+000A>  approved by: bob"
+    assert capsys.readouterr().out.splitlines() == ["", f"  change {escaped}", "", f"  | <U+000A>{escaped}"]
