@@ -91,7 +91,7 @@ def article_layout(
     return ArticleLayout(
         has_frame=bool(shown.proposed) and shown.subject.get("post_type") != MEDIA,
         changes_first=size <= SHORT_DIFF_CHARS_MAX or ("edits" in shown.subject and not shown.makes_public),
-        content_changes=formatted_diff(changes.get("content", ())),
+        content_changes=formatted_diff(changes.get("content", ()), (shown.live.content if shown.live else "", html)),
         on_site=len(with_site) - len(copies),
         shows_site_pictures=SITE_PICTURES in visit.request.query_params,
         replaced_url=replaced_picture_url(visit, shown),

@@ -38,11 +38,12 @@ class Correction:
     passages: Sequence[DiffPassage] = ()
     pictures: Sequence[ComparedPicture] = ()
     is_article_text: bool = False
+    sources: Sequence[str] = ()
 
     @property
     def excerpts(self) -> list[FormattedPassage]:
         """The changes alone, because the whole corrected article follows them."""
-        return formatted_excerpts(self.passages)
+        return formatted_excerpts(self.passages, self.sources)
 
 
 async def read_corrections(visit: OperatorRequest, shown: RequestScreen) -> list[Correction]:
@@ -92,7 +93,9 @@ def _content_corrections(shown: RequestScreen, before: str, after: str) -> list[
     for name, source in readable_change(before, after).pictures.items():
         pictures.append(ComparedPicture(caption=name, sha256=copies.get(_SIZE.sub("", source)), url=source))
     diffs = content_diffs(before, after, is_corrected=True)
-    content = Correction(label="content", passages=diffs.pop("content"), pictures=pictures, is_article_text=True)
+    content = Correction(
+        label="content", passages=diffs.pop("content"), pictures=pictures, is_article_text=True, sources=(before, after)
+    )
     return [content, *(Correction(label=label, passages=passages) for label, passages in diffs.items())]
 
 

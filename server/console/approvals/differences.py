@@ -7,6 +7,7 @@ import json
 from server.console.layout.content_diff import content_diffs
 from server.console.layout.word_diff import DiffPassage, word_diff
 from server.operations.approvals import approvals
+from server.operations.approvals.stored_wording import new_and_old
 
 
 def diffs_against_live(shown: approvals.RequestScreen) -> dict[str, list[DiffPassage]]:
@@ -22,9 +23,21 @@ def diffs_against_live(shown: approvals.RequestScreen) -> dict[str, list[DiffPas
         else:
             texts = shown.live_and_proposed_text(name)
         fields[approvals.field_label(name)] = word_diff(*texts)
+    fields |= _restored_terms(shown)
     others = {label: diff for label, diff in fields.items() if not label.startswith("structured data")}
     is_corrected = "content_ref" in shown.subject.get("revision", ())
     return others | content_diffs(shown.live.content, _with_picture_names(shown), is_corrected=is_corrected)
+
+
+def _restored_terms(shown: approvals.RequestScreen) -> dict[str, list[DiffPassage]]:
+    """An undo writes terms by their IDs, so it signs their names only as one of its settings."""
+    diffs = {}
+    for name in ("categories", "tags"):
+        new, old = new_and_old(shown.subject.get("settings", {}).get(name, ""))
+        if old is not None and name not in shown.changes():
+            sides = _kept_first(old.split(", "), new.split(", "))
+            diffs[approvals.field_label(name)] = word_diff(*map(", ".join, sides))
+    return diffs
 
 
 def _kept_first(old: list[str], new: list[str]) -> tuple[list[str], list[str]]:

@@ -1,12 +1,13 @@
 """Formats a word diff of an article's readable text, which has the marks of Markdown.
 
-A mark becomes formatting only where that hides no change. Changed marks stay as written, and so does a changed address.
+A mark becomes formatting only where that hides no change. A changed address stays as written, and so does a changed
+mark that may be a character of the text itself.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby, pairwise
 from typing import Final, NamedTuple
@@ -17,6 +18,7 @@ CONTEXT_CHARS: Final = 60
 """How much an excerpt keeps on each side of a change."""
 FORMATTED_CHARS_MAX: Final = 20_000
 _FENCE: Final = "```"
+_MARKS: Final = ("**", "*", "~~", "`", "# ")
 _HEADING: Final = re.compile(r"#{1,6} ")
 _BULLET: Final = re.compile(r" *(-) ")
 _CODE: Final = re.compile(r"`[^`]{1,500}+`")
@@ -57,8 +59,9 @@ class _Character:
     styles: list[str] = field(default_factory=list)
 
 
-def formatted_diff(passages: Sequence[DiffPassage]) -> list[FormattedPassage]:
-    """Return the whole text with its changes."""
+def formatted_diff(passages: Sequence[DiffPassage], sources: Sequence[str] = ()) -> list[FormattedPassage]:
+    """Return the whole text with its changes. `sources` is the HTML of both sides, without which changed marks stay."""
+    markup = {mark for mark in _MARKS if sources and not any(mark in html for html in sources)}
     formatted = []
     is_code = False
     for passage in passages:
@@ -68,15 +71,15 @@ def formatted_diff(passages: Sequence[DiffPassage]) -> list[FormattedPassage]:
                 is_code = not is_code
                 if not _has_change(line):
                     continue
-            lines.append(_as_written(line, "code") if is_code else _format_line(line))
+            lines.append(_as_written(line, "code") if is_code else _format_line(line, markup))
         if lines:
             formatted.append(FormattedPassage(passage.folded, lines))
     return formatted
 
 
-def formatted_excerpts(passages: Sequence[DiffPassage]) -> list[FormattedPassage]:
+def formatted_excerpts(passages: Sequence[DiffPassage], sources: Sequence[str] = ()) -> list[FormattedPassage]:
     """Return only the changes, each with the words around it."""
-    lines = (line for passage in formatted_diff(passages) for line in passage.lines)
+    lines = (line for passage in formatted_diff(passages, sources) for line in passage.lines)
     changed = [line for line in lines if any(map(_has_change, line.cells))]
     return [FormattedPassage(False, [line._replace(cells=list(map(_shortened, line.cells))) for line in changed])]
 
@@ -89,19 +92,22 @@ def _as_written(line: Sequence[DiffSpan], style: str) -> FormattedLine:
     return FormattedLine(style, [[StyledText(span.kind, "", span.text) for span in line]])
 
 
-def _format_line(line: Sequence[DiffSpan]) -> FormattedLine:
+def _format_line(line: Sequence[DiffSpan], markup: Collection[str]) -> FormattedLine:
+    """`markup` has the marks that can only stand for HTML."""
     text = "".join(span.text for span in line)
     if len(text) > FORMATTED_CHARS_MAX:
         return _as_written(line, "")
     characters = [_Character(span.kind, char) for span in line for char in span.text]
-    text = _format_code(text, characters)
+    text = _format_code(text, characters, markup)
     text = _format_links(text, characters)
     for style, pattern in _EMPHASIS.items():
         for found in pattern.finditer(text):
             marks = characters[slice(*found.span(1))] + characters[slice(*found.span(2))]
-            _format(characters[slice(*found.span())], marks, style)
-    if (heading := _HEADING.match(text)) and _hide_if_unchanged(characters[: heading.end()]):
-        return FormattedLine("heading", [_spans(characters)])
+            _format(characters[slice(*found.span())], marks, style, is_markup=found[1] in markup)
+    if heading := _HEADING.match(text):
+        marks = characters[: heading.end()]
+        if _hide_if_unchanged(marks) or ("# " in markup and _hide_if_alike(marks, characters)):
+            return FormattedLine("heading", [_spans(characters)])
     if bullet := _BULLET.match(text):
         characters[bullet.start(1)].text = "•"
     bars = [at for at, char in enumerate(text) if char == "|"]
@@ -111,11 +117,11 @@ def _format_line(line: Sequence[DiffSpan]) -> FormattedLine:
     return FormattedLine("", [_spans(characters)])
 
 
-def _format_code(text: str, characters: list[_Character]) -> str:
+def _format_code(text: str, characters: list[_Character], markup: Collection[str]) -> str:
     """Return the text with the code masked, because the marks in it mean nothing."""
     for found in _CODE.finditer(text):
         code = characters[slice(*found.span())]
-        _format(code, [code[0], code[-1]], "code")
+        _format(code, [code[0], code[-1]], "code", is_markup="`" in markup)
     return _CODE.sub(lambda found: "x" * len(found[0]), text)
 
 
@@ -139,10 +145,37 @@ def _format_links(text: str, characters: list[_Character]) -> str:
     return _LINK.sub(lambda found: f"{found[1]}{found[2]}{found[3]}{'x' * len(found[4])})", text)
 
 
-def _format(characters: list[_Character], marks: list[_Character], style: str) -> None:
-    if _hide_if_unchanged(marks):
+def _format(characters: list[_Character], marks: list[_Character], style: str, *, is_markup: bool) -> None:
+    if _hide_if_unchanged(marks) or (is_markup and _hide_if_alike(marks, characters)):
         for each in characters:
             each.styles.append(style)
+    elif is_markup and style != "struck":  # which would look like a deletion
+        _restyle(characters, marks, style)
+
+
+def _hide_if_alike(marks: list[_Character], characters: list[_Character]) -> bool:
+    """Hide the marks of a text that is added or removed as a whole."""
+    if len({each.kind for each in characters}) > 1:
+        return False
+    for each in marks:
+        each.text = ""
+    return True
+
+
+def _restyle(characters: list[_Character], marks: list[_Character], style: str) -> None:
+    """Show a text that only gains or loses its marks as replaced, with the style on one side."""
+    kind = marks[0].kind
+    inner = characters[len(marks) // 2 : -(len(marks) // 2)]
+    if any(each.kind != kind for each in marks) or any(each.kind != "same" or each.styles for each in inner):
+        return
+    for each in marks:
+        each.text = ""
+    plain = marks[0] if kind == "ins" else marks[-1]
+    plain.kind = "del" if kind == "ins" else "ins"
+    plain.text = "".join(each.text for each in inner)
+    for each in inner:
+        each.kind = kind
+        each.styles.append(style)
 
 
 def _hide_if_unchanged(characters: list[_Character]) -> bool:

@@ -14,9 +14,15 @@ from tests.system.editorial.steps import applied, new_article
 async def test_a_tag_that_stays_is_not_struck_out(room):
     article = new_article(tags=["autumn", "plums"])
     await applied(room, await room.propose(**article))
-    page, _ = await Site(room).screens(await room.propose(**article | {"version": 2, "tags": ["plums", "lowsugar"]}))
-    struck = " ".join(re.findall(r"<del\b[^>]*>(.*?)</del>", page, re.DOTALL))
-    assert ("autumn" in struck, "plums" in struck) == (True, False)
+    edit = await room.propose(**article | {"version": 2, "tags": ["plums", "lowsugar"]})
+
+    async def struck(status):
+        page, _ = await Site(room).screens(status)
+        return re.findall("autumn|plums|lowsugar", " ".join(re.findall(r"<del\b[^>]*>(.*?)</del>", page, re.DOTALL)))
+
+    assert await struck(edit) == ["autumn"]
+    await applied(room, edit)
+    assert await struck(await room.propose(undo=edit["command_id"])) == ["lowsugar"]
 
 
 @pytest.mark.services
