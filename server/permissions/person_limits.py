@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import Final
 
@@ -65,14 +66,25 @@ class PersonLimits:
 
     async def of_command(self, root: Command) -> AccessLimits:
         """Return the limits of the person who asked for the undo, or else of the agent's. Raises StoreError."""
-        if not (name := responsible_person(root)):
-            return NO_LIMITS
         is_requested = root.capability_id.startswith(PERSON)
+        of_bot = NO_LIMITS if is_requested else await self._later_limits_of_bot(root)
+        if not (name := responsible_person(root)):
+            return of_bot
         decision = None if is_requested else await self._decision(root.decision_id)
-        return _limits(self._current_settings(), self._home, name, root.principal, decision)
+        return _limits(self._current_settings(), self._home, name, root.principal, decision).narrowed(of_bot)
+
+    async def _later_limits_of_bot(self, root: Command) -> AccessLimits:
+        """Return the tables that a bot may change, if its access was replaced after it proposed the command."""
+        if bot_agent("", "") not in root.principal:
+            return NO_LIMITS
+        for name, client in self._current_settings().client.items():
+            is_proposer = root.principal == AGENT_PREFIX + bot_agent(client.owner, name)
+            if is_proposer and client.decision != root.decision_id and (later := await self._decision(client.decision)):
+                return AccessLimits(writes=AccessLimits.of_decision(json.loads(later.resources)).writes)
+        return NO_LIMITS
 
     async def _decision(self, decision_id: str) -> authority.StoredDecision | None:
-        """Only a decision's signer and agent are used, which never change."""
+        """Only a decision's signer, agent and limits are used, which never change."""
         if known := self._decisions.get(decision_id):
             return known
         found = await self._store.read(lambda conn: authority.find_decision(conn, decision_id))

@@ -83,7 +83,7 @@ async def limit(visit: OperatorRequest, name: str, form: Mapping[str, str]) -> P
     tables = change.bot.limits.writes if options.tables else None
     notes = await check_tables(visit.at, tables or (), through_worker_for=change.by)
     if change.cancelled_decisions:
-        notes.append("Its waiting proposals are cancelled.")
+        notes.append("Its waiting proposals outside these limits are cancelled.")
     effect = phrase(
         "{name} can use {access}, with the same key or secret. {quotas}",
         name=name,

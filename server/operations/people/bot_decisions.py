@@ -6,14 +6,21 @@ import json
 import math
 from collections.abc import Collection
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from capabilities.access_limits import AccessLimits
 from capabilities.revocation import RevocationKind, RevocationScope
 from execution.admin.operations import OperationRefused
+from execution.core.command import SagaState
+from execution.core.outcomes import Receipt
 from execution.core.person import requester_of
+from execution.core.plans.groups import listed_calls
+from execution.core.root_kinds import Kind
+from execution.policy.people import system_of, systems_of
 from execution.policy.restrictions import ITSELF
+from execution.policy.write_limits import limit_problem
 from execution.store.access import authority
 from execution.store.access import people as _people
 from execution.store.connection import Connection
@@ -61,13 +68,20 @@ def decisions_of_bot(
     return [current, *(each for each in earlier if each.decision_id != current.decision_id)]
 
 
-async def cancel_proposals(at: Installation, decision_id: str, *, by: str, reason: str) -> list[str]:
-    """Cancel what the bot proposed. A plan's calls follow the plan, and an undo that a person asked for is theirs."""
+async def cancel_proposals(
+    at: Installation, decision_id: str, *, by: str, reason: str, kept_within: AccessLimits | None = None
+) -> list[str]:
+    """Cancel what the bot proposed, unless it is `kept_within` these limits.
+
+    A plan's calls follow the plan, and an undo that a person asked for is theirs.
+    """
     cancelled = []
     scope = RevocationScope(tenant=at.tenant, kind=RevocationKind.DECISION, value=decision_id)
     for root_id in await at.store.read(lambda conn: authority.roots_under(conn, scope)):
         saga = await at.status.saga(root_id)
         if saga is None or saga.root.role.is_in_plan or requester_of(saga.root):
+            continue
+        if kept_within is not None and await _is_within(at, saga, kept_within):
             continue
         try:
             await at.operations().cancel(root_id, operator=by, reason=reason, if_restored=True)
@@ -77,6 +91,26 @@ async def cancel_proposals(at: Installation, decision_id: str, *, by: str, reaso
         else:
             cancelled.append(root_id)
     return cancelled
+
+
+async def _is_within(at: Installation, saga: SagaState, limits: AccessLimits) -> bool:
+    """A proposal that has no preview yet is left to the worker, which judges each write by the bot's present limits."""
+    from server.operations.approvals.all_changes import load_signed_results
+    from server.operations.approvals.approvals import load_last_request
+
+    root = saga.root
+    shown = await load_last_request(at, saga)
+    if shown is None:
+        return all(limits.tables_of(system) != () for system in systems_of(root))
+    systems = [(0, system) for system in systems_of(root)]
+    if root.saga_kind is Kind.PLAN:
+        systems = list(enumerate((system_of(call["definition"], call["site"]) for call in listed_calls(root)), start=1))
+    for position, system in systems:
+        results = await at.store.read(partial(load_signed_results, shown=shown, position=position))
+        checks = [Receipt(resource_id="", data=data) for data in results]
+        if limit_problem(system, {}, limits, checks, at.clock.now_ms() // 1000):
+            return False
+    return True
 
 
 async def end_removed_bot(at: Installation, name: str, decision_id: str, *, kept: Collection[str]) -> None:

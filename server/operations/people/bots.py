@@ -73,6 +73,7 @@ class BotChange:
         bot: The bot as it will be, or as it was if it is removed.
         keys: The keys to set in its section, or None to delete that.
         cancelled_decisions: The IDs of the decisions whose waiting proposals are cancelled.
+        remaining_limits: If the bot keeps some access, the proposals within these limits stay.
         gains: What it allows in addition.
         client_secret: The new secret whose hash is in `keys`.
         endpoint_keys: The keys to set in `[token_endpoint]`.
@@ -84,6 +85,7 @@ class BotChange:
     acts: Sequence[OperatorAct]
     keys: dict[str, Any] | None
     cancelled_decisions: Sequence[str] = ()
+    remaining_limits: AccessLimits | None = None
     gains: Sequence[str] = ()
     client_secret: str = field(default="", repr=False)
     endpoint_keys: dict[str, Any] = field(default_factory=dict)
@@ -191,7 +193,7 @@ async def prepare_renewal(
     limits = limits_in(kept | options.changed_keys(at, systems_of(at, before)))
     decision = renewed_decision(at, before, end_s, PERSON + signer, limits, quotas.proposals)
     after = replace(before, decision=decision, status=ACTIVE, client=before.client.model_copy(update=quotas.given()))
-    # A token and its proposals keep the tables with which it was issued, so fewer tables must end both.
+    # A token keeps the tables with which it was issued, so fewer tables must end it.
     loses_tables = bool(limit_gains(AccessLimits(writes=limits.writes), AccessLimits(writes=before.limits.writes)))
     earlier = await at.store.read(partial(decisions_of_bot, at.tenant, name, before.decision))
     ended = [each for each in earlier if loses_tables or each.valid_until_ms > decision.valid_until_ms]
@@ -204,6 +206,7 @@ async def prepare_renewal(
         acts=[await _opening_act(at, signer, decision), *closings],
         keys={"decision": decision.decision_id, **quotas.given()},
         cancelled_decisions=[each.decision_id for each in earlier] if loses_tables else (),
+        remaining_limits=AccessLimits(writes=limits.writes),
         gains=[
             *reopening,
             *limit_gains(before.limits, after.limits),
@@ -272,7 +275,9 @@ async def apply_bot_change(at: Installation, change: BotChange, signed: Sequence
         await remove_webhook(at, bot_agent(change.bot.owner, change.bot.name), by=change.by)
     reason = f"the bot {change.bot.name} {_cause_of_cancelling(change)}"
     for decision_id in change.cancelled_decisions:
-        result.cancelled += await cancel_proposals(at, decision_id, by=change.by, reason=reason)
+        result.cancelled += await cancel_proposals(
+            at, decision_id, by=change.by, reason=reason, kept_within=change.remaining_limits
+        )
     # This comes last, so that an interrupted removal leaves the bot listed and can be repeated.
     edit_config(at.config.home, partial(_edit_sections, change), by=change.by)
     return result
@@ -283,7 +288,7 @@ def _cause_of_cancelling(change: BotChange) -> str:
         return "was removed"
     if not change.keys:
         return "lost access"
-    return "was limited to fewer tables, which ends all its proposals. It can propose again what is still allowed"
+    return "was limited, and may no longer make this change"
 
 
 def _apply_act(at: Installation, change: BotChange, act: OperatorAct, conn: Connection) -> None:

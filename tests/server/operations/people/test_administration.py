@@ -1,5 +1,6 @@
 """An administrator manages people and bots in the console, with a passkey."""
 
+import asyncio
 import contextlib
 import re
 import sqlite3
@@ -11,10 +12,13 @@ from capabilities.base64url import decode
 from server.app import open_installation
 from server.configuration.loader import load_config, load_settings_as_written
 from server.operations.access import tokens
+from server.operations.people import bot_decisions
+from tests.adapters.database.wrapping import change
 from tests.server.console.passkeys import Device
 from tests.server.console.visitor import text
 from tests.server.operations.people.conftest import URL, rename
 from tests.support.access.administrators import APPROVER, USER, administrator, messages_of
+from tests.support.connectors import call
 from tests.testbeds.bots import GRANT, token_endpoint
 from tests.testbeds.outcome_receiver import outcome_receiver
 
@@ -154,6 +158,37 @@ async def test_a_bot_is_added_limited_ended_and_removed(team, admin):
     assert "open again; changes to anything" in before
     await admin.changes("remove bot", "sync")
     assert await bots() == []
+
+
+async def test_limiting_a_bot_ends_only_the_proposals_that_it_may_no_longer_make(team, admin, tmp_path, monkeypatch):
+    def insert(system, number):
+        return call(f"{system}_sql", **change(f"INSERT INTO customer VALUES ({number}, 'new')"))
+
+    fields = {"owner": "dan", "system.shop": "on", "system.crm": "on", "writes": "all", "last_day": in_days(60)}
+    await admin.changes("add bot", "sync", fields)
+    (bot,) = (await team.run("bot", "ls")).document["bots"]
+    agent = await team.agent("dan.bot.sync", decision_id=bot["decision_id"])
+    kept = [await agent.propose("shop_sql", rename("x")), await agent.plan(insert("shop", 4), insert("shop", 5))]
+    ended = [await agent.propose("crm_sql", rename("y")), await agent.plan(insert("shop", 6), insert("crm", 7))]
+    missed = await agent.propose("crm_sql", rename("z", 2))
+
+    async def is_within(at, saga, limits, judge=bot_decisions._is_within):
+        return saga.root.command_id == missed["command_id"] or await judge(at, saga, limits)
+
+    monkeypatch.setattr(bot_decisions, "_is_within", is_within)  # as if it had no preview yet
+    await admin.changes("limit bot", "sync", fields | {"writes": "tables", "tables": "shop:customer"})
+    for status in (*kept, missed):
+        assert await team.approve("ben", status) is None
+
+    async def ending(status):
+        async with asyncio.timeout(60):
+            while not (view := (await team.desk.asks("status", status["command_id"])).document)["done"]:  # noqa: ASYNC110 - polls the journal
+                await asyncio.sleep(0.1)
+        return view.get("error_code") or view["state"]
+
+    assert [await ending(each) for each in kept] == ["SUCCESS"] * 2
+    assert [await ending(each) for each in (*ended, missed)] == ["FAILED", "FAILED", "outside_access"]
+    assert (team.names(), team.names("crm")) == (["x", "b", "c", "new", "new"], ["a", "b", "c"])
 
 
 async def test_a_bot_gets_a_secret_limits_and_a_webhook_that_ends_with_it(team, admin):
