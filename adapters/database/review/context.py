@@ -79,10 +79,11 @@ class Contexts:
 
     def __init__(self, relatives: Relatives, changes: Sequence[RowChange], *, is_sample: bool) -> None:
         groups = defaultdict(list)
+        cascades = defaultdict(list)
         for change in changes:
-            if not change.cause:
-                groups[_event(change)].append(change)
+            (cascades if change.cause else groups)[_event(change)].append(change)
         self._groups = {event: _Group(relatives, group) for event, group in groups.items()}
+        self._cascades = {event: _Group(relatives, group) for event, group in cascades.items()}
         self._is_sample = is_sample
 
     def added_to(self, entry: Change, change: RowChange) -> Change:
@@ -90,8 +91,27 @@ class Contexts:
         group = None if change.cause else self._groups.get(_event(change))
         if group is None:
             nulls = () if change.action == "update" else _null_fields(_fields(entry), change)
-            return replace(entry, minor_fields=nulls, opaque_fields=_fields(entry))
+            quantities = self._quantities(entry, change)
+            opaque = tuple(name for name in _fields(entry) if name not in quantities)
+            return replace(entry, minor_fields=nulls, opaque_fields=opaque)
         return group.added_to(entry, change)
+
+    def _quantities(self, entry: Change, change: RowChange) -> set[str]:
+        """Return the fields that may be totalled of a row that a cascade deletes."""
+        group = self._cascades.get(_event(change))
+        if group is None or change.action != "delete" or self._has_several_units:
+            return set()
+        return set(_fields(entry)).difference(group.opaque_fields(entry, change), group.other_than_numbers)
+
+    @cached_property
+    def _has_several_units(self) -> bool:
+        """A cascade's rows can have their unit from any of the rows that lead to them."""
+        return any(group.has_several_units for group in (*self._groups.values(), *self._cascades.values()))
+
+    def searched_texts(self, change: RowChange) -> dict[str, str]:
+        """Return the unchanged values by which the page names and describes a row."""
+        group = None if change.cause else self._groups.get(_event(change))
+        return group.searched_texts[id(change)] if group else {}
 
     def highlights(self) -> tuple[str, ...]:
         """Return the sentences above the list."""
@@ -134,6 +154,7 @@ class _Group:
         self._action = changes[0].action
         self._written = changes[0].written if self._action == "update" else ()
         self.label = self._table.label
+        self._changes = changes
         self.rows = list(map(relatives.row, changes))
 
     @cached_property
@@ -235,13 +256,17 @@ class _Group:
         return [*related[:count], *own][: _COLUMNS_MAX if len(self._written) < 3 else _COLUMNS_MAX - 1]
 
     @cached_property
-    def _has_several_units(self) -> bool:
+    def has_several_units(self) -> bool:
         """Whether the rows or their parents differ in a column such as a currency, so that no numbers compare."""
         sets = [self.rows]
         for facet in self._parents:
             examples = dict(zip(facet.values, self.rows, strict=True)).values()
             parents = (self._relatives.parent(facet.key, row) for row in examples if facet.key)
-            sets.append([each.row for each in parents if each])
+            found = [each for each in parents if each]
+            sets.append([each.row for each in found])
+            for key in self._naming.owner_keys(found[0].table):
+                owners = (self._relatives.parent(key, each.row) for each in found)
+                sets.append([each.row for each in owners if each])
         units = ((rows, name) for rows in sets if len(rows) > 1 for name in rows[0] if _UNIT_COLUMN.search(name))
         return any(len({str(row.get(name)) for row in rows}) > 1 for rows, name in units)
 
@@ -254,11 +279,6 @@ class _Group:
         if self._action == "update":
             texts = {facet.name: facet.text(row) for facet in self._shown}
             context = texts if len(self.rows) > 1 else {name: text for name, text in texts.items() if text}
-        opaque = {*table.key, *(name for key in self._keys for name in key.columns)}
-        opaque |= table.columns.keys() - readable_columns(table)
-        if self._has_several_units:
-            sides = (side for side in (entry.before, entry.after) if isinstance(side, dict))
-            opaque |= {name for side in sides for name, value in side.items() if _NUMERAL.fullmatch(str(value))}
         return replace(
             entry,
             # The signed name can have masked values, which the approver should not lose.
@@ -266,10 +286,47 @@ class _Group:
             context=context,
             value_notes={name: note for name in fields if (note := self._note(name, change, row))},
             minor_fields=self._minor_fields(fields, change),
-            opaque_fields=tuple(
-                name for name in fields if name in opaque or name not in table.columns or _is_unknown(name, change)
-            ),
+            opaque_fields=self.opaque_fields(entry, change),
         )
+
+    def opaque_fields(self, entry: Change, change: RowChange) -> tuple[str, ...]:
+        """Return the fields that are neither totalled nor quoted above the list."""
+        table = self._table
+        opaque = {*table.key, *(name for key in self._keys for name in key.columns)}
+        opaque |= table.columns.keys() - readable_columns(table)
+        if self.has_several_units:
+            opaque |= table.columns.keys() - self.other_than_numbers
+        fields = _fields(entry)
+        return tuple(
+            name for name in fields if name in opaque or name not in table.columns or _is_unknown(name, change)
+        )
+
+    @cached_property
+    def other_than_numbers(self) -> set[str]:
+        """The columns in which no row has a number, before or after the change."""
+        rows = [*self.rows, *(change.row for change in self._changes if change.action == "update")]
+
+        def has_number(name: str) -> bool:
+            value = next((each for row in rows if isinstance(each := row.get(name), str)), None)
+            text = str(shown(self._dialect, self._table, name, value, sys.maxsize))
+            return _NUMERAL.fullmatch(text) is not None
+
+        return {name for name in readable_columns(self._table) if not has_number(name)}
+
+    @cached_property
+    def searched_texts(self) -> dict[int, dict[str, str]]:
+        """By the identity of each change, the texts that can stand in its name, beside it or above the list."""
+        columns = [each for each in self._columns if self._action == "update"]  # other rows list them as fields
+        few = [each for each in columns if 1 < len(each.counts) <= _SPLIT_VALUES_MAX]
+        named = [each for each in columns if self._is_in_name(each, self.rows[0])]
+        beside = [each for each in (*self._shown, *self._shared) if each in columns]
+        found: list[dict[str, str]] = [{} for _ in self.rows]
+        for facet in dict.fromkeys((*named, *self._parents, *self._grandparents, *beside, *few)):
+            texts = {value: facet.text(row) for value, row in dict(zip(facet.values, self.rows, strict=True)).items()}
+            for own, value in zip(found, facet.values, strict=True):
+                if texts[value]:
+                    own[facet.name] = texts[value]
+        return dict(zip(map(id, self._changes), found, strict=True))
 
     def _note(self, name: str, change: RowChange, row: Row) -> str:
         if name not in readable_columns(self._table):

@@ -48,7 +48,10 @@ class Entries:
         return self.contexts.added_to(entry, change) if self.contexts else entry
 
     def of_all(self, changes: Sequence[RowChange]) -> list[Change]:
-        """Like `of` for each of a table's changes with one action. It works by column, which is much faster."""
+        """Like `of` for each of a table's changes with one action. It works by column, which is much faster.
+
+        A foreign key keeps its plain value, for a spreadsheet. Its label is part of the context.
+        """
         rows = [change.before or change.row for change in changes]
         keys = row_keys(self.labels.dialect, changes[0].table, rows)
         entries: list[Change] = []
@@ -56,20 +59,47 @@ class Entries:
             alike = list(run)
             positions = slice(len(entries), len(entries) + len(alike))
             names = self.labels.names(table, rows[positions])
-            entries += self._entries(alike, names, keys[positions])
+            contexts = [self.contexts.searched_texts(each) if self.contexts else {} for each in changes[positions]]
+            entries += self._entries(alike, names, keys[positions], contexts)
         return entries
 
-    def _entries(self, changes: Sequence[RowChange], names: Sequence[str], keys: Sequence[str]) -> list[Change]:
+    def _entries(
+        self,
+        changes: Sequence[RowChange],
+        names: Sequence[str],
+        keys: Sequence[str],
+        contexts: Sequence[dict[str, str]],
+    ) -> list[Change]:
         first = changes[0]
         if _is_plain_update(first) and not self.alters_nothing:
             old = self._short_values(first.table, first.written, [change.before or {} for change in changes])
             new = self._short_values(first.table, first.written, [change.row for change in changes])
             if old and new:
                 return [
-                    Change(kind="row", name=name, key=key, action=ACTIONS["update"], before=before, after=after)
-                    for name, key, before, after in zip(names, keys, old, new, strict=True)
+                    Change(
+                        kind="row",
+                        name=name,
+                        key=key,
+                        action=ACTIONS["update"],
+                        before=before,
+                        after=after,
+                        context=context,
+                    )
+                    for name, key, before, after, context in zip(names, keys, old, new, contexts, strict=True)
                 ]
-        return list(map(self._entry, changes, names, keys))
+        return [
+            self._entry(change, name, key, context=context | self._reference_labels(change))
+            for change, name, key, context in zip(changes, names, keys, contexts, strict=True)
+        ]
+
+    def _reference_labels(self, change: RowChange) -> dict[str, str]:
+        """Return the labels of the rows to which an update's foreign keys refer, before and after it."""
+        found = {}
+        for name in change.written if change.action == "update" else ():
+            labels = [self.labels.of_value(change.table, name, row or {}) for row in (change.before, change.after)]
+            if any(labels):
+                found[f"{name} refers to"] = " → ".join(label or "none" for label in labels)
+        return found
 
     def _short_values(self, table: Table, written: Sequence[str], rows: Sequence[Row]) -> list[dict[str, Any]] | None:
         """Return the assigned columns of each row, or None if a value might not be shown whole."""
@@ -82,7 +112,10 @@ class Entries:
                 side[name] = value
         return sides
 
-    def _entry(self, change: RowChange, name: str, key: str, irreversible: str = "") -> Change:
+    def _entry(
+        self, change: RowChange, name: str, key: str, irreversible: str = "", context: dict[str, str] | None = None
+    ) -> Change:
+        """Without a `context`, foreign keys have their labels in their values."""
         cautions = []
         before: dict[str, Any] | None = None
         after: dict[str, Any] | None = None
@@ -91,7 +124,7 @@ class Entries:
             table = change.table
             names = tuple(each for each in table.visible if each in change.written or not table.visible_key)
             whole = (self._values(table, change.before, names), self._values(table, change.after, names))
-            found = self._differences(table, change.before, change.after, *whole)
+            found = self._differences(table, change.before, change.after, *whole, has_labels=context is None)
             before, after = self._cut(found.before), self._cut(found.after)
             whole = _without_unknown(whole, change.after)
             if found.removed:
@@ -116,18 +149,21 @@ class Entries:
             caution="; ".join(cautions),
             irreversible=irreversible,
             whole=whole,
+            context=context or {},
         )
 
     def _values(self, table: Table, row: Row, names: tuple[str, ...]) -> dict[str, Any]:
         return {name: shown(self.labels.dialect, table, name, row[name], sys.maxsize) for name in names}
 
     def _differences(
-        self, table: Table, old_row: Row, new_row: Row, old: dict[str, Any], new: dict[str, Any]
+        self, table: Table, old_row: Row, new_row: Row, old: dict[str, Any], new: dict[str, Any], *, has_labels: bool
     ) -> Difference:
         found = Difference()
         for name in old:
             part = json_difference(name, old[name], new[name]) or text_difference(name, old[name], new[name])
-            if part is None:
+            if part is None and not has_labels:
+                part = Difference({name: old[name]}, {name: new[name]})
+            elif part is None:
                 sides = ((old_row, old[name]), (new_row, new[name]))
                 part = Difference(*({name: self._with_label(table, name, *side)} for side in sides))
             found.before |= part.before

@@ -13,6 +13,7 @@ from adapters.database.review.entry import Entries
 from adapters.database.review.labels import Labels
 from adapters.database.review.patterns import Patterns
 from adapters.database.review.relatives import Relatives
+from adapters.database.review.repeated_edits import edits_by_row, net_changes
 from adapters.database.rows.catalog import Table
 from adapters.database.rows.changes import RowChange, pick
 from adapters.database.rows.display import ACTIONS, joined
@@ -54,11 +55,15 @@ def list_changes(
     With relatives, they have the context that only an approver gets.
     """
     labels = names.labels if isinstance(names, Relatives) else names
-    patterns = _patterns(parts, labels)
+    repeated = edits_by_row([part.changes for part in parts])
+    patterns = _patterns(parts, labels, repeated)
     parts = _without_secrets(parts, patterns, labels, proposed)
     findings = [finding for each in patterns for finding in summary.findings(each, labels)]
     findings.sort(key=lambda finding: not finding.exceptions)
     exceptions = {id(change): change for finding in findings for change in finding.exceptions}
+    if repeated:  # the summary has one change for several of a row's entries
+        odd = {(each.table, each.id) for each in exceptions.values() if each.action == "update"}
+        exceptions |= {id(each): each for part in parts for each in part.changes if (each.table, each.id) in odd}
     entries = Entries(labels, is_proposal=is_proposal, alters_nothing=all(map(_alters_nothing, parts)))
     if isinstance(names, Relatives):
         is_sample = any(part.is_sample or part.patterns for part in parts)
@@ -74,6 +79,7 @@ def list_changes(
         notes=notes,
         summary=(*_sentences(findings), *_omissions(entries)),
         all_changes=tuple(entry for group in groups for entry in entries.of_all(group)) if is_listed else (),
+        repeats=sum(len(edits) - 1 for edits in repeated),
         highlights=entries.contexts.highlights() if entries.contexts else (),
     )
 
@@ -115,10 +121,11 @@ def _sentences(findings: Sequence[summary.Finding]) -> tuple[str, ...]:
     return tuple(texts)
 
 
-def _patterns(parts: Sequence[Part], labels: Labels) -> list[Patterns]:
+def _patterns(parts: Sequence[Part], labels: Labels, repeated: Sequence[Sequence[RowChange]]) -> list[Patterns]:
     """Rows of several statements are taken together, so that an exception cannot hide in a statement of its own."""
     found: defaultdict[object, Patterns] = defaultdict(lambda: Patterns(labels.dialect))
-    for change in (each for part in parts if part.patterns is None for each in part.changes if not each.cause):
+    own = (each for part in parts if part.patterns is None for each in part.changes if not each.cause)
+    for change in net_changes(own, repeated):
         found[change.table, change.action, frozenset(change.written)].add(change)
     return [*found.values(), *(part.patterns for part in parts if part.patterns)]
 

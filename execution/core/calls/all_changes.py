@@ -7,6 +7,7 @@ import json
 import sys
 import zlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from decimal import Decimal
 from typing import Any, Final
 
@@ -21,6 +22,13 @@ _CUT_MARK: Final = "…"
 
 def pack(changes: Sequence[Change], mask: Callable[[str], str]) -> str:
     """Return the compressed list, or an empty string if it is too large. `mask` removes secrets from a text."""
+    packed = _pack(changes, mask)
+    if not packed and any(change.context for change in changes):
+        return _pack([replace(change, context={}) for change in changes], mask)
+    return packed
+
+
+def _pack(changes: Sequence[Change], mask: Callable[[str], str]) -> str:
     whole_rows = [_row(change, str, sys.maxsize) for change in changes]
     whole = json.dumps(whole_rows, ensure_ascii=False)
     has_secrets = mask(whole) != whole
@@ -41,7 +49,7 @@ def pack(changes: Sequence[Change], mask: Callable[[str], str]) -> str:
 
 
 def _longest_value(rows: Iterable[list[Any]]) -> int:
-    sides = [side for row in rows for side in row[-2:]]
+    sides = [side for row in rows for side in row[4:]]
     fields = [value for side in sides if isinstance(side, dict) for value in side.values()]
     return max((len(value) for value in sides + fields if isinstance(value, str)), default=0)
 
@@ -49,7 +57,8 @@ def _longest_value(rows: Iterable[list[Any]]) -> int:
 def _row(change: Change, mask: Callable[[str], str], chars_max: int) -> list[Any]:
     before = _cut(change.before, mask, chars_max)
     after = _cut(change.after, mask, chars_max)
-    return [change.action, mask(change.kind), mask(change.name), mask(change.key), before, after]
+    row = [change.action, mask(change.kind), mask(change.name), mask(change.key), before, after]
+    return [*row, _cut(change.context, mask, chars_max)] if change.context else row
 
 
 def _cut(value: ChangeValue, mask: Callable[[str], str], chars_max: int) -> Any:
@@ -72,14 +81,22 @@ def _cut_field(value: object, mask: Callable[[str], str], chars_max: int) -> obj
 def unpack(results: Iterable[Mapping[str, Any]]) -> list[Change]:
     """Return the changes that the data of a call's checks holds. Empty if the page itself shows them all."""
     return [
-        Change(action=ChangeAction(action), kind=kind, name=name, key=key, before=_side(before), after=_side(after))
-        for action, kind, name, key, before, after in _packed_rows(results)
+        Change(
+            action=ChangeAction(action),
+            kind=kind,
+            name=name,
+            key=key,
+            before=_side(before),
+            after=_side(after),
+            context=context[0] if context else {},
+        )
+        for action, kind, name, key, before, after, *context in _packed_rows(results)
     ]
 
 
 def unpack_keys(results: Iterable[Mapping[str, Any]]) -> set[str]:
     """Return only the keys of the changes that `unpack` returns, which is several times faster."""
-    return {key for _action, _kind, _name, key, _before, _after in _packed_rows(results)}
+    return {key for _action, _kind, _name, key, *_values in _packed_rows(results)}
 
 
 def _packed_rows(results: Iterable[Mapping[str, Any]]) -> list[list[Any]]:

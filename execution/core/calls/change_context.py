@@ -8,14 +8,17 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import permutations
 from typing import Any, Final
 
 from execution.core.calls.changes import CONTEXT_ATTRIBUTES, Change, ChangeAction, ChangeList
-from execution.core.calls.list_summary import Item, is_irregularity, recognizable, summarize_items
+from execution.core.calls.list_summary import Item, is_irregularity, is_total, recognizable, summarize_items
 
 _HIGHLIGHTS_MAX: Final = 10
+_TOTALS_MAX: Final = 6
+_COMPARED_GROUPS_MAX: Final = 50
 _VALUES_MAX: Final = 20
 _STORED_CHARS_MAX: Final = 40_000
 
@@ -23,8 +26,10 @@ _STORED_CHARS_MAX: Final = 40_000
 def context_json(changes: ChangeList, listed_max: int, mask: Callable[[str], str]) -> str | None:
     """Return the text to store for the first `listed_max` changes. None if there is nothing to store."""
     found = list(_summaries(changes))
-    sentences = [*filter(is_irregularity, found), *changes.highlights, *found]
-    highlights = [mask(text) for text in list(dict.fromkeys(sentences))[:_HIGHLIGHTS_MAX]]
+    sentences = list(dict.fromkeys([*filter(is_irregularity, found), *changes.highlights, *found]))
+    totals = list(filter(is_total, sentences))[:_TOTALS_MAX]
+    others = [text for text in sentences if not is_total(text)][: _HIGHLIGHTS_MAX - min(len(totals), 1)]
+    highlights = [mask(text) for text in sentences if text in others or text in totals]
     entries = []
     room = _STORED_CHARS_MAX
     for change in changes.changes[:listed_max]:
@@ -83,6 +88,9 @@ def _summaries(changes: ChangeList) -> Iterator[str]:
     groups = defaultdict(list)
     for change in changes.all_changes or changes.changes:
         groups[_shape(change)].append(change)
+    for shape, names in _fields_in_several_groups(groups):
+        if shape in skipped:
+            skipped[shape] |= names
     has_several_tables = len({_table(group[0]) for group in groups.values()}) > 1
     for shape, group in groups.items():
         # Only the changes that are shown say which fields may be quoted.
@@ -93,6 +101,16 @@ def _summaries(changes: ChangeList) -> Iterator[str]:
             yield from summarize_items(
                 items, f"{group[0].kind}s", skipped[shape], finds_duplicates=not is_deletion, place=place
             )
+
+
+def _fields_in_several_groups(
+    groups: Mapping[tuple[object, ...], Sequence[Change]],
+) -> Iterator[tuple[tuple[object, ...], set[str]]]:
+    """If two groups change the same field of an object, one has a value that the system neither had nor keeps."""
+    keys = {shape: {change.key for change in group if change.key} for shape, group in groups.items()}
+    for shape, other in permutations(list(groups)[:_COMPARED_GROUPS_MAX], 2):
+        if not keys[shape].isdisjoint(keys[other]):
+            yield shape, _fields(groups[shape][0]).keys() & _fields(groups[other][0]).keys()
 
 
 def _table(change: Change) -> str:

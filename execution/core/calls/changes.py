@@ -105,6 +105,7 @@ class ChangeList:
         reach: All the tables that unlisted effects can change, if they are known. A limit on tables must allow them.
         highlights: Sentences for approvers only, on how the objects differ, such as `organization: Riverside 3,
             Hillcrest 2`. Remit adds the list's duplicates, outliers and totals.
+        repeats: How many of the changes edit an object that an earlier one has edited. A sum counts each object once.
     """
 
     changes: tuple[Change, ...] = ()
@@ -117,6 +118,7 @@ class ChangeList:
     unlisted: str = ""
     reach: tuple[str, ...] | None = None
     highlights: tuple[str, ...] = field(default=(), compare=False, repr=False)
+    repeats: int = 0
 
     def to_json(self) -> str:
         """Return the text that is stored and signed. Empty fields are left out."""
@@ -129,6 +131,7 @@ class ChangeList:
             "summary": list(self.summary),
             "all_count": self.all_count,
             "unlisted": self.unlisted,
+            "repeats": self.repeats,
         }
         given = {name: value for name, value in optional.items() if value}
         if self.reach is not None:
@@ -149,6 +152,7 @@ class ChangeList:
             all_count=document.get("all_count", 0),
             unlisted=document.get("unlisted", ""),
             reach=tuple(document["reach"]) if "reach" in document else None,
+            repeats=document.get("repeats", 0),
         )
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence
-from decimal import Decimal
+from decimal import MAX_PREC, Decimal, localcontext
 from typing import Any, Final, NamedTuple
 
 from execution.core.calls.changes import DecimalText, field_json
@@ -91,15 +91,34 @@ def summarize_items(
     sentences = outliers[:_SENTENCES_MAX]
     if finds_duplicates:
         sentences += _duplicates(items, noun, fields)
-    objects = net_edits(items)
+    objects = _net_edits(items)
     additive = [] if _has_several_units(items) else [each.name for each in quantities if _is_additive(each.name)]
-    sums = [found for name in additive if (found := _Quantity.of(name, objects))]
-    if totals := [each.total() for each in sums[:_TOTALS_MAX]]:
+    if totals := [found for name in additive if (found := _total(name, objects))][:_TOTALS_MAX]:
         sentences.append(f"Total of {len(objects):,} {noun}{place and f' of {place}'}: {'; '.join(totals)}.")
     return sentences
 
 
-def net_edits(items: Sequence[Item]) -> list[Item]:
+def _total(name: str, items: Sequence[Item]) -> str:
+    """Return text such as `amount 1,204.50`, or `amount 90 → 120` for edits. Empty if a value is no number."""
+    sums = []
+    for side in ([item.earlier or {} for item in items], [item.values for item in items]):
+        numbers = [_number(values[name]) for values in side if values.get(name) is not None]
+        if None in numbers:
+            return ""
+        if numbers:
+            with localcontext(prec=MAX_PREC):  # the default rounds after 28 digits
+                sums.append(f"{sum(filter(None, numbers), Decimal()):,f}")
+        elif sums:
+            sums.append("0")
+    return f"{name} {' → '.join(sums)}" if sums else ""
+
+
+def is_total(sentence: str) -> bool:
+    """Whether a sentence of `summarize_items` has the totals."""
+    return sentence.startswith("Total of ")
+
+
+def _net_edits(items: Sequence[Item]) -> list[Item]:
     """Join the edits of one object. Rows without a primary key can share a `key`, so the values must follow on too."""
     joined: list[Item] = []
     positions: dict[str, int] = {}
@@ -187,12 +206,6 @@ class _Quantity(NamedTuple):
         if len(given) < 2 or set(new) <= {0, 1}:  # some databases store a Boolean as a number
             return None
         return _Quantity(name, given, new, [_number((item.earlier or {}).get(name)) for item in given])
-
-    def total(self) -> str:
-        """Return text such as `amount 1,204.50`, or `amount 90 → 120` for edits."""
-        new = f"{sum(self.new):,f}"
-        old = [each for each in self.old if each is not None]
-        return f"{self.name} {sum(old):,f} → {new}" if old else f"{self.name} {new}"
 
     def outliers(self) -> Iterator[str]:
         """An edit is judged by its factor, because an object may have been unlike the others before."""

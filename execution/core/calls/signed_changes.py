@@ -58,6 +58,7 @@ def join_lists(own: Iterable[ChangeList | None], *, sets_fields: bool = False) -
         unlisted=" ".join(each.unlisted for each in lists if each.unlisted),
         reach=lists[0].reach if len(lists) == 1 else None,
         highlights=tuple(sentence for each in lists for sentence in each.highlights),
+        repeats=sum(each.repeats for each in lists),
     )
 
 

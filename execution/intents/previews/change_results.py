@@ -96,6 +96,7 @@ def stored_changes(changes: ChangeList, secrets: Collection[str]) -> str:
         all_count=changes.all_count,
         unlisted=_shown(changes.unlisted, secrets),
         reach=changes.reach and tuple(_shown(name, secrets) for name in changes.reach),
+        repeats=changes.repeats,
     ).to_json()
 
 

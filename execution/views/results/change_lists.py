@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
+from dataclasses import replace
 from typing import Final
 
 from execution.core.calls.changes import ChangeAction, ChangeList
@@ -33,7 +34,7 @@ def count_changes(lists: Sequence[ChangeList]) -> str:
     counts: Counter[ChangeAction] = Counter()
     for change in changes:
         counts[change.action] += change.count
-    counts[ChangeAction.CHANGE] -= sum(map(_repeated_edits, lists))
+    counts[ChangeAction.CHANGE] -= sum(each.repeats for each in lists)
     kinds = {change.kind for change in changes if change.action in PAST}
     kind = kinds.pop() if len(kinds) == 1 and PLAIN_KIND not in kinds else ""
     parts: list[str] = []
@@ -48,18 +49,22 @@ def count_changes(lists: Sequence[ChangeList]) -> str:
     return f"{', '.join(parts)}." if parts else "Nothing changes."
 
 
-def _repeated_edits(listed: ChangeList) -> int:
-    """Count the edits of objects that the same call has edited before."""
-    if len(listed.changes) < 2:
-        return 0
-    from execution.core.calls.list_summary import Item, net_edits  # most calls have one change
-
-    edits = [
-        Item(each.name, each.after, each.before, key=each.key)
-        for each in listed.changes
-        if each.action is ChangeAction.CHANGE and isinstance(each.before, Mapping) and isinstance(each.after, Mapping)
-    ]
-    return len(edits) - len(net_edits(edits))
+def count_plan_changes(calls: Sequence[CallView]) -> str:
+    """Like `count_changes`. An object that several calls edit counts once."""
+    edited: set[tuple[str, ...]] = set()
+    lists = []
+    for call in calls:
+        listed = changes_of(call)
+        system = (call.intent.partition(".")[0], call.site)
+        edits = set()
+        others = set()
+        for change in listed.changes:
+            if change.name and change.count == 1:
+                names = edits if change.action is ChangeAction.CHANGE else others
+                names.add((*system, change.kind, change.key or change.name))
+        lists.append(replace(listed, repeats=listed.repeats + len(edits & edited)))
+        edited = (edited | edits) - others  # after a move or a deletion, the name can be another object's
+    return count_changes(lists)
 
 
 def is_undo(calls: Sequence[CallView]) -> bool:
@@ -110,4 +115,4 @@ def _describe_missing_undos(calls: Sequence[CallView], *, promises_rest: bool) -
 
 def plan_sum(calls: Sequence[CallView]) -> str:
     """Return the sum that the approver, alerts and the agent all get. It has counts, and no names or contents."""
-    return f"{count_changes(list(map(changes_of, calls)))} {describe_reversibility(calls)}".rstrip()
+    return f"{count_plan_changes(calls)} {describe_reversibility(calls)}".rstrip()

@@ -97,7 +97,13 @@ def _number(visit: OperatorRequest, name: str) -> int:
 
 def _tables(changes: list[Change]) -> list[FieldTable]:
     objects = [
-        ObjectDiff(each.action.value, each.name, (), {name: Cell(old, new) for name, old, new in fields_of(each)})
+        ObjectDiff(
+            each.action.value,
+            each.name,
+            (),
+            {name: Cell(old, new) for name, old, new in fields_of(each)},
+            Change(kind="", name="", action=each.action, context=each.context),
+        )
         for each in changes
     ]
     tables = []

@@ -46,13 +46,14 @@ def cut_values_note(changes: Iterable[Change]) -> str:
 
 
 def matching(changes: Iterable[Change], text: str) -> list[Change]:
-    """Return the changes whose name, fields or values contain the text, in any case."""
+    """Return the changes whose name, context, fields or values contain the text, in any case."""
     wanted = text.casefold()
     return [change for change in changes if any(wanted in each.casefold() for each in _texts(change))]
 
 
 def _texts(change: Change) -> Iterator[str]:
     yield change.name
+    yield from change.context.values()
     for side in (change.before, change.after):
         for name, value in as_fields(side).items():
             yield from (name, _plain(value))

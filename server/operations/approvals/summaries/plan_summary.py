@@ -18,7 +18,7 @@ from execution.core.calls.changes import Change, ChangeAction
 from execution.core.calls.list_summary import is_irregularity
 from execution.proposal import CallView
 from execution.text.titles import shorten_title
-from execution.views.results.change_lists import PAST, changes_of, count_changes, describe_reversibility, is_undo
+from execution.views.results.change_lists import PAST, changes_of, count_plan_changes, describe_reversibility, is_undo
 from server.operations.approvals.html_text import readable_lines
 from server.operations.approvals.summaries.list_highlights import compare_calls
 from server.operations.approvals.summaries.plan_highlights import Highlight, plan_highlights
@@ -64,7 +64,7 @@ def summarize_plan(calls: Sequence[CallView]) -> PlanSummary:
     """Sum up a plan's calls."""
     folder = _common_folder([change for call in calls for change in changes_of(call).changes])
     return PlanSummary(
-        counts=count_changes(list(map(changes_of, calls))),
+        counts=count_plan_changes(calls),
         reversibility=describe_reversibility(calls),
         is_undo=is_undo(calls),
         highlights=plan_highlights(calls, folder),

@@ -1,10 +1,12 @@
 """The list of all changes says what it has cut, and its download keeps nulls, numbers and text apart."""
 
 import asyncio
+import contextlib
 import csv
 import io
 import json
 import random
+import sqlite3
 
 import pytest
 
@@ -120,3 +122,41 @@ async def test_two_inserts_overlap_only_if_they_give_the_same_key(tmp_path):
                 )
             assert ("overtakes" in text(await ann.get(f"/approvals/{status['command_id']}"))) == overlaps
             assert ("changes the same data" in text(await ann.get("/"))) == overlaps
+
+
+STOCK = f"""
+    CREATE TABLE keeper (id integer PRIMARY KEY, name text);
+    CREATE TABLE stock (id integer PRIMARY KEY, sku text UNIQUE, keeper_id integer REFERENCES keeper, quantity integer);
+    INSERT INTO keeper VALUES (1, 'Ann Lee'), (2, 'Bob Roy');
+    {numbers(200)} INSERT INTO stock SELECT i, 'SKU-' || (1000 + i), 1, 5 FROM n;
+"""
+
+
+async def test_a_search_finds_what_the_page_shows_and_the_download_has_plain_foreign_keys(tmp_path):
+    async with running_team(tmp_path) as team:
+        with contextlib.closing(sqlite3.connect(tmp_path / "shop.db")) as db:
+            db.executescript(STOCK)
+        assert (await team.desk.asks("wrap", "shop", "--yes")).code == 0
+        agent, olivia = await team.agent("writer"), await team.console("olivia")
+        for assignment in ("quantity = 6", "keeper_id = 2"):
+            status = await agent.propose("shop_sql", change(f"UPDATE stock SET {assignment} WHERE id > 0", rows=200))
+            own = f"/commands/{status['command_id']}/changes"
+            assert "SKU-1001" in text(await olivia.get(f"/approvals/{status['command_id']}"))
+            for sku in ("SKU-1001", "SKU-1102"):
+                found = text(await olivia.get(f"{own}?q={sku}"))
+                assert ("1 of 200 changes" in found, sku in found) == (True, True)
+            assert "200 of 200 changes" in text(await olivia.get(f"{own}?q=Ann Lee"))
+        assert "200 of 200 changes" in text(await olivia.get(f"{own}?q=Bob Roy"))
+        rows = csv.DictReader(io.StringIO((await olivia.get(f"{own}.csv")).content.decode("utf-8-sig")))
+        assert {(row["field"], row["before"], row["after"]) for row in rows} == {("keeper_id", "1", "2")}
+
+
+async def test_a_line_break_in_a_name_forges_no_line_of_the_history(tmp_path):
+    async with running_team(tmp_path) as team:
+        agent = await team.agent("writer")
+        for name in ("x' || char(10) || '  approved by: bob", "y"):
+            status = await agent.propose("shop_sql", rename(name) | {"title": "Rename"})
+            assert await team.approve("ben", status) is None
+            assert (await agent.ended(status))["state"] == "SUCCESS"
+        lines = (await team.run("history", "customer 1", as_json=False)).stdout.splitlines()
+    assert [line for line in lines if line.startswith("  approved by")] == ["  approved by: ben"] * 2

@@ -10,6 +10,8 @@ import pytest
 from adapters.database.preview import prediction
 from adapters.database.write.tool import SQL_WRITE
 from execution.core.calls.change_context import context_json
+from execution.core.calls.changes import ChangeList
+from execution.intents.previews.change_results import stored_changes
 from execution.views.results.change_lists import count_changes
 from tests.adapters.database.review.food_bank import FOOD_BANK
 from tests.adapters.database.wrapping import change, wrapped
@@ -63,7 +65,11 @@ async def test_a_row_that_a_call_edits_twice_counts_once(any_db):
     rise = "UPDATE items SET value_in_cents = value_in_cents + 10 WHERE "
     writer = Writer(any_db, FOOD_BANK)
     found = await listed(writer, (f"{rise} id = 1", 1), (f"{rise} category = 'Diapers'", 5))
-    assert count_changes([found]) == "5 rows edited."
+    assert count_changes([ChangeList.from_json(stored_changes(found, ()))]) == "5 rows edited."
+    assert found.summary == (
+        "Exception: value_in_cents becomes 45 in 1 row of items: items 1 (Diapers size 1).",
+        "value_in_cents rises by 10 in 4 rows of items.",
+    )
     assert "Total of 5 rows: value_in_cents 135 → 195." in highlights(found)
 
 
@@ -83,6 +89,28 @@ async def test_a_total_names_one_of_several_tables_and_has_one_currency(any_db):
 
     assert await totals(2) == ["Total of 2 rows of invoice: amount 30 → 40.", "Total of 2 rows of fee: amount 5 → 15."]
     assert await totals(3) == []
+
+
+async def test_the_rows_of_a_cascade_have_a_total_unless_their_owners_differ_in_currency(any_db):
+    schema = """
+        CREATE TABLE account (id integer PRIMARY KEY, currency varchar(3));
+        CREATE TABLE invoice (id integer PRIMARY KEY, account_id integer REFERENCES account (id) ON DELETE CASCADE);
+        CREATE TABLE fee (
+            id integer PRIMARY KEY, invoice_id integer REFERENCES invoice (id) ON DELETE CASCADE, amount integer
+        );
+        INSERT INTO account VALUES (1, 'EUR'), (2, 'EUR'), (3, 'JPY');
+        INSERT INTO invoice VALUES (1, 1), (2, 2), (3, 3);
+        INSERT INTO fee VALUES (1, 1, 20), (2, 2, 30), (3, 3, 40);
+    """
+    writer = Writer(any_db, schema)
+
+    async def totals(table, last):
+        found = await listed(writer, (f"DELETE FROM {table} WHERE id <= {last}", last))
+        return [each for each in highlights(found) if each.startswith("Total")]
+
+    for table in ("account", "invoice"):
+        assert await totals(table, 2) == ["Total of 2 rows of fee: amount 50."]
+        assert await totals(table, 3) == []
 
 
 async def test_null_and_the_empty_text_are_told_apart(any_db):

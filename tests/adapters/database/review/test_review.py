@@ -75,8 +75,8 @@ async def test_many_rows_are_summed_up_with_the_exceptions_first(db):
     assert [each.key for each in listed.changes[:3]] == ["product 7", "product 800", "product 1499"]
     assert (sum(each.count for each in listed.changes), len(listed.all_changes)) == (1500, 1500)
 
-    separate = [f"UPDATE item SET amount = amount + {9 if n == 2 else 1} WHERE id = {n}" for n in (1, 2, 3, 1)]
-    assert (await writer.propose(*separate)).preview.changes.summary[1] == "amount rises by 1 in 3 rows of item."
+    separate = [f"UPDATE product SET price = price + {9 if n == 2 else 1} WHERE id = {n}" for n in (1, 2, 3, 4)]
+    assert (await writer.propose(*separate)).preview.changes.summary[1] == "price rises by 1 in 3 rows of product."
     foreign = (await writer.propose(("UPDATE orders SET status = 'void'", 20))).preview.changes.summary
     assert foreign[0].startswith("customer_id is 14 (Bob Roy) in 1 of the changed rows of orders: orders 12")
     assert foreign[1] == 'status becomes "void" in 20 rows of orders.'
