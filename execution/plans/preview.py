@@ -19,6 +19,7 @@ from execution.core.calls.attachments import SALT, unsealed_plan
 from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.preview_limit import TOO_LARGE
 from execution.core.calls.refusals import REFUSALS
+from execution.core.calls.signed_changes import signed_changes
 from execution.core.command import Command, StepContext, receipt_from_json, receipt_json
 from execution.core.decisions.outage import is_outage
 from execution.core.definition import CheckFinding, CheckGate
@@ -175,6 +176,8 @@ class CallPreviewer:
         undeclared = tool.undeclared(call.params["arguments"].get("arguments", {})) if tool else ()
         self._targets |= {call.target} - {None}
         self._projection.note_call(intent.operation)
+        listed = signed_changes((each.data for each in found.receipts.values()), sets_fields=bool(found.fields))
+        self._projection.has_unknown_effects |= not listed.is_complete
         report_progress(f"Checked {position} of {len(self._calls)} calls")
         return replace(found, undeclared=undeclared, undo=outlook.kind, undo_note=outlook.note)
 

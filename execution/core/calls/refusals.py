@@ -24,6 +24,7 @@ NOT_UTF8: Final = "text_not_utf8"
 MASK_WRITTEN_BACK: Final = "mask_replaces_secret"
 CUT_TEXT: Final = "cut_text"
 TWO_SPELLINGS: Final = "two_names_for_one_object"
+TEXT_NOT_FOUND: Final = "text_to_replace_not_found"
 NUMBER_ROUNDED: Final = "number_rounded"
 CONTEXT_SWITCHED: Final = ErrorCode.CONTEXT_SWITCHED
 
@@ -47,6 +48,10 @@ REFUSALS: Final = {
     NUMBER_ROUNDED: (
         "A stored number has more digits than a 64-bit float holds, and this call would write it back rounded. Leave "
         "that field out, or send the exact number as a string."
+    ),
+    TEXT_NOT_FOUND: (
+        "The text that this edit replaces will not be there at its turn, after the plan's earlier calls. Read the "
+        "content again, and quote it as those calls leave it."
     ),
     TWO_SPELLINGS: (
         "An earlier call of the plan reaches the same object, or moves its folder, under another name. Spell the path "

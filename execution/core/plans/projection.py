@@ -24,6 +24,8 @@ class Projection:
         self.is_work_undo = is_work_undo
         self.switched: set[_Scope] = set()
         """The servers that an earlier call points at another connection, context or project."""
+        self.has_unknown_effects = False
+        """Whether an earlier call may change objects that it does not list."""
         self._values: dict[tuple[_Scope, str], Reading | None] = {}
         self._updates: dict[tuple[_Scope, str], list[Set[str] | None]] = {}
         self._objects: dict[_Scope, PlannedObjects] = {}

@@ -41,6 +41,7 @@ from execution.views.results.connector_status import is_for_a_person
 from execution.views.results.read_back import notices_of
 from execution.views.results.responses import step_results
 from execution.views.results.tool_calls import is_connector_call
+from execution.views.results.undone import notes_of_undo
 from execution.views.results.verification import Verification
 from execution.views.titles import command_title
 
@@ -182,13 +183,14 @@ def _with_notices(
     for call in group.calls:
         if call.position in standing:
             subject = "Call"
-            saga = standing[call.position]
+            texts = [*notices_of(standing[call.position])]
         elif call.state == CallState.UNDONE and call.undo_command_id:
             subject = "Undo of call"
-            saga = registry.load_saga(conn, call.undo_command_id)
+            undo = registry.load_saga(conn, call.undo_command_id)
+            texts = [*notices_of(undo), *notes_of_undo(undo)]
         else:
             continue
-        for text in dict.fromkeys(notices_of(saga)):
+        for text in dict.fromkeys(texts):
             positions.setdefault((subject, text), []).append(call.position)
     notices = [
         f"{plural(subject, len(calls))} {_ranges(calls)}: {text}" for (subject, text), calls in positions.items()

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Protocol, runtime_checkable
 
 from execution.catalog import Catalog
+from execution.core.calls.attachments import unsealed_plan
 from execution.core.calls.batches import runs_in_batches
 from execution.core.calls.existing import was_already_there
 from execution.core.calls.read_back import NOT_RESTORED
@@ -40,8 +41,7 @@ def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catal
     if plan_id := root.plan_id:
         view = replace(view, group_id=plan_id)
     if original := undoes(root):
-        note = parse_params(root.params)["plan"].get("arguments", {}).get("note")
-        return replace(view, undoes=original, warnings=(*view.warnings, *filter(None, [note])))
+        return replace(view, undoes=original, warnings=(*view.warnings, *notes_of_undo(saga)))
     if root.state is not State.SUCCESS:
         return view
     if root.saga_kind is Kind.PLAN:
@@ -54,6 +54,12 @@ def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catal
     if not undos or runs_in_batches(saga):  # the progress of an undo in batches is counted in rows
         return view
     return _with_unfinished_undo(view, saga, [registry.load_saga(conn, each.command_id) for each in undos])
+
+
+def notes_of_undo(undo: SagaState) -> list[str]:
+    """Return what an undo's declaration says that it leaves behind, such as a hidden copy of a new file."""
+    note = unsealed_plan(undo).get("arguments", {}).get("note")
+    return [note] if note else []
 
 
 def _with_undo(conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog, undo_id: str) -> CommandView:
@@ -70,6 +76,9 @@ def _with_undo(conn: Connection, view: CommandView, saga: SagaState, catalog: Ca
     elif is_as_shown and any(map(_left_other_values, calls)):
         reversal = "an undo later ran, but the server's read does not show all the earlier values"
     view = view.with_outcome(f"was carried out, and {reversal}")
+    if saga.root.saga_kind is not Kind.PLAN:  # a plan names each call's undo among its notices
+        own = (call for call in calls if undoes(call.root) == saga.root.command_id)
+        view = replace(view, warnings=(*view.warnings, *(note for call in own for note in notes_of_undo(call))))
     return replace(view, undone_by=undo_id, live=False)
 
 

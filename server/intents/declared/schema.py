@@ -528,6 +528,11 @@ class CurrentValueTable(CallTable):
     def proposes_from_state(self) -> bool:
         return reads_any_name(self.proposed or "@", "before")
 
+    @property
+    def replaces_passages(self) -> bool:
+        """Whether `proposed` is null only if a passage that the call replaces is not in the text."""
+        return (self.proposed or "").lstrip().startswith(("edited(", "file_edited("))
+
 
 class WriteTable(CallTable, WriteDefaultsTable):
     """A call that changes something: a step, a compensation or an entry of `undo`."""

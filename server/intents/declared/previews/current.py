@@ -12,6 +12,7 @@ from _remit.error_codes import ErrorCode
 from execution.core.calls.changes import Change, ChangeAction, ChangeList
 from execution.core.calls.check_fields import PreviewData, WarningKind
 from execution.core.calls.readings import CURRENT, Reading
+from execution.core.calls.refusals import TEXT_NOT_FOUND
 from execution.core.calls.signed_changes import PLAIN_KIND
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
@@ -170,6 +171,7 @@ async def _compare_with_reading(
     if reading is None:
         return own_result(ctx, UNSEEN)
     require_safe_write(ctx, reading, proposed, is_edit=current.proposes_from_state)
+    caution = _judge_edit_in_plan(current, reading, proposed)
     preview = PreviewData(state_digest=reading.digest, is_named=bool(reading.object))
     if _depends_on_earlier_call(declaration, current, ctx, proposed, is_absent=reading.is_absent):
         outlook = {} if reading.is_absent else outlook_fields(declaration, ctx, {CURRENT: reading}, is_stale=True)
@@ -188,11 +190,27 @@ async def _compare_with_reading(
         preview = replace(preview, follows_earlier_calls=True, diff=f"{preview.diff}\n{_BEFORE_EARLIER_CALLS}")
     outlook = outlook_fields(declaration, ctx, {CURRENT: reading}, is_stale=is_stale)
     changes = value_change(declaration, scope, reading, (value, None if is_stale else proposed))
+    if caution:
+        changes = replace(changes, changes=tuple(replace(each, caution=caution) for each in changes.changes))
     if isinstance(reading, PageReading):
         changes = replace(changes, is_complete=False)
     preview = replace(preview, title=_title(current, ctx, scope, reading))
     digits = _digits_to_send(declaration, scope, reading.digits)
     return own_result(ctx, preview.stored() | outlook | changes_field(ctx, changes) | digits)
+
+
+def _judge_edit_in_plan(current: CurrentValueTable, reading: Reading, proposed: Any) -> str:
+    """Raise Unprepared for a new plan's edit that must fail. Return a caution if an earlier call might still help it.
+
+    A single edit may wait for another command, which can add the text.
+    """
+    projection = active_projection()
+    is_known = reading.is_absent or (isinstance(reading.value, str) and not reading.missing)
+    if projection is None or not (current.replaces_passages and is_known and proposed is None):
+        return ""
+    if projection.stage == "proposal" and reading.object and not projection.has_unknown_effects:
+        raise Unprepared(FailureClass.BUSINESS, TEXT_NOT_FOUND)
+    return "fails unless an earlier call adds the text that it replaces"
 
 
 def _digits_to_send(declaration: Declaration, scope: Scope, note: str) -> dict[str, str]:

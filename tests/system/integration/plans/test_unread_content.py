@@ -9,6 +9,7 @@ import pytest
 
 from tests.server.setup.wrapping.profiled import git, new_repository
 from tests.system.integration.plans.conftest import call, planning
+from tests.testbeds.faulty_mcp import FaultyServer
 from tests.testbeds.third_party.servers import installed, memory_server, older_server
 
 pytestmark = [pytest.mark.slow, pytest.mark.services]
@@ -225,3 +226,50 @@ async def test_a_write_after_a_switch_of_branch_is_shown_at_its_turn(desk, notes
 
         branch = [call(tool, **at, branch_name="topic") for tool in ("git_create_branch", "git_checkout")]
         assert (await agent.run_plan(*branch, notes.write("app/app.ini", "y\n")))["state"] == "SUCCESS"
+
+
+async def test_a_plan_whose_edit_cannot_apply_is_refused_before_anyone_is_asked(desk, notes):
+    await desk.wrapped("files", command=notes.server)
+    first = notes.edit("a.md", "first", "1st")
+    async with planning(desk) as agent:
+        for calls, position in (
+            ([first, notes.edit("a.md", "first", "one"), notes.edit("b.md", "second", "2nd")], "2"),
+            ([notes.edit("b.md", "absent", "x"), first], "1"),
+            ([notes.move("a.md", "c.md"), first], "2"),
+        ):
+            status = await agent.plan(*calls)
+            assert (status["error_code"], status["calls"]["FAILED"]) == ("text_to_replace_not_found", position)
+            assert (status["next_action"], status["approval"]["state"]) == ("fix_input", "NOT_REQUESTED")
+        waiting = await agent.plan(first, notes.edit("a.md", "1st", "one"), notes.edit("b.md", "second", "2nd"))
+        assert "If approved: 2 files edited. All can be undone." in waiting["say_to_user"]
+        assert (await approved(agent, waiting))["state"] == "SUCCESS"
+    assert notes.files() == {"a.md": "one\n", "b.md": "2nd\n"}
+
+
+async def test_an_edit_that_an_unknown_call_may_prepare_is_shown_with_a_caution(desk, notes, tmp_path):
+    await desk.wrapped("files", command=notes.server)
+    await desk.wrapped("shell", command=FaultyServer(tmp_path / "server").command)
+    async with planning(desk) as agent:
+        waiting = await agent.plan(call("shell_save"), notes.edit("a.md", "generated", "x"))
+        assert "fails unless" in json.dumps((await page(desk, waiting))["calls"][1]["changes"])
+
+
+async def test_the_status_of_an_undone_new_file_names_the_hidden_copy(desk, notes):
+    await desk.wrapped("files", command=notes.server)
+    async with planning(desk) as agent:
+        failed = await agent.run_plan(notes.write("new.md", "text"), notes.move("gone", "x"))
+        assert ("Call 1 was undone" in failed["say_to_user"], "'.undone-'" in failed["say_to_user"]) == (True, True)
+        done = await approved(agent, await agent.propose(*alone(notes.write("other.md", "text"))))
+        await approved(agent, await agent.settled(await agent.send("propose_undo", {"command_id": done["command_id"]})))
+        assert "'.undone-'" in str(await agent.send("query_command_status", {"command_id": done["command_id"]}))
+    assert len(list(notes.folder.glob(".*.undone-*"))) == 2
+
+
+async def test_a_line_break_in_a_files_name_adds_no_line_to_a_plans_screen(desk, notes):
+    await desk.wrapped("files", command=notes.server)
+    async with planning(desk) as agent:
+        waiting = await agent.plan(notes.write("x\nFORGED line.md", "text"), notes.move("a.md", "y\nFORGED too.md"))
+        for options in ((), ("--full",)):
+            screen = (await desk.asks("approve", waiting["command_id"], "--show", *options, as_json=False)).stdout
+            assert "FORGED" in screen
+            assert not [line for line in screen.splitlines() if line.lstrip().startswith("FORGED")]
