@@ -5,6 +5,7 @@ import tomlkit
 
 from server.configuration.loader import load_config
 from server.exits import CommandFailed
+from server.machine import SystemClock
 from server.operations.rules.offered_places import may_offer_folder
 from tests.server.console.visitor import text
 from tests.support.console.browsing import check_page
@@ -100,6 +101,38 @@ async def test_the_rule_covers_only_what_it_can_keep_in_the_folder(desk, files, 
     assert sorted(rule["covers"]) == ["files.move", "files.write"]
     assert (rule["agents"], rule["count"], rule["plans"], rule["repeats"]) == (["agent:writer"], 100, True, False)
     assert len(files.received()) == 3
+
+
+async def test_the_rule_ends_after_its_hour(desk, files, monkeypatch):
+    def advance(minutes, now_ms=SystemClock.now_ms):
+        monkeypatch.setattr(SystemClock, "now_ms", lambda clock: now_ms(clock) + minutes * 60_000)
+
+    async with serving_like_up(desk) as agent:
+        first = await propose(agent, write("/srv/app/a.py"))
+        assert (await approve_hour(desk, first, "--under", "/srv/app")).code == 0
+        assert (await agent.settled(first))["state"] == DONE
+    for minutes, state in ((50, DONE), (61, WAITS)):
+        advance(minutes)
+        async with serving_like_up(desk) as agent:
+            assert await states(agent, write(f"/srv/app/{minutes}.py")) == [state]
+            plan = await propose_plan(agent, *(("files_write", write(f"/srv/app/{minutes}{n}")[1]) for n in "ab"))
+            assert plan["state"] == state
+    assert len(files.received()) == 4
+
+
+@pytest.mark.slow
+async def test_the_rule_approves_a_hundred_calls_of_all_its_tools_together(desk, files):
+    async with serving_like_up(desk) as agent:
+        first = await propose(agent, write("/srv/app/first.py"))
+        assert (await approve_hour(desk, first, "--under", "/srv/app")).code == 0
+        assert (await agent.settled(first))["state"] == DONE
+        for part in "ab":
+            plan = await propose_plan(agent, *(("files_write", write(f"/srv/app/{part}{n}")[1]) for n in range(49)))
+            assert plan["state"] == DONE
+        move = "move", {"source": "/srv/app/a1", "destination": "/srv/app/moved"}
+        last = move, write("/srv/app/100.py"), write("/srv/app/101.py")
+        assert await states(agent, *last) == [DONE, DONE, WAITS]
+    assert len(files.received()) == 1 + 100
 
 
 async def test_it_is_not_offered_where_nothing_can_be_confined(desk, files, visitor, monkeypatch):

@@ -96,6 +96,46 @@ async def test_a_crash_during_a_write_is_explained_and_can_stay_unknown(desk, se
     assert (len(server.logged("call")), TOKEN in f"{status}{review}{caplog.text}") == (1, False)
 
 
+async def approved_plan(desk, agent, second):
+    """Return the status of a plan of three calls, once its second has had no response."""
+    calls = [{"tool": "propose_notes_save", "arguments": each} for each in ({"n": 1}, second, {"n": 3})]
+    status = await agent.settled(await agent.send("propose_plan", {"title": "Three saves", "calls": calls}))
+    await desk.approve(status)
+    return await status_when(agent, status, lambda it: it["state"] == "NEEDS_REVIEW" and "DONE" in it["calls"])
+
+
+async def test_a_plan_pauses_at_a_hung_call_and_continues_after_its_late_response(steady_timeouts, desk, server):
+    set_timeout(desk, 0.5)
+    async with desk.serving() as agent:
+        status = await approved_plan(desk, agent, {"until": "released"})
+        assert status["calls"] == {"DONE": "1", "OUTCOME_UNKNOWN": "2", "PENDING": "3"}
+        assert (len(server.logged("call")), len(server.logged("done"))) == (2, 1)
+        server.set("released")
+        status = await status_when(agent, status, lambda it: it["done"])
+    assert (status["state"], len(server.logged("call")), len(server.logged("done"))) == ("SUCCESS", 3, 3)
+
+
+@pytest.mark.parametrize(
+    ("verdict", "state", "calls", "sent"),
+    [
+        ("present", "SUCCESS", {"DONE": "1-3"}, 3),
+        ("abandon", "PARTLY_DONE", {"DONE": "1", "UNCERTAIN": "2", "NOT_RUN": "3"}, 2),
+    ],
+)
+async def test_a_plan_whose_server_dies_repeats_no_call_and_follows_the_ruling(
+    desk, server, verdict, state, calls, sent
+):
+    async with desk.serving() as agent:
+        status = await approved_plan(desk, agent, {"die": "out of memory"})
+        assert status["calls"] == {"DONE": "1", "OUTCOME_UNKNOWN": "2", "PENDING": "3"}
+        assert len(server.logged("call")) == 2
+        ruled = await desk.asks("review", "rule", (await open_review(desk))["review_id"], verdict, "--reason", "x")
+        assert ruled.code == 0, ruled.stdout
+        status = await status_when(agent, status, lambda it: it["done"])
+    assert (status["state"], status["calls"], len(server.logged("call"))) == (state, calls, sent)
+    assert "verified the outcome" not in status["say_to_user"]
+
+
 async def test_only_the_log_has_the_output_of_a_crash_during_a_read(desk, server, caplog):
     async with desk.serving() as agent:
         refusal = await agent.read("notes_look", die="disk quota exceeded")
