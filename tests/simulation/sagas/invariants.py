@@ -112,16 +112,24 @@ def check_status(shape, system, view):
         require("what stands is named", lasting | unknown <= named | spoken_for, f"{lasting | unknown}: {said}")
 
 
-def check_timeline(system, attempts, said, promises):
-    """`attempts` has those that the timeline shows for each write, by its name."""
+def check_timeline(system, attempts, said, promises, since=0):
+    """`attempts` has those that the timeline shows for each write, by its name. `since` counts earlier requests."""
     denied = {each.write for each in promises if each.text.startswith("It did not happen")}
+    confirmed = {each.write for each in promises if each.text.startswith("It happened")}
     for write, shown in attempts.items():
         is_denied = shown and all(each.settlement in ("QUIET", "UNSENT", "REFUSED") for each in shown)
         is_ruled = any(each.code == "ruled_present" for each in shown)
         if is_denied and write in system.standing and any(each.code == "ruled_absent" for each in shown):
             require("a ruling is shown as it was made", write in denied, write)
+        if write in confirmed:
+            require("a ruling is shown as it was made", is_ruled, write)
         if is_ruled and not write.startswith("undo_"):
             require("a ruling is shown as it was made", write in system.applied, write)
+        is_external = steps_named(write.removeprefix("undo_"))
+        if is_external and any(each.settlement == "LANDED" for each in shown):
+            require("the timeline shows only real effects", write in system.applied, write)
+        sent = system.requests[since:].count(write)
+        require("the timeline has every request", len(shown) >= sent, f"{write}: {len(shown)} of {sent}")
     if "accepted by the external system" in said:
         is_answered = any(each.settlement == "LANDED" for shown in attempts.values() for each in shown)
         require("only a response is an acceptance", is_answered, said)
@@ -167,9 +175,11 @@ def check_undone(shape, system, view, badge, *, has_begun):
         require("an undo that has begun is reported", "undone" in said, said)
 
 
-def check_waiting_undo(view, undo_id):
-    """Nothing is reversed before the approval."""
+def check_waiting_undo(view, badge, undo_id, earlier, earlier_badge):
+    """Nothing is reversed before the approval, so the views say what they said before the undo was proposed."""
     said = view.say_to_user
+    claims = [(each.live, each.extent, each.undone_by, step_outcomes(each)) for each in (view, earlier)]
+    require("a waiting undo changes no claim", claims[0] == claims[1] and badge == earlier_badge, claims)
     require("a waiting undo is reported as waiting", view.waiting_undo == undo_id and "undone" not in said, said)
 
 

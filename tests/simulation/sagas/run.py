@@ -79,6 +79,8 @@ class _Run:
         self._original_id = None
         self._is_undoing = False
         self._writes_before_undo = 0
+        self._requests_before_undo = 0
+        self._status_before_undo = None
         self._requests_at_stop = None
         self._overruled_before = 0
         """Promises with a lower index came before a stop or a late pivot."""
@@ -150,9 +152,10 @@ class _Run:
         self.report.seen.add("waited for its target")
 
     async def _undo(self):
-        before = len(self.system.requests)
+        self._requests_before_undo = len(self.system.requests)
         standing = self.system.standing
         self._original_id, self._writes_before_undo = self._command_id, len(self.system.applied)
+        self._status_before_undo = await self._harness.status(self._command_id)
         try:
             self._command_id = await self._harness.propose_undo(self._command_id)
         except IntakeRefused as error:
@@ -164,7 +167,7 @@ class _Run:
         self._is_undoing = True
         self._inject(self.shape.undo_faults)
         await self._finish()
-        undone = {write.removeprefix("undo_") for write in self.system.requests[before:]}
+        undone = {write.removeprefix("undo_") for write in self.system.requests[self._requests_before_undo :]}
         require("an undo reverses only what stands", undone <= standing, undone)
 
     def _inject(self, faults):
@@ -181,7 +184,10 @@ class _Run:
         harness, self._promises = self._harness, []
         if (await harness.settle(self._command_id)).state == "AWAITING_APPROVAL":
             if self._is_undoing:
-                invariants.check_waiting_undo(await harness.status(self._original_id), self._command_id)
+                original, earlier = await harness.status(self._original_id), self._status_before_undo
+                badges = views.badge_of(original), views.badge_of(earlier)
+                invariants.check_waiting_undo(original, badges[0], self._command_id, earlier, badges[1])
+                require("a waiting undo sends nothing", len(self.system.applied) == self._writes_before_undo)
             await harness.approve(self._command_id)
         for _ in range(RULINGS_MAX):
             await self._pause()
@@ -225,6 +231,10 @@ class _Run:
             invariants.check_undo(self.shape, self.system, view, original)
             has_begun = len(self.system.applied) > self._writes_before_undo
             invariants.check_undone(self.shape, self.system, original, views.badge_of(original), has_begun=has_begun)
+            attempts = await views.load_attempts(self._harness, view)
+            invariants.check_timeline(
+                self.system, attempts, view.say_to_user, self._promises, since=self._requests_before_undo
+            )
             if original.is_partly_undone:
                 self.report.seen.add("half undo")
         else:
