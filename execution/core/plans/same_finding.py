@@ -87,11 +87,26 @@ def covers_turn(signed: Receipt, real: Receipt, *, is_high_risk: bool) -> bool:
     if shown.state_json is not None:
         states = (found.state_json, found.former_state_json, found.state_parts_json)
         return same_finding(signed, real) or any(_completes_state(shown, found, state) for state in states)
+    if _is_as_shown(shown, found):
+        return True
     if is_high_risk or found.warning is not None or _loses_undo(shown, found):
         return False
     if shown.follows_earlier_calls:
         return _has_kept_fields(shown, found)
     return all(digest == ABSENT.digest for digest in _guarded_fields(real.data).values())
+
+
+def _is_as_shown(shown: PreviewData, found: PreviewData) -> bool:
+    """Whether a second question would show the diff and the warning that the plan's page had."""
+    if shown.is_unseen or shown.diff is None or found.diff is None or shown.state_digest is None:
+        return False
+    if found.warning not in (None, shown.warning) or _loses_undo(shown, found) or not _has_kept_fields(shown, found):
+        return False
+    if shown.state_digest == found.state_digest:  # the plan's diff may end with a note on the earlier calls
+        return f"{shown.diff}\n".startswith(f"{found.diff}\n")
+    # A diff can be cut, so the copy of what is deleted must be the same too.
+    is_same_copy = shown.packed_deleted_copy == found.packed_deleted_copy
+    return shown.kept_digests is not None and shown.diff == found.diff and is_same_copy
 
 
 def _has_kept_fields(shown: PreviewData, found: PreviewData) -> bool:

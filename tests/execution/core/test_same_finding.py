@@ -39,3 +39,25 @@ def test_a_warning_that_was_signed_without_its_kind_still_matches(fields):
     real = Receipt(resource_id="", data={**signed.data, "remit_severity": "loss"})
     assert same_finding(signed, real)
     assert is_same_result(signed, real)
+
+
+DELETION = {"remit_state": "a", "remit_diff": "-x", "remit_warning": "Lost.", "remit_kept": "k", "remit_deleted": "c"}
+
+
+@pytest.mark.parametrize(
+    ("found", "is_covered"),
+    [
+        ({}, True),
+        ({"remit_state": "b"}, True),
+        ({"remit_diff": "-y"}, False),
+        ({"remit_warning": "More is lost."}, False),
+        ({"remit_state": "b", "remit_diff": "-x\n-y"}, False),
+        ({"remit_state": "b", "remit_deleted": "d"}, False),
+        ({"remit_state": "b", "remit_kept": "other"}, False),
+    ],
+)
+@pytest.mark.parametrize("is_high_risk", [False, True])
+def test_a_deletion_after_other_calls_is_covered_while_it_is_as_shown(found, is_covered, is_high_risk):
+    signed = Receipt(resource_id="", data={**DELETION, "remit_follows": True})
+    real = Receipt(resource_id="", data=DELETION | found)
+    assert covers_turn(signed, real, is_high_risk=is_high_risk) is is_covered
