@@ -45,6 +45,7 @@ class DraftLookup:
     blocks_approval: an approval could not be carried out while the draft is in this state.
     has_unsaved_work: WordPress has an autosave that the draft lacks. `unsaved_by` names its author, if the site does.
     scheduled_at: when WordPress publishes a scheduled draft, in UTC without a zone.
+    has_changed_post: someone has changed the post that an edit is for, so the edit would not be applied.
     """
 
     state: DraftState
@@ -53,11 +54,12 @@ class DraftLookup:
     unsaved_by: str = ""
     scheduled_at: str = ""
     admin_url: str = ""
+    has_changed_post: bool = False
 
     @property
     def is_ordinary(self) -> bool:
         """Whether there is nothing to tell an approver."""
-        return self.state is DraftState.DRAFT and not self.has_unsaved_work
+        return self.state is DraftState.DRAFT and not self.has_unsaved_work and not self.has_changed_post
 
     def to_json(self) -> str:
         """Return the text that `from_json` reads."""

@@ -33,7 +33,6 @@ from execution.articles.publishing.gates.fields import CHECK_POST_FIELDS
 from execution.articles.publishing.gates.pictures import PICTURE_GATES
 from execution.articles.publishing.picture_visibility import CREATE_DRAFT_WITH_PICTURES, PUBLISH_WITH_PICTURES
 from execution.articles.publishing.planning.plan import plan_publication, publishing_policy_hash, risk_minimum
-from execution.articles.publishing.site.draft_state import read_draft_state
 from execution.articles.publishing.site.links import CHECK_SITE_LINKS
 from execution.articles.publishing.site.search.field_effects import warnings_for_plans
 from execution.articles.publishing.site.take_over import check_take_over
@@ -49,6 +48,7 @@ from execution.articles.publishing.steps.mail import SEND_NOTIFICATION
 from execution.articles.publishing.steps.monitoring import REGISTER_MONITORING
 from execution.articles.publishing.steps.records import RECORD_PUBLICATION, STAGE_PUBLICATION_RECORD
 from execution.articles.publishing.steps.terms import CHECK_TERMS, TAG_STEPS
+from execution.articles.publishing.steps.waiting_edit import read_waiting_state
 from execution.articles.publishing.steps.webhook import SEND_WEBHOOK_WITH_CORRECTIONS
 from execution.articles.publishing.undo.later_edits import is_independent_edit
 from execution.articles.publishing.undo.proposals import ArticleUndo
@@ -138,7 +138,7 @@ def publish_intent(settings: PublishSettings) -> CatalogEntry:
         is_independent=is_independent_edit,
         learned_warnings=warnings_for_plans,
         written_values=read_article_values,
-        draft_state=read_draft_state,
+        draft_state=read_waiting_state,
         in_group=EDITS_IN_GROUPS,
     )
 

@@ -58,6 +58,8 @@ class DraftNotice:
     url: str
     is_risk: bool
     blocks_approval: bool
+    is_futile: bool = False
+    """An approval would be accepted, but nothing would be written."""
 
     @property
     def text_with_url(self) -> str:
@@ -73,6 +75,8 @@ def draft_notice(saga: SagaState, found: DraftLookup | None) -> DraftNotice | No
         found = DraftLookup(state=DraftState.PUBLISHED)
     if found is None:
         return None
+    if found.has_changed_post and found.state in (DraftState.DRAFT, DraftState.PENDING):
+        return _changed_post_notice(found)
     # Unsaved work matters more than a status that changes nothing.
     state = DraftState.DRAFT if found.has_unsaved_work and found.state is DraftState.PENDING else found.state
     is_duplicate = state is DraftState.PUBLISHED and is_preview_draft(saga)
@@ -85,6 +89,20 @@ def draft_notice(saga: SagaState, found: DraftLookup | None) -> DraftNotice | No
         url=_url_in_wordpress(saga, found),
         is_risk=state is not DraftState.PENDING,
         blocks_approval=found.blocks_approval,
+    )
+
+
+def _changed_post_notice(found: DraftLookup) -> DraftNotice:
+    return DraftNotice(
+        state=found.state,
+        label="out of date",
+        heading="The post has changed since this was proposed",
+        text="Remit does not overwrite that, so this edit would not be applied. Request changes to get a new one "
+        "from the agent, or reject it.",
+        url="",
+        is_risk=True,
+        blocks_approval=False,
+        is_futile=True,
     )
 
 
