@@ -28,6 +28,7 @@ from server.console.visibility import visible_among
 from server.endpoints.http_guard import extend_time_limit
 from server.exits import CommandFailed
 from server.operations.approvals import approvals
+from server.operations.approvals.by_itself import OUT_OF_DATE
 from server.operations.approvals.recheck import recheck_selection
 from server.operations.approvals.selection import Selection
 from server.permissions.refusals import cause_of
@@ -136,7 +137,8 @@ async def _take_turn(visit: OperatorRequest, progress: SelectionProgress, propos
         progress.notes += await _approve_once(visit, progress, proposal)
     except CommandFailed as error:
         progress.notes.append(f"{title} was skipped: {cause_of(error)}")
-        progress.selection.skip(proposal.view)
+        if error.code != OUT_OF_DATE:
+            progress.selection.skip(proposal.view)
         progress.outcomes[command_id] = False
         return
     progress.outcomes[command_id] = True
@@ -167,7 +169,10 @@ async def _approve(
     """Return the request, and whether it now has all the approvals that it needs."""
     item = await load_queue_item(visit, proposal.view.command_id)
     if item.is_outdated:
-        raise CommandFailed("out_of_date", "it is out of date. Open it to preview it again.")
+        selection.skip_outdated(item.shown)
+        raise CommandFailed(OUT_OF_DATE, "it is out of date. Open it to preview it again.")
+    if selection.needs_outdated(item.shown):
+        raise CommandFailed("follows_skipped_call", "it may depend on a call that is out of date.")
     if item.excluded:
         raise CommandFailed("not_confirmed", f"approve it on its own page. {item.excluded}")
     decided = await selection.approve(item.shown, proposal.content_hash, visit.operator, proposal.signature)

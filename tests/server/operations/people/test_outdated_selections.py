@@ -23,16 +23,15 @@ def edit_second_row(team):
         db.execute("UPDATE customer SET name = 'edited' WHERE id = 2")
 
 
-async def test_a_selection_stops_at_a_proposal_that_is_out_of_date(team):
+async def test_a_selection_skips_a_proposal_that_is_out_of_date(team):
     agent, ben = await team.agent("ann.codex"), await team.console("ben")
     first, stale, last = [await agent.propose("shop_sql", rename(name, row)) for row, name in enumerate("xyz", 1)]
     selection = await ben.selection(first, stale, last)
     edit_second_row(team)
     await ben.post("/queue", selection)
     inbox = await ben.get("/")
-    assert "Approved 1 of 3. “Rename to y” was skipped: it is out of date" in text(inbox)
+    assert "Approved 2 of 3. “Rename to y” was skipped: it is out of date" in text(inbox)
     assert f"reject-{stale['command_id']}" in inbox.text
-    await ben.post("/queue", await ben.selection(last))
     for each in (first, last):
         await agent.ended(each)
     assert team.names() == ["x", "edited", "z"]
