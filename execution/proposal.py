@@ -412,6 +412,10 @@ class CallView:
     """Those of `warnings` that say that something may be lost for good."""
     risks: tuple[Risk, ...] = ()
     """What its preview warns of, with its labels and notes."""
+    action: str = ""
+    """For an intent's call that lists no changes, what the intent's author says that it does."""
+    replaces_nothing: bool = False
+    """Its intent has described it without a diff, as that of a message does."""
 
     @property
     def is_undone_on_request(self) -> bool:

@@ -7,6 +7,7 @@ plain text, which a page shows as it is, so combine phrases with `phrase` and `j
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from string import Formatter
 from typing import Final
@@ -14,6 +15,8 @@ from typing import Final
 from execution.text.timestamps import format_timestamp
 
 _NAMES: Final = {"wordpress": "WordPress", "cloudflare": "Cloudflare", "github": "GitHub", "wechat": "WeChat"}
+_SENTENCE_GAP: Final = r"(?<=[.?])( )(?=[A-Z`\[])"
+_NEEDS_TERMINAL: Final = r"`remit |`--|\bremit\.toml\b"
 
 
 class Phrase(str):
@@ -62,6 +65,10 @@ class ForAgent(OffPage):
     """An instruction to the proposing agent. Neither a page nor a terminal shows it to a person."""
 
 
+class ForAdministrator(str):
+    """A sentence with a step in the terminal or in remit.toml. A page tells other people whom to ask instead."""
+
+
 class Quotation(str):
     """A user's own words, such as a title. An ID or an option in them is not one that Remit has named."""
 
@@ -87,7 +94,7 @@ def phrase(template: str, /, **values: object) -> str:
     """Like `template.format(**values)`, and keep the parts of the values. The template must be Remit's own text."""
     texts: list[str] = []
     for part in parts_of(template):
-        if isinstance(part, ForAgent | Remedy):
+        if isinstance(part, ForAgent | Remedy | ForAdministrator):
             texts.append(type(part)(part.format(**values)))
             continue
         for literal, name, _format, _conversion in Formatter().parse(part):
@@ -104,6 +111,18 @@ def with_agent_advice(fact: str, advice: str) -> str:
 def with_remedy(fact: str, remedy: str, advice: str = "") -> str:
     """Follow a fact with what a person can do about it, and then with what the agent can do instead."""
     return join_phrases((fact, Remedy(remedy), ForAgent(advice)))
+
+
+def marking_terminal_steps(advice: str) -> str:
+    """Mark each sentence that needs a terminal. Pages hide those, so a user's words must be a `Quotation`."""
+    texts: list[str] = []
+    for part in parts_of(advice):
+        if type(part) is not str or not re.search(_NEEDS_TERMINAL, part):
+            texts.append(part)
+            continue
+        for sentence in re.split(_SENTENCE_GAP, part):
+            texts.append(ForAdministrator(sentence) if re.search(_NEEDS_TERMINAL, sentence) else sentence)
+    return join_phrases(texts, "")
 
 
 def remedy_of(*texts: str) -> str:

@@ -8,6 +8,7 @@ time skipped by a clock change, a repeated time without an offset, and an offset
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
@@ -43,6 +44,18 @@ class InvalidTimestamp(ValueError):
 def format_timestamp(at_ms: int) -> str:
     """Unix milliseconds as RFC 3339 in UTC, whole seconds."""
     return datetime.fromtimestamp(at_ms // 1000, UTC).isoformat().replace("+00:00", "Z")
+
+
+def replace_utc_times(text: str, reword: Callable[[int], str]) -> str:
+    """Replace each time that `format_timestamp` wrote into the text. `reword` gets its Unix milliseconds."""
+
+    def replacement(found: re.Match[str]) -> str:
+        try:
+            return reword(int(datetime.fromisoformat(found[0]).timestamp()) * 1000)
+        except (ValueError, OverflowError):  # a name can look like a time
+            return found[0]
+
+    return re.sub(r"(?<![\w/=-])\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ(?![\w/-])", replacement, text)
 
 
 def zone_named(name: str) -> ZoneInfo:

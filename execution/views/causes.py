@@ -8,7 +8,7 @@ from _remit.error_codes import ErrorCode
 from execution.core.command import SagaState, parse_params
 from execution.core.host_obstacles import HOST_ADVICE
 from execution.core.states import State
-from execution.text.phrases import StepName, join_phrases, naming_url_setting
+from execution.text.phrases import StepName, join_phrases, marking_terminal_steps, naming_url_setting
 
 _REDIRECT: Final = naming_url_setting(
     "The server redirected the request, and Remit does not follow redirects. "
@@ -92,7 +92,7 @@ def causes_of(saga: SagaState) -> tuple[str, ...]:
     is_custom = "arguments" in parse_params(saga.root.params or "{}").get("plan", {})
     causes = _CAUSES | (_CAUSES_OF_OWN_INTENTS if is_custom else {})
     found = (
-        join_phrases((StepName(row.command_type), f"got {code}.", causes.get(code, "")))
+        join_phrases((StepName(row.command_type), f"got {code}.", marking_terminal_steps(causes.get(code, ""))))
         for row in saga.members
         if row.state is not State.SUCCESS
         for code in (*(attempt.code for attempt in saga.attempts_of(row.command_id)[-1:]), row.error_code)

@@ -36,6 +36,7 @@ from execution.text.phrases import (
     OffPage,
     in_plain_words,
     join_phrases,
+    marking_terminal_steps,
     phrase,
     step_names,
     timestamp,
@@ -207,7 +208,9 @@ def _describe_losses(presenter: Presenter) -> tuple[str, ...]:
 
 def outage_sentences(waiting: WaitingFor) -> str:
     """Say which unavailable system Remit waits for, and whether someone has to act."""
-    return join_phrases((phrase("Remit is waiting for {what}.", what=waiting.what), waiting.advice))
+    return join_phrases(
+        (phrase("Remit is waiting for {what}.", what=waiting.what), marking_terminal_steps(waiting.advice))
+    )
 
 
 def _unfinished_message(presenter: Presenter, told: MessageFacts) -> StatusMessage:

@@ -24,6 +24,7 @@ from _remit.error_codes import ErrorCode
 from _remit.urls import LOOPBACK
 from capabilities.passkeys import BATCH_MAX, PREFIX, SIGNATURE_CHARS_MAX
 from execution.store.errors import StoreError
+from execution.text.phrases import join_phrases
 from server.configuration.listeners import CONSOLE_NAME
 from server.configuration.loader import ConfigError, load_config
 from server.configuration.settings import OperatorSection
@@ -41,7 +42,9 @@ from server.console.approvals.preview import preview_page, serve_picture
 from server.console.audit_export import history_csv
 from server.console.consent import ConsentPages
 from server.console.failures import with_error_page
+from server.console.history import browser_zone
 from server.console.inbox import inbox_page
+from server.console.layout.times import in_zone
 from server.console.links import PageRoute, without_dead_links
 from server.console.people import pages as people_pages
 from server.console.people.drafts import PeopleDrafts
@@ -74,6 +77,7 @@ from server.exits import CommandFailed
 from server.gateway.errors import Refusal
 from server.jobs.removal_watch import follow_removals
 from server.machine import SystemClock, new_secret
+from server.permissions.terminal import everyone_uses_terminal
 from server.rate_limit import RateLimiter
 from server.runtime.installation import Installation
 
@@ -183,7 +187,7 @@ def console_app(at: Installation) -> ASGIApp:
             except StoreError as error:
                 if not at.store.outage.explains(error):
                     log.error("cannot use the journal: %s", error.code)
-                fix = "Remit cannot use its database. Try again shortly, or run `remit doctor`."
+                fix = "Remit cannot use its database. Try again shortly. An administrator can run `remit doctor`."
                 raise HttpRefused(503, Refusal(code=ErrorCode.UNAVAILABLE, fix=fix)) from None
 
         await handle_with_timeout(handle_request(), scope, receive, _with_security_headers(send), _refusal_json)
@@ -310,7 +314,7 @@ class SessionGuard:
                 go = await deed(visit, form)
             except CommandFailed as error:
                 log.info("%s was refused: %s", visit.session.operator, error.code)
-                return _error_response(409, error.code, f"{error.message} {signing.console_advice(error)}".strip())
+                return _refusal_response(visit, error)
             if isinstance(go, dict):  # a step keeps the cookie, so that it can be repeated after a lost response
                 return json_response(200, go)
             answered = json_response(200, {"go": go})
@@ -334,7 +338,7 @@ class SessionGuard:
                 await check_route(visit, Audience.SEES_ALL)
                 return json_response(200, await handler(visit))
             except CommandFailed as error:
-                return _error_response(409, error.code, f"{error.message} {signing.console_advice(error)}".strip())
+                return _refusal_response(visit, error)
 
         return guarded_endpoint
 
@@ -353,6 +357,7 @@ class SessionGuard:
                 to=to,
                 sso=settings.sso is not None,
                 is_shared=settings.team.is_shared,
+                everyone_uses_terminal=everyone_uses_terminal(settings),
                 passkeys=any(section.passkeys for section in settings.operator.values()),
             )
         _require_same_origin(self._at, request)
@@ -483,7 +488,10 @@ class SessionGuard:
         except ConfigError as error:
             log.error("cannot load the configuration: %s", error)
             raise HttpRefused(
-                503, Refusal(code=ErrorCode.UNAVAILABLE, fix="Remit is unavailable. Run `remit doctor`.")
+                503,
+                Refusal(
+                    code=ErrorCode.UNAVAILABLE, fix="Remit is unavailable. An administrator can run `remit doctor`."
+                ),
             ) from None
 
 
@@ -548,8 +556,7 @@ def _forbidden_error(code: str) -> HttpRefused:
 _NO_OPERATOR: Final = "not_an_operator", "This key does not match any operator in remit.toml."
 _NO_PASSKEY: Final = (
     "not_an_operator",
-    "This passkey was not accepted. It may have been removed, or the person who invited you has not confirmed it yet. "
-    "On the console's machine, `remit login` prints a link that logs you in.",
+    "This passkey was not accepted. It may have been removed, or the person who invited you has not confirmed it yet.",
 )
 _NOT_VERIFIED: Final = (
     "Your device did not verify you. A passkey needs a PIN, fingerprint or face recognition: set one up and try again."
@@ -564,6 +571,11 @@ _OVER: Final = "challenge_over", "The login form expired. Try again."
 
 def _error_response(status: int, code: str, said: str) -> Response:
     return json_response(status, {"error": code, "say": said})
+
+
+def _refusal_response(visit: OperatorRequest, error: CommandFailed) -> Response:
+    said = join_phrases((error.message, signing.console_advice(error)))
+    return _error_response(409, error.code, in_zone(said, browser_zone(visit)))
 
 
 def _refusal_json(found: Refusal) -> Mapping[str, Any]:

@@ -16,6 +16,7 @@ from execution.store.fleet import pauses
 from execution.store.objects.search import latest_writes
 from execution.views.outages import system_of
 from server.jobs.alerts.outages import SystemOutage, current_outages
+from server.operations.access.freezes import intents_using
 from server.runtime.installation import Installation
 
 RECENT_COMMANDS: Final = 200
@@ -23,9 +24,10 @@ RECENT_COMMANDS: Final = 200
 
 @dataclass(frozen=True, slots=True)
 class SystemHealth:
-    """One system, such as `wordpress/blog`."""
+    """One system, such as `wordpress/blog`. `label` also has the intents by which people know it."""
 
     name: str
+    label: str
     outage: SystemOutage | None
     pause: Pause | None
     last_write: Command | None
@@ -47,14 +49,23 @@ def systems_health(at: Installation, now_ms: int, conn: Connection) -> list[Syst
     outages = {outage.system: outage for outage in current_outages(at.catalog, now_ms, conn)}
     paused, load = pauses.active_pauses(conn, now_ms), cache(partial(registry.load_saga, conn))
     written: dict[str, Command] = {}
-    for row in sorted(latest_writes(conn, at.tenant, RECENT_COMMANDS), key=lambda row: row.last_attempt_at_ms or 0):
+    # A step that its last check stopped has sent nothing.
+    sent = (row for row in latest_writes(conn, at.tenant, RECENT_COMMANDS) if row.last_attempt_at_ms is not None)
+    for row in sorted(sent, key=lambda row: row.last_attempt_at_ms or 0):
         saga = load(row.root_id)
         if definition := at.catalog.find(saga.root.command_type, saga.root.definition_version):
             written[system_of(saga, definition, row)] = row
     names = sorted(
         {*_configured_systems(at), *outages, *paused, *written}, key=lambda name: (name not in outages, name)
     )
-    return [SystemHealth(name, outages.get(name), paused.get(name), written.get(name)) for name in names]
+    return [
+        SystemHealth(name, _label(at, name), outages.get(name), paused.get(name), written.get(name)) for name in names
+    ]
+
+
+def _label(at: Installation, name: str) -> str:
+    users = intents_using(at, name.partition("/")[0])
+    return f"{', '.join(users)} (system {name})" if users else name
 
 
 def _configured_systems(at: Installation) -> Iterator[str]:

@@ -12,8 +12,10 @@ from execution.policy.restrictions import ITSELF
 from execution.store.access import authority
 from execution.store.batches.lockstep import read_each
 from execution.store.fleet.absence import find_absence
-from execution.views.waits.conditions import WEBHOOK_FAILING
+from execution.text.phrases import Quotation, join_phrases
+from execution.views.waits.conditions import WEBHOOK_FAILING, Condition
 from execution.views.waits.no_worker import NO_WORKER_FIX, NO_WORKER_HEADLINE
+from server.configuration.roles import OperatorVerb
 from server.console.layout.wording import display_name, restriction_headline
 from server.console.rendering import OperatorRequest
 from server.console.visibility import visible_commands
@@ -28,6 +30,7 @@ from server.jobs.alerts.reminders import (
 from server.jobs.alerts.waiting import describe_change
 from server.jobs.bot_status import list_bots
 from server.operations.access.access import agents_access
+from server.runtime.conditions import held
 from server.runtime.conditions.current import current_conditions
 from server.setup.pending_defaults import pending_defaults
 
@@ -40,7 +43,7 @@ class Notice:
 
     Attributes:
         headline: A short sentence, which may be all that the person reads.
-        detail: The cause or the fix. Text in backticks is shown as code.
+        detail: The cause or the fix. Text in backticks is shown as code. Both need others' words as a `Quotation`.
         is_urgent: Changes cannot run until someone acts.
     """
 
@@ -58,6 +61,7 @@ async def load_notices(visit: OperatorRequest) -> list[Notice]:
     if visit.viewer.sees_all:  # these can be about any system or person
         notices += await _system_problems(visit)
         notices += await _ending_agents(visit)
+    if visit.viewer.sees_all and visit.uses_terminal:
         notices += await _pending_defaults(visit)
     notices += await _ending_bots(visit)
     notices += await _reminders(visit)
@@ -83,7 +87,9 @@ async def _freezes(visit: OperatorRequest) -> list[Notice]:
     sees_all = visit.viewer.sees_all
     return [
         Notice(
-            headline=f"{restriction_headline(each)} by {display_name(each.by)}: {each.reason}",
+            headline=join_phrases(
+                (f"{restriction_headline(each, visit.at)} by {display_name(each.by)}:", Quotation(each.reason))
+            ),
             link="/freezes" if sees_all else "",
             link_text="See freezes",
             is_urgent=each.kind is authority.RestrictionKind.FREEZE,
@@ -94,21 +100,25 @@ async def _freezes(visit: OperatorRequest) -> list[Notice]:
 
 
 async def _system_problems(visit: OperatorRequest) -> list[Notice]:
-    return [
-        Notice(
-            headline=condition.headline,
-            detail=f"{condition.details} {condition.fix}".strip(),
-            link="" if condition.code == WEBHOOK_FAILING else f"/systems#server-{condition.server}",
-            link_text="See the system",
-            is_urgent=not condition.is_usable,
-        )
-        for condition in await visit.at.store.read(partial(current_conditions, visit.at.catalog, visit.now_ms))
-    ]
+    conditions = await visit.at.store.read(partial(current_conditions, visit.at.catalog, visit.now_ms))
+    return [_condition_notice(visit, condition) for condition in conditions]
+
+
+def _condition_notice(visit: OperatorRequest, condition: Condition) -> Notice:
+    is_own_decision = condition.source.startswith(held.SOURCE_PREFIX) and OperatorVerb.DECISION_OPEN in visit.verbs
+    return Notice(
+        headline=condition.headline,
+        detail=join_phrases((condition.details, "" if is_own_decision else condition.fix)),
+        link="" if condition.code == WEBHOOK_FAILING else f"/systems#server-{condition.server}",
+        link_text="Decide" if is_own_decision else "See the system",
+        is_urgent=not condition.is_usable,
+    )
 
 
 async def _ending_agents(visit: OperatorRequest) -> list[Notice]:
+    action = "Renew it" if OperatorVerb.DECISION_OPEN in visit.verbs else "See its access"
     return [
-        Notice(headline=f"The access of agent {access.agent} {access.status}.", link="/access", link_text="Renew it")
+        Notice(headline=f"The access of agent {access.agent} {access.status}.", link="/access", link_text=action)
         for access in await agents_access(visit.at)
         if access.is_due
     ]
@@ -151,6 +161,6 @@ async def _reminders(visit: OperatorRequest) -> list[Notice]:
         return notices
     titles = await store.read(lambda conn: read_each(conn, [each.subject for each in shown], describe_change))
     for each, title in zip(shown, titles, strict=True):
-        headline = command_headline(each.kind, f"“{title}”")
+        headline = command_headline(each.kind, Quotation(f"“{title}”"))
         notices.append(Notice(headline=headline, detail=each.fix, link=f"/commands/{each.subject}", link_text="See it"))
     return notices

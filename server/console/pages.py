@@ -65,7 +65,7 @@ from server.console.withdrawal import withdrawal_offer
 from server.exits import CommandFailed
 from server.jobs.journal.archive import load_saga_events
 from server.operations.access.agent_names import resolve_proposer
-from server.operations.access.freezes import describe_scope, restrictions_blocking
+from server.operations.access.freezes import name_scope, restrictions_blocking
 from server.operations.access.signing import recent_acts_json
 from server.operations.approvals import approvals
 from server.operations.approvals.articles.draft_check import check_draft, is_being_renewed, read_draft_notice
@@ -234,7 +234,7 @@ async def approval_page(visit: OperatorRequest) -> Response:
     shown = await without_hidden_commands(visit, shown)
     obstacle = approval_obstacle(visit, shown.saga, shown.approval)
     draft_heading = shown.draft.heading if shown.draft else ""
-    if shown.draft and shown.draft.blocks_approval:
+    if shown.draft and (shown.draft.blocks_approval or shown.draft.is_futile):
         obstacle = f"{draft_heading}, so this cannot be approved now."
     outdated = await is_outdated(visit.at, shown)
     inbox = await load_attention(visit)
@@ -458,9 +458,9 @@ def _review_version(review: Review) -> str:
 async def freezes_page(visit: OperatorRequest) -> Response:
     """List active restrictions, with a form to add a freeze."""
     found = await visit.at.store.read(restrictions_with_effect)
-    scopes = [(name, describe_scope(name)) for name in freeze_scopes(visit.at)]
+    scopes = [(name, name_scope(visit.at, name)) for name in freeze_scopes(visit.at)]
     in_force = {restriction.scope for restriction in found}
-    offered = [(scope, describe_scope(scope)) for scope in freeze_choices(visit.at) if scope not in in_force]
+    offered = [(scope, name_scope(visit.at, scope)) for scope in freeze_choices(visit.at) if scope not in in_force]
     return render_page(
         "freezes.html", visit, restrictions=found, offered=offered, known=dict(scopes), may=_allowed_actions(visit)
     )
@@ -482,7 +482,7 @@ async def actions_page(visit: OperatorRequest) -> Response:
         reads=reads,
         titles=titles,
         search=search,
-        retention=describe_retention(visit.at),
+        retention=describe_retention(visit.at, names_setting=visit.uses_terminal),
     )
 
 

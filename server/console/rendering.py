@@ -30,17 +30,19 @@ from execution.text.timestamps import format_duration
 from execution.views.causes import explain_transport_error
 from execution.views.stops.change_requests import NO_REASON
 from server.configuration.roles import OperatorVerb, verbs_of
-from server.console.layout import times, wording
+from server.console.layout import terminal_steps, times, wording
 from server.console.layout.call_tables import with_tables
 from server.console.sessions import ConsoleSession
 from server.endpoints.http_guard import json_response
-from server.operations.approvals.argument_layout import check_heading
+from server.operations.approvals.argument_layout import CHECK_HEADING, check_heading
 from server.operations.approvals.call_summary import summarize_call
-from server.operations.approvals.stored_wording import says_no_rule_exists
+from server.operations.approvals.run_time import latest_run_time_ms
+from server.operations.approvals.stored_wording import says_no_rule_exists, without_rule_options
 from server.operations.history.event_text import event_summary
 from server.permissions.approving import remaining_approvers, unconfirmed_signers
 from server.permissions.operators import available_operators
 from server.permissions.policy import refusal_of
+from server.permissions.terminal import uses_terminal
 from server.permissions.viewer import Viewer
 from server.runtime.installation import Installation
 
@@ -87,6 +89,16 @@ class OperatorRequest:
         """False after a login with a key file, if only the person's passkey may approve."""
         return self.session.passkey is not None or self.at.config.settings.operator[self.operator].key_approves
 
+    @property
+    def uses_terminal(self) -> bool:
+        """Whether the operator is shown commands."""
+        return uses_terminal(self.at.config.settings, self.operator)
+
+    @property
+    def administrators(self) -> str:
+        """Whom to ask for a step in the terminal, in words."""
+        return terminal_steps.whom_to_ask(self.at.config.settings)
+
     def people_who_may(self, verb: str) -> tuple[str, ...]:
         """Return whom to ask for an `OperatorVerb`."""
         return available_operators(self.at.config.settings, OperatorVerb(verb))
@@ -107,7 +119,10 @@ class RenderedPage(HTMLResponse):
 
 def render_page(template: str, visit: OperatorRequest | None, status: int = 200, /, **values: Any) -> Response:
     """Render a page. `visit` is None before login."""
-    return RenderedPage(_TEMPLATES.get_template(template).render(visit=visit, **values), status)
+    page = _TEMPLATES.get_template(template).render(visit=visit, **values)
+    if visit is not None:
+        page = terminal_steps.resolve_terminal_steps(page, visit.at.config.settings, visit.operator)
+    return RenderedPage(page, status)
 
 
 async def serve_static(request: Request) -> Response:
@@ -144,6 +159,7 @@ _TEMPLATES.filters |= {
     "step": step_label,
     "added_step": added_step_label,
     "told": times.render_message,
+    "advice": times.render_advice,
     "notice": times.render_notice,
     "clock": times.render_timestamp,
     "ago": wording.format_time_ago,
@@ -159,20 +175,24 @@ _TEMPLATES.filters |= {
     "who": wording.display_name,
     "took": wording.format_short_duration,
 }
+_TEMPLATES.tests["check_heading"] = lambda heading: heading.startswith(CHECK_HEADING)
 _TEMPLATES.tests["remark"] = lambda text: isinstance(text, Remark)
 _TEMPLATES.globals |= {
     "was_left_in_place": was_left_in_place,
     "ArticleState": ArticleState,
     "is_exception": is_exception,
     "is_irregularity": is_irregularity,
+    "without_rule_options": without_rule_options,
     "says_no_rule_exists": says_no_rule_exists,
     "state": wording.state_badge,
     "result": wording.result_badge,
     "link": wording.render_link,
+    "outdated_codes": wording.OUTDATED_CODES,
     "no_reason": NO_REASON,
     "rejections": wording.REJECTIONS,
     "explain": explain_transport_error,
     "gist": event_summary,
+    "latest_run_time_ms": latest_run_time_ms,
     "person_of": person_of,
     "remaining_approvers": remaining_approvers,
     "unconfirmed_signers": unconfirmed_signers,

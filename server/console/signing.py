@@ -43,7 +43,7 @@ from server.console.layout.wording import display_name, quoted_title
 from server.console.rendering import OperatorRequest, render_page
 from server.console.undo import submit_undo
 from server.exits import CommandFailed, ExitCode
-from server.operations.access.freezes import describe_scope
+from server.operations.access.freezes import name_scope
 from server.operations.access.signing import next_act_time_ms, unsigned_act
 from server.operations.approvals import approvals
 from server.operations.approvals.selection import Selection
@@ -378,7 +378,7 @@ async def _describe_subject(visit: OperatorRequest, act: OperatorAct) -> str:
     if agent := agent_named_by(act):
         return display_name(agent)
     if act.verb in (OperatorVerb.FREEZE_ON, OperatorVerb.FREEZE_OFF):
-        return describe_scope(act.subject)
+        return name_scope(visit.at, act.subject)
     command_id = act.subject
     if act.subject.startswith("rev_"):
         question = await find_review(visit.at, act.subject)

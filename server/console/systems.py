@@ -93,6 +93,8 @@ async def decide_held(visit: OperatorRequest, form: Mapping[str, str]) -> str:
     by = PERSON + visit.operator
     record = partial(held.record_decision, report=report, is_allowed=is_allowed, by=by, now_ms=visit.now_ms)
     await visit.at.store.transact(record, locks=held.LOCKS)
+    outcome = "Agents can read it in a moment." if is_allowed else "It stays hidden from agents."
+    visit.session.told = f"Your decision was recorded. {outcome}"
     return "/systems"
 
 

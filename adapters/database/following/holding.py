@@ -52,7 +52,7 @@ def held_items(settings: Settings) -> dict[str, str]:
     sentences = {}
     for item_id, names in _held_names(settings).items():
         listed = (f"{settings.location.label(name)} ({settings.reason_for(name).removeprefix(HELD)})" for name in names)
-        sentences[item_id] = f"A migration added {name_list(listed)}, which agents cannot read unless you allow it."
+        sentences[item_id] = f"A migration added {name_list(listed)}, which agents cannot read unless that is allowed."
     return sentences
 
 

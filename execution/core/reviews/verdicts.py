@@ -31,7 +31,7 @@ from execution.core.states import (
     Verdict,
 )
 from execution.core.stop_here import holds_remaining_steps, is_stopping
-from execution.text.phrases import StepName, join_phrases, phrase, step_names
+from execution.text.phrases import OffPage, StepName, join_phrases, marking_terminal_steps, phrase, step_names
 from execution.text.plurals import plural
 
 FINDINGS: Final = frozenset(
@@ -208,7 +208,9 @@ def describe_review(saga: SagaState, review: Review) -> str:
             "theme, plugins and cache."
         )
     if review.cause == RESTORED:
-        return f"{_describe_restored_plan(facts)} `remit status {review.root_id}` lists the calls."
+        return join_phrases(
+            (_describe_restored_plan(facts), OffPage(f"`remit status {review.root_id}` lists the calls."))
+        )
     if holds_remaining_steps(saga, review):
         return (
             "An approval was withdrawn after the change had started, so its remaining steps wait. Continue to run "
@@ -219,7 +221,7 @@ def describe_review(saga: SagaState, review: Review) -> str:
     usual = _ASKS[ReviewKind.OUTCOME_UNKNOWN if has_unknown_outcome(saga, review) else review.kind]
     words = _ASKS_ABOUT.get((review.kind, cause)) or usual
     return phrase(
-        words,
+        marking_terminal_steps(words),
         source=source,
         child=facts.get("saga"),
         check=facts.get("check"),

@@ -124,7 +124,7 @@ def with_group_status(
     contents: bool,
 ) -> CommandView:
     """Replace what a plan's own rows say with the state of its calls. `contents` adds their details and results."""
-    group, progress = load_group(conn, saga, contents=contents), progress_of(saga)
+    group, progress = load_group(conn, saga, contents=contents, catalog=catalog), progress_of(saga)
     done, waiting = (
         tuple(f"call {ranges}" for ranges in [calls_by_state(group).get(state)] if ranges)
         for state in (CallState.DONE, CallState.PENDING)

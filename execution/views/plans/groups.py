@@ -12,10 +12,13 @@ from enum import StrEnum
 from typing import Any
 
 from execution.admission.groups import StoredCall
+from execution.catalog import Catalog
 from execution.core.calls.attachments import unsealed_plan
 from execution.core.calls.call_risks import STATUS_WARNINGS, SignedCall, call_risks
+from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.member_order import ordered_arguments
 from execution.core.calls.risk_kinds import Gravity, RiskKind, risks_of_kind
+from execution.core.calls.signed_changes import UNKNOWN
 from execution.core.calls.tools import wrapped_tool_name
 from execution.core.command import SagaState
 from execution.core.plans.groups import (
@@ -36,6 +39,7 @@ from execution.core.plans.same_finding import has_only_own_fields
 from execution.core.plans.selection import is_work_undo
 from execution.core.root_kinds import UNDOES
 from execution.core.states import IN_DOUBT, Blocker, ReviewKind
+from execution.intents.titles import default_title
 from execution.plans.preview import Preview
 from execution.proposal import CallView, GroupView
 from execution.store.commands import registry
@@ -63,8 +67,13 @@ class CallState(StrEnum):
     UNDO_FAILED = "UNDO_FAILED"
 
 
-def load_group(conn: Connection, saga: SagaState, *, contents: bool = True) -> GroupView:
-    """Describe a plan. Without `contents`, its calls have no arguments, diffs or notes."""
+def load_group(
+    conn: Connection, saga: SagaState, *, contents: bool = True, catalog: Catalog | None = None
+) -> GroupView:
+    """Describe a plan. Without `contents`, its calls have no arguments, diffs or notes.
+
+    With the `catalog`, they are named by the summaries of their intents.
+    """
     progress = progress_of(saga)
     listed, steps = _signed_lists(saga)
     pivot = next((n for n, step in enumerate(steps, start=1) if step["undo"] == Reversibility.FINAL), None)
@@ -90,6 +99,7 @@ def load_group(conn: Connection, saga: SagaState, *, contents: bool = True) -> G
             call = _with_call(call, StoredCall.of(document)) if document else call
             if preview:
                 call = _with_wait(_with_preview(call, Preview.of(preview)), saga, step, Preview.of(preview))
+                call = _with_action(call, catalog)
             complete = complete and bool(document and preview)
         calls.append(call)
     title = shorten_title(str(unsealed_plan(saga)["title"])) or f"Plan of {len(calls)} calls"
@@ -175,7 +185,12 @@ def _with_preview(call: CallView, preview: Preview) -> CallView:
     checked = dict(zip(receipts, signed.previews, strict=True))
     diffs = [preview.diff, *(str(each.diff or "") for each in checked.values())]
     facts = {
-        gate.lower(): {"id": each.resource_id, "url": each.reference, "version": each.version, **each.data}
+        gate.lower(): {
+            "id": _own_id(gate, each.resource_id),
+            "url": each.reference,
+            "version": each.version,
+            **each.data,
+        }
         for gate, each in receipts.items()
         if checked[gate].diff is None and not has_only_own_fields(each.data)
     }
@@ -194,9 +209,35 @@ def _with_preview(call: CallView, preview: Preview) -> CallView:
         },
         undo_note=preview.undo_note,
         has_deleted_copy=any(each.packed_deleted_copy is not None for each in checked.values()),
+        replaces_nothing=signed.changes == UNKNOWN and any(_describes_effect(each.data) for each in receipts.values()),
         may_ask_again=any(each.is_unseen for each in checked.values()),
         changes=signed.changes,
     )
+
+
+def _own_id(gate: str, resource_id: str) -> str:
+    """A check that reads no ID uses its own name, which is the error code for its failure."""
+    return "" if gate.lower().endswith(f"_{resource_id}") else resource_id
+
+
+def _describes_effect(data: Mapping[str, Any]) -> bool:
+    return has_only_own_fields(data) and PreviewData.of(data).is_final and not PreviewData.of(data).is_unseen
+
+
+def _with_action(call: CallView, catalog: Catalog | None) -> CallView:
+    """Only a wrapped tool's effect is unknown. Someone here has written down what an intent does."""
+    if call.changes != UNKNOWN or call.undoes or wrapped_tool_name(call.intent):
+        return call
+    entry = catalog.intents.get(call.intent) if catalog else None
+    if entry is None or entry.tool is None:
+        action = f"Run {call.intent.replace('_', ' ')}"
+    elif call.replaces_nothing and entry.wording and entry.wording.past == "sent":
+        action = f"Send the {entry.wording.noun}"
+    else:
+        action = default_title(entry.tool.description, {})
+    is_pointed_out = call.replaces_nothing or call.undo == Reversibility.FINAL
+    risks = (risk for risk in call.risks if not (is_pointed_out and risk.kind is RiskKind.UNKNOWN_EFFECT))
+    return replace(call, action=action, risks=tuple(risks))
 
 
 def _with_wait(call: CallView, plan: SagaState, step: Mapping[str, Any], preview: Preview) -> CallView:

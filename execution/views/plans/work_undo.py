@@ -41,6 +41,7 @@ from execution.store.commands import registry
 from execution.store.commands.groups import load_documents
 from execution.store.connection import Connection
 from execution.store.objects.undone import undone_by
+from execution.text.phrases import OffPage, join_phrases, phrase
 from execution.text.plurals import plural
 from execution.text.timestamps import format_timestamp
 from execution.views.plans.groups import CallState, load_group
@@ -309,11 +310,14 @@ def _with_advice(
         return replace(stay, blocked_by="")
     if listed.get(later.command_id, StayReason.OWN_UNDO) is not StayReason.OWN_UNDO:
         return stay
-    advice = (
-        f"The later command {later.command_id} by {later.principal} is in the way. If it is wrong too, undo it first "
-        f"with `remit undo {later.command_id}`, and then ask for this undo again."
+    advice = phrase(
+        "The later command {later} by {agent} is in the way. If it is wrong too, undo it first{how}, and then ask for "
+        "this undo again.",
+        later=later.command_id,
+        agent=later.principal,
+        how=OffPage(f" with `remit undo {later.command_id}`"),
     )
-    return replace(stay, detail="\n".join(filter(None, (stay.detail, advice))))
+    return replace(stay, detail=join_phrases((stay.detail, advice), "\n"))
 
 
 def _staying_change(stay: Stay, saga: SagaState) -> StayingChange:

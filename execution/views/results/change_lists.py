@@ -50,7 +50,17 @@ def count_changes(lists: Sequence[ChangeList]) -> str:
 
 
 def count_plan_changes(calls: Sequence[CallView]) -> str:
-    """Like `count_changes`. An object that several calls edit counts once."""
+    """Count a plan's changes, and then name its other calls: `1 row edited. Refund a payment (2 times).`"""
+    actions = Counter(call.action for call in calls if call.action)
+    named = [f"{action} ({count:,} times)." if count > 1 else f"{action}." for action, count in actions.items()]
+    lists = _without_repeated_edits([call for call in calls if not call.action])
+    if named and all(each.is_complete and not each.changes for each in lists):
+        return " ".join(named)
+    return " ".join([count_changes(lists), *named])
+
+
+def _without_repeated_edits(calls: Sequence[CallView]) -> list[ChangeList]:
+    """Return the lists of the calls, in which an object that several of them edit counts once."""
     edited: set[tuple[str, ...]] = set()
     lists = []
     for call in calls:
@@ -64,7 +74,7 @@ def count_plan_changes(calls: Sequence[CallView]) -> str:
                 names.add((*system, change.kind, change.key or change.name))
         lists.append(replace(listed, repeats=listed.repeats + len(edits & edited)))
         edited = (edited | edits) - others  # after a move or a deletion, the name can be another object's
-    return count_changes(lists)
+    return lists
 
 
 def is_undo(calls: Sequence[CallView]) -> bool:

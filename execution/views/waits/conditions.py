@@ -19,6 +19,7 @@ from execution.core.decisions.outage import (
 from execution.core.host_obstacles import CACHED, CHALLENGE
 from execution.proposal import NOBODY
 from execution.store.fleet.conditions import CONTACT, ConditionReport
+from execution.text.phrases import Quotation, join_phrases
 from execution.text.timestamps import format_timestamp
 from execution.views.causes import explain_transport_error
 from execution.views.outages import NOT_STARTING, describe_outage, outage_advice
@@ -154,7 +155,7 @@ class Condition:
     @property
     def details(self) -> str:
         """The cause with the system's own explanation, for people only."""
-        return f"{self.cause} {self.message}".strip()
+        return join_phrases((self.cause, Quotation(self.message.strip())))
 
     def document(self) -> dict[str, Any]:
         """Return the JSON representation."""

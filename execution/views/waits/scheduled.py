@@ -12,6 +12,7 @@ from execution.proposal import CommandView
 from execution.store.commands.groups import load_documents
 from execution.store.connection import Connection
 from execution.store.fleet import conditions
+from execution.text.phrases import join_phrases, marking_terminal_steps
 from execution.views.deadline import unused_reauthorizations
 from execution.views.outages import systems_of_plan
 from execution.views.waits.conditions import Condition, reported_as
@@ -56,11 +57,13 @@ def with_schedule_obstacle(conn: Connection, view: CommandView, saga: SagaState,
 def _describe_obstacle(conn: Connection, saga: SagaState, catalog: Catalog) -> str:
     root = saga.root
     if is_reconfigured(conn, saga, catalog):
-        return f"It will not run at its time, because its system's settings have changed. {reconfiguration_fix(saga)}"
+        fact = "It will not run at its time, because its system's settings have changed."
+        return join_phrases((fact, marking_terminal_steps(reconfiguration_fix(saga))))
     for system in systems_of_plan(root) if root.saga_kind is Kind.PLAN else [f"{root.object_kind}/{root.site}"]:
         report = conditions.find(conn, *reported_as(catalog, system))
         if report and not (condition := Condition.from_report(report)).is_usable:
-            return f"It can run only if {condition.name} works by then. {condition.headline} {condition.advice}"
+            fact = f"It can run only if {condition.name} works by then. {condition.headline}"
+            return join_phrases((fact, marking_terminal_steps(condition.advice)))
     return ""
 
 

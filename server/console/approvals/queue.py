@@ -29,6 +29,7 @@ from server.console.approvals.differences import diffs_against_live
 from server.console.approvals.pending import load_attention
 from server.console.approvals.risks import RiskEntry, warning_entries
 from server.console.layout.change import Change, change_of
+from server.console.layout.mail import mail_of
 from server.console.layout.row_change import PLAN_CALLS_MAX, RowChange, cut_text, row_of_call, row_of_plan
 from server.console.layout.word_diff import DiffPassage
 from server.console.rendering import OperatorRequest
@@ -39,6 +40,7 @@ from server.operations.approvals.argument_notes import call_descriptions, number
 from server.operations.approvals.by_itself import Candidate, why_by_itself
 from server.operations.approvals.call_screen import missing_diff_note
 from server.operations.approvals.call_summary import CallSummary, summarize_call
+from server.operations.approvals.independence import is_independent
 from server.operations.approvals.notes import is_too_outdated_to_run
 from server.operations.approvals.plan_screen import PlanApprovalScreen
 from server.operations.approvals.revisions import RevisionComparison, read_comparison
@@ -58,6 +60,8 @@ class QueueItem:
     message: str
     excluded: str
     is_outdated: bool
+    holds_later_calls: bool = True
+    """False if it is out of date, and none of the later calls in the list can depend on it."""
     change: Change | None = None
     all_risks: Sequence[Risk] = ()
     excerpt: RowChange | None = None
@@ -70,7 +74,7 @@ class QueueItem:
     @property
     def sequence(self) -> str:
         """Calls with the same value may depend on each other. It is empty for a proposal that stands alone."""
-        return sequence_of(self.shown.saga.root)
+        return sequence_of(self.shown.saga.root) if self.holds_later_calls else ""
 
     @property
     def risks(self) -> list[RiskEntry]:
@@ -161,6 +165,8 @@ def _change_layout(shown: approvals.RequestScreen | None, catalog: Catalog | Non
     if arguments.get("title") == shown.title and shown.signed_diffs():  # the heading shows it
         del arguments["title"]
     change = change_of(arguments, shown.signed_diffs(), shown.listed_changes())
+    if not shown.signed_diffs():
+        change = replace(change, mail=mail_of(arguments, (each["data"] for each in shown.subject["facts"].values())))
     return replace(change, descriptions=call_descriptions(catalog, shown)) if catalog else change
 
 
@@ -178,13 +184,15 @@ def _call_layouts(plan: PlanApprovalScreen, catalog: Catalog | None) -> list[tup
     edits = plan.post_edits()
 
     def lay_out(call: CallView) -> tuple[CallView, Change, str]:
-        is_described = call.diff or call.undoes or changes_of(call) != UNKNOWN
+        is_described = call.diff or call.undoes or call.replaces_nothing or changes_of(call) != UNKNOWN
         note = "" if is_described else missing_diff_note(call.arguments)
         arguments = {} if call.position in edits else dict(call.arguments)  # an edit's values have their own layout
         if call.diff and arguments.get("title") == call.title:  # the heading shows it
             del arguments["title"]
         descriptions = number_descriptions(catalog.intents.get(call.intent) if catalog else None, arguments)
-        return call, replace(change_of(arguments, [call.diff], call.changes), descriptions=descriptions), note
+        mail = None if call.diff else mail_of(arguments, call.facts.values())
+        change = change_of(arguments, [call.diff], call.changes)
+        return call, replace(change, descriptions=descriptions, mail=mail), note
 
     return list(map(lay_out, plan.group.calls))
 
@@ -198,7 +206,17 @@ async def queue_items(visit: OperatorRequest, command_ids: Sequence[str]) -> lis
         return _read_listed(visit, conn, approvals.read_pending_approvals(visit.at, conn, command_ids))
 
     requests = await visit.at.store.read(read_journal)
-    return await asyncio.to_thread(lambda: [_queue_item(visit, request) for request in requests])
+    return await asyncio.to_thread(lambda: _release_independent([_queue_item(visit, request) for request in requests]))
+
+
+def _release_independent(items: list[QueueItem]) -> list[QueueItem]:
+    """Keep an outdated row from stopping "Select all" for nothing. `items` are in the order proposed."""
+    released = []
+    for position, item in enumerate(items):
+        later = (each.shown for each in items[position + 1 :] if each.sequence == item.sequence)
+        is_alone = item.is_outdated and all(is_independent(each, item.shown) for each in later)
+        released.append(replace(item, holds_later_calls=False) if is_alone else item)
+    return released
 
 
 async def load_queue_item(visit: OperatorRequest, command_id: str) -> QueueItem:

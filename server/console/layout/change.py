@@ -15,6 +15,7 @@ from execution.core.calls.changes import ChangeList
 from execution.intents.previews.compare import is_unpredicted
 from execution.text.invisible_chars import escape_invisible
 from server.console.layout.field_tables import FieldTable, ObjectDiff, field_tables, is_list_of_changes
+from server.console.layout.mail import Mail
 from server.console.layout.word_diff import DiffSpan, diff_spans
 from server.operations.approvals.argument_layout import ArgumentBlock, argument_blocks
 from server.operations.approvals.argument_notes import note_path
@@ -65,6 +66,8 @@ class Change:
     parts: Sequence[Diff | FieldTable | ArgumentBlock]
     folded: Sequence[Diff | ArgumentBlock]
     descriptions: Mapping[str, str] = field(default_factory=dict)
+    mail: Mail | None = None
+    """The same arguments as an email, which a page shows in their place."""
 
     def description(self, *path: str) -> str:
         """Return the description of a number among the arguments, or an empty string."""

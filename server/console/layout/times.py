@@ -4,24 +4,29 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC, datetime, tzinfo
 from typing import Final
 
 from markupsafe import Markup, escape
 
 from execution.text.phrases import (
     AddedStepName,
+    ForAdministrator,
     Link,
     OffPage,
+    Quotation,
     StepName,
     Timestamp,
     added_step_label,
     for_people,
     join_phrases,
+    marking_terminal_steps,
     parts_of,
     step_label,
 )
+from execution.text.timestamps import replace_utc_times
 from server.console.layout import wording
+from server.console.layout.terminal_steps import mark_terminal_step
 from server.operations.approvals.stored_wording import reworded_for_people
 
 _TIMESTAMP: Final = re.compile(r"\b(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:Z|[+-]\d\d:\d\d\[[^\]]+\]))")
@@ -59,7 +64,7 @@ def render_warning(text: str) -> Markup:
 
 
 def _render_part_with_code(part: str) -> Markup:
-    if isinstance(part, (AddedStepName, Link, OffPage, StepName, Timestamp)):
+    if isinstance(part, (AddedStepName, ForAdministrator, Link, OffPage, StepName, Timestamp)):
         return _render_part(part)
     return wording.render_with_code(reworded_for_people(part))
 
@@ -68,6 +73,8 @@ def _render_part(part: str) -> Markup:
     match part:
         case OffPage():
             return Markup()
+        case ForAdministrator():
+            return mark_terminal_step(_render_commands(part))
         case Link():
             return wording.render_link(part)
         case AddedStepName():
@@ -85,9 +92,34 @@ def render_notice(text: str) -> Markup:
     return render_message(_with_marked_times(text))
 
 
+def render_advice(text: str) -> Markup:
+    """Render a cause or a fix that Remit wrote itself, with its times and its steps in the terminal."""
+    parts = parts_of(_with_marked_times(marking_terminal_steps(for_people(text))))
+    return Markup().join(_render_commands(part) if type(part) is str else _render_part(part) for part in parts)
+
+
+def in_zone(text: str, zone: tzinfo) -> str:
+    """Word the times of a message that the browser shows as plain text, such as a form's refusal."""
+
+    def reword(at_ms: int) -> str:
+        return wording.format_moment(at_ms, zone)
+
+    return "".join(part if isinstance(part, Quotation) else replace_utc_times(part, reword) for part in parts_of(text))
+
+
+def _render_commands(text: str) -> Markup:
+    pieces = map(wording.render_untrusted, text.split("`"))
+    return Markup().join(Markup("<code>{}</code>").format(each) if n % 2 else each for n, each in enumerate(pieces))
+
+
 def _with_marked_times(text: str) -> str:
-    pieces = _TIMESTAMP.split(text)
-    return join_phrases((Timestamp(piece) if _is_timestamp(piece) else piece for piece in pieces), "")
+    texts: list[str] = []
+    for part in parts_of(text):
+        if type(part) is str:
+            texts += [Timestamp(piece) if _is_timestamp(piece) else piece for piece in _TIMESTAMP.split(part)]
+        else:
+            texts.append(part)
+    return join_phrases(texts, "")
 
 
 def _is_timestamp(text: str) -> bool:

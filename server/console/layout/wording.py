@@ -7,18 +7,20 @@ import re
 import unicodedata
 from collections.abc import Mapping
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC, datetime, tzinfo
 from types import MappingProxyType
 from typing import Final
 
 from markupsafe import Markup, escape
 
+from _remit.error_codes import ErrorCode
 from execution.core.calls.undo import NOTHING_TO_UNDO
 from execution.core.command import Review
 from execution.core.identity import ARTICLE
 from execution.core.plans.groups import RESTORED
 from execution.core.reviews.verdicts import only_page_differs
 from execution.core.states import RejectionReason, ReviewKind
+from execution.plans.preview import CHANGED
 from execution.proposal import CommandView
 from execution.store.access.authority import FROZEN_ALL, Restriction, RestrictionKind
 from execution.text.endings import ENDINGS
@@ -26,6 +28,8 @@ from execution.text.invisible_chars import escape_invisible
 from execution.text.phrases import step_label
 from execution.text.timestamps import format_duration
 from execution.views.review_titles import REVIEW_TITLES
+from server.operations.access.freezes import describe_system
+from server.runtime.installation import Installation
 
 _HIDDEN: Final = re.compile(r"&lt;U\+([0-9A-F]{4,6})&gt;")
 _BOT: Final = re.compile(r"\bagent:(?P<owner>[^\s:]+?)\.bot\.(?P<name>[^\s,:]+)(?: \((?P=owner)\))?")
@@ -85,6 +89,9 @@ REJECTIONS: Final[Mapping[RejectionReason, str]] = MappingProxyType(
 """Labels of the rejection codes. The first is the default."""
 
 
+OUTDATED_CODES: Final = (ErrorCode.CURRENT_VALUE_CHANGED, ErrorCode.BASE_CHANGED, CHANGED)
+"""Why an approved change is not made if someone has edited its object since the preview."""
+
 KINDS: Final = REVIEW_TITLES
 """Review titles by kind."""
 _TITLES_BY_CAUSE: Final = {
@@ -118,6 +125,8 @@ def result_badge(view: CommandView) -> Markup:
         label = "changes requested"
     if view.error_code == NOTHING_TO_UNDO:
         label = "nothing to undo"
+    if view.error_code == ErrorCode.BASE_CHANGED and view.state == "COMPENSATED":  # only its draft was removed
+        label = "not applied"
     if view.undone_by:
         label = view.undone_label
     elif view.is_partly_done:
@@ -148,14 +157,14 @@ def display_name(principal: str) -> str:
     return re.sub(r"\b(agent|operator):", "", _BOT.sub(r"\g<name> (\g<owner>'s bot)", principal))
 
 
-def restriction_headline(restriction: Restriction) -> str:
+def restriction_headline(restriction: Restriction, at: Installation) -> str:
     """Say what is stopped, such as "Everything is frozen"."""
     if restriction.scope == FROZEN_ALL:
         return "Everything is frozen"
     if restriction.scope.startswith("freeze:command:"):
         return "Paused"
     kind, _, name = restriction.scope.partition(":")[2].partition(":")
-    subject = f"{kind} {display_name(name)}"
+    subject = describe_system(at, name) if kind == "system" else f"{kind} {display_name(name)}"
     return f"{subject} is {'frozen' if restriction.kind is RestrictionKind.FREEZE else 'revoked'}"
 
 
@@ -213,9 +222,9 @@ def _mark_hidden_char(found: re.Match[str]) -> str:
     return f'<mark class="hidden" title="{escape(name)}">U+{found[1]}</mark>'
 
 
-def format_moment(at_ms: int | None) -> str:
-    """Format epoch milliseconds in UTC."""
-    return "" if at_ms is None else _format_datetime(datetime.fromtimestamp(at_ms // 1000, UTC), "UTC")
+def format_moment(at_ms: int | None, zone: tzinfo = UTC) -> str:
+    """Format epoch milliseconds."""
+    return "" if at_ms is None else _format_datetime(datetime.fromtimestamp(at_ms // 1000, zone), str(zone))
 
 
 def render_time(at_ms: int) -> Markup:

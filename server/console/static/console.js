@@ -105,8 +105,21 @@ async function logIn(keyBytes, extra) {
   });
   const go = await startSession(keySigner(key), extra);
   await inStore((keys) => keys.put(key, "operator"));
-  location.replace(go);
+  location.replace(extra?.by_link ? pageAfterLink(go) : go);
 }
+
+// A login link opens a page of its own, so the browser remembers which page asked for the login.
+const WANTED_MAX_MS = 12 * 3600 * 1000;
+const wantedPage = loginForm?.elements.namedItem("to").value;
+if (wantedPage && wantedPage !== "/") localStorage.setItem("wanted", JSON.stringify({ path: wantedPage, at: Date.now() }));
+
+function pageAfterLink(go) {
+  if (wantedPage !== "/") return go;
+  const wanted = JSON.parse(localStorage.getItem("wanted"));
+  if (wanted && Date.now() - wanted.at < WANTED_MAX_MS) return wanted.path;
+  return localStorage.getItem("passkey-declined") ? "/" : go;
+}
+document.getElementById("no-passkey")?.addEventListener("click", () => localStorage.setItem("passkey-declined", "yes"));
 
 // Log in and return the path to open.
 async function startSession(sign, extra) {
@@ -223,6 +236,7 @@ async function checkSession(confirmed = false) {
 }
 
 const { left } = document.body.dataset;
+if (left) localStorage.removeItem("wanted");
 if (left) sessionTimer = setTimeout(checkSession, left * 1000 + 1000);
 
 // On the login page, delete any stale key. logIn() waits for this before it stores a new one.

@@ -10,7 +10,7 @@ const descriptors = (ids) => ids.split(" ").filter(Boolean).map((id) => ({ type:
 
 const PASSKEY_ERRORS = {
   NotAllowedError: "The passkey request was cancelled or timed out, or this device has no usable passkey. Try again. " +
-    "If you have lost your passkey, run `remit login` on the console's machine.",
+    "If you have lost your passkey, the login page says what to do.",
   InvalidStateError: "This device already has your passkey.",
   SecurityError: "Passkeys need the console's host name and a valid certificate. They do not work at an IP address.",
 };

@@ -20,7 +20,9 @@ from execution.ports import Clock, IdGenerator, MailMessage, Ports, WebhookEvent
 from execution.ports.alerts import Alert
 from execution.text.timestamps import format_timestamp
 from server.configuration.loader import Config
+from server.jobs.alerts.wording import worded_for_readers
 from server.machine import SystemClock
+from server.permissions.terminal import everyone_uses_terminal
 
 DEADLINE_S: Final = 20.0
 LINES_MAX: Final = 100
@@ -97,6 +99,7 @@ class AlertSender:
             return Refused(failure=error.failure, code=error.code)
 
     def _prepare_request(self, name: str, alert: Alert, alert_id: str) -> Prepared:
+        alert = worded_for_readers(alert, self.config.settings)
         if (receiver := self.ports.webhooks.get(name)) is not None:
             data = {"summary": alert.summary, "lines": "\n".join([*alert.changes, *alert.lines[:LINES_MAX]])}
             kind, links = f"remit.{alert.kind}", self._console_links(alert)
@@ -116,7 +119,8 @@ class AlertSender:
         lines = [*alert.changes, *alert.lines[:LINES_MAX], *([f"... and {more} more"] if more > 0 else [])]
         lines += [f"\n{label}:\n{url}" for label, url in self._console_links(alert)]
         home = f"Tenant {self.config.settings.gateway.tenant}, home {self.config.home}."
-        footer = [] if self.config.settings.team.is_shared else [home, "Run `remit ls` to list recent commands.", ""]
+        has_terminal = everyone_uses_terminal(self.config.settings)
+        footer = [home, "Run `remit ls` to list recent commands.", ""] if has_terminal else []
         return MailMessage(
             message_id=f"<remit.{alert_id}@{domain}>",
             recipients=recipients,

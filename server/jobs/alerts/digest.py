@@ -47,6 +47,7 @@ from server.jobs.alerts.reminder_alerts import reminder_alerts
 from server.jobs.alerts.restore_alert import restore_alerts
 from server.jobs.alerts.waiting import describe_change
 from server.jobs.loosening import ModeWatch, loosening_alerts
+from server.permissions.terminal import everyone_uses_terminal
 from server.runtime.installation import Installation
 
 TURN_S: Final = 10.0
@@ -210,10 +211,10 @@ def _interval_ms(conn: Connection, settings: Settings, name: str, now_ms: int) -
 
 
 def _format_group(conn: Connection, group: PendingGroup, settings: Settings) -> str:
-    """Describe a group without any agent's text. A team gets only the alert's links, since laptops have no home."""
+    """Describe a group without any agent's text. People without a terminal have the alert's links."""
     awaited = "approval" if group.asked == APPROVAL else f"a review ({_review_cause(group.asked)})"
     line = f"{_describe_items(conn, group)}, waiting for {awaited} since {format_timestamp(group.oldest_ms)}."
-    return line if settings.team.is_shared else f"{line} Run {suggested_command(group, settings)}."
+    return f"{line} Run {suggested_command(group, settings)}." if everyone_uses_terminal(settings) else line
 
 
 def _review_cause(kind: str) -> str:
@@ -300,7 +301,7 @@ def _describe_stuck_write(stuck: StuckWrite, settings: Settings) -> str:
     line = (
         f"A change in {_system_name(stuck.call)} has been stuck since {since}. {stuck.seen.readiness.reason}".rstrip()
     )
-    return line if settings.team.is_shared else f"{line} Run `remit show {stuck.job.command_id}`."
+    return f"{line} Run `remit show {stuck.job.command_id}`." if everyone_uses_terminal(settings) else line
 
 
 def _wal_growth_alert(conn: Connection, settings: Settings, after_ms: int, until_ms: int) -> tuple[Alert, int] | None:

@@ -6,7 +6,6 @@ thus send no second reminder.
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, tzinfo
 from typing import Final
 
 from execution.ports.alerts import Alert
@@ -16,6 +15,7 @@ from server.configuration.settings import Settings
 from server.jobs import schedule
 from server.jobs.alerts.reminder_times import home_zone, reminder_ms
 from server.jobs.alerts.waiting import describe_change
+from server.jobs.alerts.wording import local_time
 
 EXPIRING: Final = "proposals.expiring"
 BATCH_MS: Final = 15 * 60_000
@@ -88,8 +88,3 @@ def _alert(conn: Connection, settings: Settings, due: list[ApprovalDeadline]) ->
         pages=tuple((label, "approvals", each.command_id) for label, each in zip(labels, shown, strict=True)),
         changes=tuple(f"To approve: {describe_change(conn, each.command_id)}" for each in titled),
     )
-
-
-def local_time(at_ms: int, zone: tzinfo | None) -> str:
-    """Return, for example, `Monday 2030-02-04 at 02:00 CET`."""
-    return datetime.fromtimestamp(at_ms // 1000, UTC).astimezone(zone).strftime("%A %Y-%m-%d at %H:%M %Z")

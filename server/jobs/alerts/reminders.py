@@ -11,6 +11,7 @@ from execution.store.access import authority
 from execution.store.approvals import pending
 from execution.store.commands import registry
 from execution.store.connection import Connection
+from execution.text.phrases import phrase
 from execution.text.timestamps import format_timestamp
 
 if TYPE_CHECKING:
@@ -124,8 +125,8 @@ def _reconfigured_changes(conn: Connection, tenant: str, catalog: Catalog) -> It
 def command_headline(kind: str, name: str) -> str:
     """Return the headline of an EXPIRED or RECONFIGURED reminder. `name` is the command's ID, or its title."""
     if kind == EXPIRED:
-        return f"The proposal {name} expired without a decision."
-    return f"The scheduled change {name} will not run, because its system's settings have changed."
+        return phrase("The proposal {name} expired without a decision.", name=name)
+    return phrase("The scheduled change {name} will not run, because its system's settings have changed.", name=name)
 
 
 def _lapsed_commands(conn: Connection, tenant: str, now_ms: int) -> Iterator[Reminder]:

@@ -9,9 +9,9 @@ from execution.store.approvals.deadlines import roots_asked_again
 from execution.store.commands import registry
 from execution.store.connection import Connection
 from server.configuration.settings import Settings
-from server.jobs.alerts.expiry_alerts import local_time
 from server.jobs.alerts.reminder_times import home_zone
 from server.jobs.alerts.reminders import Reminder
+from server.jobs.alerts.wording import local_time
 
 TIME_AT_STAKE: Final = "proposals.time_at_stake"
 

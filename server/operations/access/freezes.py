@@ -9,7 +9,7 @@ from execution.core.principals import PERSON
 from execution.policy.restrictions import COPIED_OR_RESTORED
 from execution.store.access import authority
 from execution.store.access.authority import FROZEN_ALL, Restriction, RestrictionKind
-from execution.text.timestamps import format_timestamp
+from execution.text.phrases import ForAdministrator, Quotation, join_phrases, phrase, timestamp
 
 if TYPE_CHECKING:
     from execution.core.command import SagaState
@@ -50,6 +50,27 @@ def describe_scope(scope: str) -> str:
     return "everything" if kind == "all" else f"{kind} {name}"
 
 
+def name_scope(at: Installation, scope: str) -> str:
+    """Like `describe_scope`, with the names by which the other pages know a system."""
+    kind, _, name = scope.partition(":")[2].partition(":")
+    return describe_system(at, name) if kind == "system" else describe_scope(scope)
+
+
+def describe_system(at: Installation, system: str) -> str:
+    """Return `system shop`, or `refund (system till)` if people know it by the intents that write to it."""
+    users = intents_using(at, system)
+    return f"{', '.join(users)} (system {system})" if users else f"system {system}"
+
+
+def intents_using(at: Installation, system: str) -> list[str]:
+    """Return the configured intents that write to a system, unless it has the name of one."""
+    configured = at.config.settings.intent
+    if system in configured:
+        return []
+    own = (each for each in at.catalog.intents.values() if each.object_kind in configured)
+    return sorted({each.object_kind for each in own if any(one.system == system for one in each.definition.actions)})
+
+
 def lift_command(scope: str) -> str:
     """Return the command that lifts the freeze or hold."""
     if scope.startswith(_ONE):
@@ -59,17 +80,15 @@ def lift_command(scope: str) -> str:
 
 def describe_origin(found: Restriction) -> str:
     """Describe when a restriction was set, by whom and why."""
-    return f"since {format_timestamp(found.since_ms)}, by {found.by.removeprefix(PERSON)}: {found.reason}"
+    by = found.by.removeprefix(PERSON)
+    return phrase("since {time}, by {by}: {why}", time=timestamp(found.since_ms), by=by, why=Quotation(found.reason))
 
 
 def describe_freeze(found: Restriction) -> str:
     """Describe a freeze and how to lift it."""
     what = describe_scope(found.scope)
+    fact = phrase("{what} is frozen {origin}.", what=what[0].upper() + what[1:], origin=describe_origin(found))
+    step = f"To resume, run `{lift_command(found.scope)}`."
     if found.reason == COPIED_OR_RESTORED:
-        moved = " If Remit did not run after the copy was made, run `remit confirm-move` instead."
-    else:
-        moved = ""
-    return (
-        f"{what[0].upper()}{what[1:]} is frozen {describe_origin(found)}. To resume, run `{lift_command(found.scope)}`."
-        + moved
-    )
+        step += " If Remit did not run after the copy was made, run `remit confirm-move` instead."
+    return join_phrases((fact, ForAdministrator(step)))

@@ -284,7 +284,7 @@ def _read_screen(
     subject = with_revision(subject)
     plan = None
     if saga.kind is Kind.PLAN:
-        plan = load_group(conn, saga)
+        plan = load_group(conn, saga, catalog=installation.catalog)
     proposed = read_referenced_text(conn, subject.get("content_ref"))
     live = None
     if approval.state is ApprovalState.PENDING:

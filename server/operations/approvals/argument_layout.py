@@ -16,6 +16,7 @@ from typing import Any, Final
 from execution.core.calls.check_fields import LOCATION_CHECK
 from execution.text.diffs.line_diff import collapse_whitespace, mark_tabs_and_crlf
 
+CHECK_HEADING: Final = "Read by the check"
 VALUE_CHARS_MAX: Final = 200
 COLUMNS_MAX: Final = 6
 BASE64_CHARS_MIN: Final = 12
@@ -213,4 +214,4 @@ def _display_json(value: Any) -> str:
 
 def check_heading(check: str) -> str:
     """Return the heading of the values that a check has read."""
-    return "Runs only at" if check == LOCATION_CHECK else f"Read by the check {check}"
+    return "Runs only at" if check == LOCATION_CHECK else f"{CHECK_HEADING} {check}"

@@ -14,6 +14,7 @@ from execution.store.batches.jobs import PrefetchingWork
 from execution.store.commands.units import FREEZING
 from execution.store.connection import Connection
 from execution.store.incarnation import expiry_clock_ms
+from execution.text.phrases import ForAdministrator, OffPage, join_phrases, marking_terminal_steps
 from execution.views.deadline import unused_reauthorizations
 from server.operations.access import freezes
 from server.permissions.operators import known_operators
@@ -35,7 +36,7 @@ def ended_access_problem(at: Installation, saga: SagaState) -> str | None:
     person = at.config.settings.operator.get(name)
     if person is None or not person.limits.has_ended(at.clock.now_ms() // 1000):
         return None
-    return (
+    return marking_terminal_steps(
         f"The access of {name} has ended, so this change cannot run. Run `remit cancel {saga.root.command_id}`, "
         f"or first extend their access with `remit people set {name} --until WHEN`."
     )
@@ -56,7 +57,12 @@ def read_authorization_problem(at: Installation, conn: Connection, saga: SagaSta
     if problem is None:
         return None
     renew = "renew that access or " if problem == _ACCESS_EXPIRED else ""
-    return f"{problem} It will not continue until you {renew}run `remit reauthorize {saga.root.command_id}`."
+    return join_phrases(
+        (
+            problem,
+            ForAdministrator(f"It will not continue until you {renew}run `remit reauthorize {saga.root.command_id}`."),
+        )
+    )
 
 
 def is_revoked(at: Installation, conn: Connection, root: Command) -> bool:
@@ -81,7 +87,7 @@ def _grant_problem(at: Installation, conn: Connection, saga: SagaState) -> str |
     ):
         return None
     if is_revoked(at, conn, root):
-        return "This command's authorization was revoked (see `remit freeze ls`)."
+        return join_phrases(("This command's authorization was revoked", OffPage(" (see `remit freeze ls`)"), "."), "")
     grant = authority.find_grant(conn, root.command_id)
     schedule = long_schedule_of(root)
     approval = saga.approval_pending_or_given()

@@ -26,7 +26,7 @@ from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.store.objects.same_object import Unfinished
 from execution.store.reads.rechecks import find_recheck, found_change
-from execution.text.phrases import Quotation, phrase
+from execution.text.phrases import OffPage, Quotation, join_phrases, phrase
 from execution.views.titles import command_title
 from execution.views.waits.same_object import notes_for_approver
 from server.configuration.loader import Config
@@ -123,10 +123,11 @@ def _open_reviews(saga: SagaState) -> list[str]:
     reviews = ", ".join(review.review_id for review in saga.reviews if asks_whether_it_ran(review))
     if not reviews:
         return []
-    return [
+    note = (
         f"This may already have run, for example after the backup that was restored. Rule on its review ({reviews}) "
-        "before you approve: see the inbox or `remit review ls`."
-    ]
+        "before you approve: see the inbox"
+    )
+    return [join_phrases((note, OffPage(" or `remit review ls`"), "."), "")]
 
 
 def _restored_plan(saga: SagaState) -> list[str]:

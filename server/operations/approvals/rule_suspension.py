@@ -17,6 +17,7 @@ from execution.store.access import authority
 from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.store.objects import tool_calls
+from execution.text.phrases import OffPage, join_phrases
 from execution.text.timestamps import format_timestamp
 from server.runtime.installation import Installation
 
@@ -32,11 +33,12 @@ async def suspension_warning(at: Installation, root: Command) -> str:
     if not suspended:
         return ""
     agent = root.principal.removeprefix("agent:")
-    return (
+    warning = (
         f"Rejecting this or requesting changes suspends approval rules for all calls of {', '.join(suspended)} by "
         f"{agent}, until a person approves one or {REJECTION_MS // _DAY_MS} days pass. "
-        "To stop only this proposal, cancel it instead, on its timeline page or with `remit cancel`."
+        "To stop only this proposal, cancel it instead, on its timeline page"
     )
+    return join_phrases((warning, OffPage(" or with `remit cancel`"), "."), "")
 
 
 def read_suspensions(at: Installation, conn: Connection) -> dict[tuple[str, str], int]:

@@ -9,7 +9,7 @@ from execution.core.command import SagaState
 from execution.core.decisions.run_later import earlier_run_time_ms, missed_run_time_ms
 from execution.core.root_kinds import Kind
 from execution.core.run_time import run_time_ms
-from execution.text.phrases import Timestamp, phrase
+from execution.text.phrases import Timestamp, phrase, timestamp
 from execution.text.timestamps import InvalidTimestamp, format_timestamp, parse_instant
 from server.exits import CommandFailed, ExitCode
 from server.operations.access.freeze_scopes import freeze_windows
@@ -37,6 +37,11 @@ def run_time_to_sign(installation: Installation, screen: RequestScreen, text: st
     return None if text == "now" else parse_run_time(installation, screen, text)
 
 
+def latest_run_time_ms(screen: RequestScreen) -> int:
+    """Return the last time that can be chosen."""
+    return min(screen.deadline_ms, screen.saga.root.deadline_at_ms or screen.deadline_ms) - _START_MARGIN_MS
+
+
 def check_run_time(installation: Installation, screen: RequestScreen, run_at_ms: int) -> None:
     """Raise CommandFailed if the change could not run at this time."""
     root = screen.saga.root
@@ -46,7 +51,7 @@ def check_run_time(installation: Installation, screen: RequestScreen, run_at_ms:
         raise _refusal(f"the proposal has its own time, {format_timestamp(root.not_before_ms)}")
     if run_at_ms <= installation.clock.now_ms():
         raise _refusal("that time has passed")
-    latest_ms = min(screen.deadline_ms, root.deadline_at_ms or screen.deadline_ms) - _START_MARGIN_MS
+    latest_ms = latest_run_time_ms(screen)
     if run_at_ms > latest_ms:
         raise _refusal(f"the proposal expires before that time. Choose one up to {format_timestamp(latest_ms)}")
     if freeze := freeze_windows(installation, screen.saga).active_freeze(run_at_ms):
@@ -57,9 +62,9 @@ def run_time_notes(saga: SagaState) -> list[str]:
     """Return what the next approver must know about a time that was chosen earlier."""
     approval = saga.approval_pending_or_given()
     if approval is not None and (chosen_ms := run_time_ms(approval)):
-        return [f"The first approver chose a time: it runs no earlier than {format_timestamp(chosen_ms)}."]
+        return [phrase("The first approver chose a time: it runs no earlier than {time}.", time=timestamp(chosen_ms))]
     if missed_ms := missed_run_time_ms(saga):
-        return [f"This was approved for {format_timestamp(missed_ms)}, but Remit could not start it then."]
+        return [phrase("This was approved for {time}, but Remit could not start it then.", time=timestamp(missed_ms))]
     return []
 
 

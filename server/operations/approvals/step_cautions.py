@@ -23,6 +23,7 @@ from execution.store.commands import registry
 from execution.store.commands.added_steps import load_listed_steps, load_runs, versions_with_open_steps
 from execution.store.commands.groups import load_documents
 from execution.store.connection import Connection
+from execution.text.phrases import OffPage, join_phrases
 from server.operations.approvals.request import RequestScreen
 
 
@@ -63,12 +64,13 @@ def _describe_notice(notice: StepNotice, link: StepLink) -> list[Risk]:
     outdated = []
     if notice.changed:
         where = " in WordPress" if notice.site_digest else ""
-        outdated.append(
+        advice = (
             f"The article was edited{where} after this step was prepared. Approving sends the old "
             f"{name_values(notice.changed)}, not what the article has now. Someone with the repair role can send "
-            f"that instead, with Run a step on the article's page or "
-            f"`remit repeat {link.command_id} --step {link.name}`."
+            f"that instead, with Run a step on the article's page"
         )
+        command = OffPage(f" or `remit repeat {link.command_id} --step {link.name}`")
+        outdated.append(join_phrases((advice, command, "."), ""))
     if notice.lapse:
         outdated.append(f"Approving sends this although {notice.lapse}.")
     return [*risks_of_kind(RiskKind.MAYBE_SENT, doubts), *risks_of_kind(RiskKind.OUTDATED_STEP, outdated)]

@@ -12,6 +12,7 @@ from typing import Final
 from execution.text.phrases import AddedStepName, join_phrases
 
 _FROM_STEP: Final = re.compile(r"(\(the [\w.]+ from the step )([\w-]+)(\))")
+_RULE_OPTIONS: Final = re.compile(r" \((`remit people rules all`, or )?--allow-rules[a-z ]*\)")
 _WAS: Final = " (was: "
 _FOR_PEOPLE: Final = {
     ". If the task gives no value for it, ask the user instead of inventing one": "",
@@ -45,6 +46,11 @@ def is_claim_warning(warning: str) -> bool:
 def says_no_rule_exists(why_manual: str) -> bool:
     """Whether a request waits for a person only because its tool has no approval rule."""
     return why_manual == "No approval rule exists for this tool."
+
+
+def without_rule_options(why_manual: str) -> str:
+    """Leave out the command and the option with which an administrator lets rules approve."""
+    return _RULE_OPTIONS.sub("", why_manual)
 
 
 def new_and_old(change: str) -> tuple[str, str | None]:

@@ -98,11 +98,12 @@ async def find_read(at: Installation, command_id: str) -> dict[str, Any] | None:
     return described | {"result": json.loads(read.as_of(at.clock.now_ms()).result or "null")}
 
 
-def describe_retention(at: Installation) -> str:
+def describe_retention(at: Installation, *, names_setting: bool = True) -> str:
     """Say how long the arguments of reads are kept."""
     days = at.config.settings.retention.read_arguments_days
     if not days:
-        return "Their arguments are kept for one hour. To keep them longer, set read_arguments_days under [retention]."
+        advice = " To keep them longer, set read_arguments_days under [retention]." if names_setting else ""
+        return f"Their arguments are kept for one hour.{advice}"
     return f"Their arguments and row counts are kept for {count_of(days, 'day')}."
 
 

@@ -123,7 +123,7 @@ async def test_two_colleagues_join_approve_each_other_and_stay_signed_in_until_r
         ann.window.open(f"{server.url}/approvals/{command_id}")
         ann.log_in()
         ann.window.click("#allow-similar summary")
-        assert "remit people rules all" in ann.window.text("#allow-similar")
+        assert "For longer rules, ask " in ann.window.text("#allow-similar")
         ann.window.click("#allow-similar button")
         await finishes(bens_agent, command_id)
         await finishes(bens_agent, await propose(bens_agent, 200))

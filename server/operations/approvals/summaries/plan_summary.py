@@ -28,6 +28,7 @@ from server.operations.approvals.summaries.unusual_calls import changed_lines, i
 NAMED_MAX: Final = 3
 """How many calls or objects one line names."""
 _EXCERPT_CHARS_MAX: Final = 70
+_MESSAGE_CHARS_MAX: Final = 200
 _QUOTED_EDITS_MAX: Final = 8
 
 
@@ -39,6 +40,8 @@ class SummaryLine:
     text: str
     detail: str
     position: int
+    is_named: bool = False
+    """Its intent says what it does, although it lists no changes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -110,6 +113,8 @@ def _summary_line(members: Sequence[tuple[CallView, Change]], folder: str) -> Su
         detail = _excerpt(call, call.diff) if is_own_diff else ""
         if first.kind == "row":
             detail = row_detail(first, _own_diff(call, first)) or detail
+        elif call.replaces_nothing and isinstance(text_sent := call.arguments.get("text"), str):
+            detail = f"“{shorten_title(text_sent, _MESSAGE_CHARS_MAX)}”"
         elif not (call.diff or call.undoes or first.name):  # only its arguments say what it does
             detail = argument_detail(call.arguments)
     else:
@@ -121,7 +126,9 @@ def _summary_line(members: Sequence[tuple[CallView, Change]], folder: str) -> Su
             detail = f"For example, {_short_name(first) if first.count == 1 and first.name else call.title}: {excerpt}"
         if members[-1][0] is call and (highlights := _ordinary_highlights(call, first)):
             detail = f"{detail}. {highlights}"
-    return SummaryLine(action=first.action, text=text, detail=detail, position=call.position)
+    return SummaryLine(
+        action=first.action, text=text, detail=detail, position=call.position, is_named=bool(call.action)
+    )
 
 
 def _example(call: CallView, change: Change) -> str:

@@ -60,7 +60,8 @@ async def test_the_owner_sees_the_reminder_and_removing_them_ends_the_bot(team, 
     await team.run("bot", "add", "sync", "--owner", "dan", "--until", "60d", *SCOPE)
     monkeypatch.setattr("server.jobs.bot_status.renewal_reminder", lambda *_: "ends soon")
     pages = [(await (await team.console(name)).get("/")).text for name in ("dan", "carla")]
-    assert ["remit bot renew sync" in page for page in pages] == [True, False]
+    assert ["bot sync ends soon" in page for page in pages] == [True, False]
+    assert ("For the next step, ask" in pages[0], "remit bot renew" in pages[0]) == (True, False)
     assert (await team.run("people", "remove", "dan")).document["ended"]["agents"] == ["dan.bot.sync"]
     assert (await team.run("bot", "ls")).document["bots"][0]["status"] == "has ended"
 
