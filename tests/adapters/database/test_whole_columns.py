@@ -3,6 +3,7 @@
 import base64
 import json
 import zlib
+from dataclasses import replace
 
 import pytest
 
@@ -53,6 +54,9 @@ async def test_digests_masks_and_entries_equal_those_of_single_rows(db):
         entries = Entries(predicted.labels, is_proposal=True)
         by_column = entries.of_all(all_without_secrets(predicted.dialect, effect.changes, ()))
         by_row = [entries.of(without_secrets(predicted.dialect, change)) for change in effect.changes]
+        if "team_id" in sql:  # the list of all rows has the labels beside the values
+            assert {(each.after["team_id"], *each.context.values()) for each in by_column} == {(2, "Red → Blue")}
+            by_row = [replace(each, before={"team_id": 1}, after={"team_id": 2}) for each in by_row]
         assert list(map(repr, by_column)) == list(map(repr, by_row)), sql
         assert CREDENTIAL_MASK in repr(by_column), sql
         assert PASSWORD not in repr(by_column), sql
