@@ -505,6 +505,8 @@ class StatusMessage:
 
     def with_failures(self, *notes: str) -> StatusMessage:
         """Add sentences at the end that no shortening removes."""
+        if not notes:
+            return self
         return replace(self.with_notes(*notes), failures=(*self.failures, *filter(None, notes)))
 
 
@@ -646,11 +648,15 @@ class CommandView:
 
     def with_notes(self, *notes: str) -> CommandView:
         """Add sentences at the end of `say_to_user`. Empty ones are left out."""
+        if not notes:
+            return self
         said = join_phrases((self.say_to_user, *notes))
         return replace(self, message_parts=self.message_parts.with_notes(*notes), say_to_user=said)
 
     def with_failures(self, *notes: str) -> CommandView:
         """Like `with_notes`, for sentences that no shortening removes."""
+        if not notes:
+            return self
         return replace(self.with_notes(*notes), message_parts=self.message_parts.with_failures(*notes))
 
     @property

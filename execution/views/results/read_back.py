@@ -54,7 +54,7 @@ def with_possible_losses(view: CommandView, saga: SagaState) -> CommandView:
         warnings += [text for each in previews for text in (each.warning, each.doubt)]
     if not view.done and any(each.is_cut_off for each in previews):
         warnings.append(_CUT_OFF)
-    return replace(view, warnings=(*filter(None, warnings), *view.warnings))
+    return replace(view, warnings=(*filter(None, warnings), *view.warnings)) if any(warnings) else view
 
 
 def with_read_back(view: CommandView, saga: SagaState) -> CommandView:

@@ -179,6 +179,7 @@ class Expression:
 
     def __init__(self, source: str) -> None:
         self.source = source.strip()
+        self._references: tuple[Reference, ...] | None = None
         try:
             self._tree = _syntax_tree(self.source)
         except ValueError:
@@ -186,7 +187,9 @@ class Expression:
 
     def references(self) -> list[Reference]:
         """Return the names it reads, such as ("args", "amount"). Raises ValueError if it could never work."""
-        return list(_referenced_names(self._tree, at_root=True))
+        if self._references is None:  # each proposal asks several times
+            self._references = tuple(_referenced_names(self._tree, at_root=True))
+        return list(self._references)
 
     def terms(self) -> list[Expression]:
         """Split a condition at its top-level `&&` operators."""
@@ -194,6 +197,7 @@ class Expression:
             return [self]
         left, right = copy(self), copy(self)
         left._tree, right._tree = self._tree["children"]
+        left._references = right._references = None
         return [*left.terms(), *right.terms()]
 
     @property
