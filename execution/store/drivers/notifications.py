@@ -16,6 +16,7 @@ import anyio
 from psycopg import AsyncConnection, sql
 from sqlalchemy import URL
 
+from execution.store.connection import Statement
 from execution.store.drivers import logins
 from execution.store.drivers.postgresql import connection_parameters
 
@@ -35,14 +36,12 @@ class NotifyChannel:
     _idle: set[anyio.CancelScope] = field(default_factory=set, init=False)
 
     async def send(self, messages: Sequence[bytes]) -> None:
-        """Send the messages as lines, in as few notifications as fit."""
-        size = PAYLOAD_BYTES_MAX // (max(map(len, messages)) + 1)
+        """Send the messages."""
         for waiting in self._idle:
             waiting.cancel()
         async with self._turn:
-            for start in range(0, len(messages), size):
-                payload = b"\n".join(messages[start : start + size]).decode()
-                await self.sender.execute("SELECT pg_notify(%s, %s)", (self.name, payload))
+            for query in notify_queries(self.name, messages):
+                await self.sender.execute(*query)
 
     async def receive(self, wait_s: float) -> Sequence[bytes]:
         """Return the lines of the next notifications. It returns early when `send` needs the connection."""
@@ -65,6 +64,13 @@ class NotifyChannel:
         return [
             line async for found in self.listener.notifies(timeout=0) for line in found.payload.encode().splitlines()
         ]
+
+
+def notify_queries(name: str, messages: Sequence[bytes]) -> list[Statement]:
+    """Return the queries that send the messages as lines, in as few notifications as fit."""
+    size = PAYLOAD_BYTES_MAX // (max(map(len, messages)) + 1)
+    payloads = (b"\n".join(messages[start : start + size]).decode() for start in range(0, len(messages), size))
+    return [("SELECT pg_notify(%s, %s)", (name, payload)) for payload in payloads]
 
 
 @asynccontextmanager

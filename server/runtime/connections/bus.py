@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import partial
 from hashlib import sha256
@@ -14,8 +14,10 @@ from execution.bus import file
 from execution.bus.memory import MemoryBus
 from execution.bus.network import Channel, NetworkBus
 from execution.bus.protocol import Bus
+from execution.store.batches.jobs import PrefetchingWork
 from execution.store.drivers.engine import database_path, database_url
 from execution.store.errors import StoreUnusable
+from execution.store.sql.statements import fetch_each
 from server.configuration.loader import BUS_URL_VARIABLE, ConfigError
 from server.runtime.connections.database_logins import follow_rotations
 from server.runtime.installation import Installation
@@ -44,6 +46,20 @@ async def open_bus(at: Installation, *, consume: bool = True) -> AsyncIterator[B
         await asyncio.wait({task})
 
 
+async def send_once(at: Installation, messages: Sequence[bytes]) -> None:
+    """Send messages from a process that keeps no bus connection."""
+    if at.config.bus_url() is None and at.store.engine.dialect.name == "postgresql":
+        from execution.store.drivers.notifications import notify_queries
+
+        # A read is a transaction of its own, and may NOTIFY. A new connection would take several round trips.
+        queries = notify_queries(_channel_name(at), messages)
+        await at.store.read(PrefetchingWork(lambda conn: list(fetch_each(conn, queries))))
+    elif (server := _bus_connector(at, listen=False)) is not None:
+        connect, _ = server
+        async with connect() as channel:
+            await channel.send(messages)
+
+
 def _bus_connector(
     at: Installation, *, listen: bool
 ) -> tuple[Callable[[], AbstractAsyncContextManager[Channel]], str] | None:
@@ -61,7 +77,7 @@ def bus_server(
     url, journal = at.config.bus_url(), at.store.engine.url
     if url is None and journal.get_backend_name() == "sqlite":
         return None
-    name = "remit_" + sha256(at.identity.installation.encode()).hexdigest()[:24]
+    name = _channel_name(at)
     try:
         if url is None or url.value.startswith(("postgresql://", "postgres://", "postgresql+psycopg://")):
             from execution.store.drivers import notifications
@@ -79,6 +95,10 @@ def bus_server(
         raise ConfigError(_WHERE, "the bus URL is invalid", _FORMS) from None
     except ImportError:
         raise ConfigError(_WHERE, "the bus client is not installed", "Install Remit's `cluster` extra.") from None
+
+
+def _channel_name(at: Installation) -> str:
+    return "remit_" + sha256(at.identity.installation.encode()).hexdigest()[:24]
 
 
 def _nats_host(url: str) -> str:

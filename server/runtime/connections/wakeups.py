@@ -1,6 +1,7 @@
 """Wakes the workers from a process that keeps no bus connection: a CLI command, the console or the issuer.
 
-Such a process changes commands rarely, so it connects only to send. That leaves the database's connections to others.
+Such a process changes commands rarely, so it borrows one of its journal's connections, or connects only to send.
+That leaves the database's connections to others.
 """
 
 from __future__ import annotations
@@ -43,17 +44,14 @@ class OccasionalSender:
 
         while self._unsent:
             batch, self._unsent = self._unsent, []
-            if cause := await run_capturing_error(self._connect_and_send_batch(batch)):
+            if cause := await run_capturing_error(self._send_batch(batch)):
                 log.debug("could not wake the workers: %s", cause)
 
-    async def _connect_and_send_batch(self, batch: list[DueSaga]) -> None:
+    async def _send_batch(self, batch: list[DueSaga]) -> None:
         import anyio
 
         from execution.bus.messages import encode_message
-        from server.runtime.connections.bus import _bus_connector
+        from server.runtime.connections.bus import send_once
 
-        if (server := _bus_connector(self._at, listen=False)) is not None:
-            connect, _ = server
-            with anyio.fail_after(SEND_MAX_S):
-                async with connect() as channel:
-                    await channel.send([encode_message(due) for due in batch])
+        with anyio.fail_after(SEND_MAX_S):
+            await send_once(self._at, [encode_message(due) for due in batch])
