@@ -11,6 +11,7 @@ from __future__ import annotations
 import json
 from collections.abc import Collection
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
 
 from _remit.error_codes import ErrorCode
@@ -19,6 +20,7 @@ from execution.policy.fence import restriction_scopes
 from execution.ports.reads import BASE_VERSION, ReadFailed, ReadOperation
 from execution.proposal import IntakeRefused, Proposal, Proposer
 from execution.store.access import authority
+from execution.store.batches.read_ahead import prefetched, rehearsed_queries
 from execution.store.commands import artifacts, registry
 from execution.store.connection import Connection
 from execution.store.fleet import pauses
@@ -65,19 +67,42 @@ def check_authority(
         raise ReadFailed(ErrorCode.DECISION_CLOSED)
 
 
+def prefetch_authority(conn: Connection, read: ReadRecord, operation: ReadOperation) -> None:
+    """Make the queries of `check_authority`, so that PostgreSQL answers them in one round trip."""
+    authority.restricted_scopes(conn, read_restriction_scopes(read, operation))
+    authority.find_decision(conn, read.decision_id)
+    expiry_clock_ms(conn, 0)
+
+
 def admit_read(conn: Connection, read: ReadRecord, operation: ReadOperation, quotas: ReadQuotas) -> None:
     """Queue the read, or raise ReadFailed."""
+
+    def prefetch(conn: Connection) -> None:
+        prefetch_authority(conn, read, operation)
+        pauses.active_pauses(conn, read.created_at_ms)
+        _usage_before(conn, read)
+
+    with prefetched(conn, partial(rehearsed_queries, conn, [prefetch])):
+        _check_admission(conn, read, operation, quotas)
+    reads.add(conn, read)
+
+
+def _usage_before(conn: Connection, read: ReadRecord) -> reads.ReadUsage:
+    now_ms = read.created_at_ms
+    return reads.read_usage(conn, read.tenant, read.principal, now_ms - QUOTA_PERIOD_MS, now_ms)
+
+
+def _check_admission(conn: Connection, read: ReadRecord, operation: ReadOperation, quotas: ReadQuotas) -> None:
     now_ms = read.created_at_ms
     check_authority(conn, read, operation, now_ms)
     if pause := pauses.active_pauses(conn, now_ms).get(operation.throttle(read.place)):
         raise ReadFailed(ErrorCode.SYSTEM_PAUSED, retryable=True, retry_after_s=(pause.until_ms - now_ms) / 1000)
-    used = reads.read_usage(conn, read.tenant, read.principal, now_ms - QUOTA_PERIOD_MS, now_ms)
+    used = _usage_before(conn, read)
     if used.reads >= quotas.reads_per_hour or used.size >= quotas.bytes_per_hour:
         wait_s = (used.oldest_ms + QUOTA_PERIOD_MS - now_ms) / 1000
         raise ReadFailed("quota_reads", retryable=True, retry_after_s=wait_s)
     if used.open >= OPEN_READS_MAX:
         raise ReadFailed(ErrorCode.BUSY, retryable=True, retry_after_s=1)
-    reads.add(conn, read)
 
 
 async def with_base_version(store: Store, proposal: Proposal, proposer: Proposer, now_ms: int) -> Proposal:

@@ -17,7 +17,7 @@ from functools import cached_property, partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.admission.reads import check_authority, read_restriction_scopes
+from execution.admission.reads import check_authority, prefetch_authority, read_restriction_scopes
 from execution.bus.signals import FAST_POLL_S, NEW_READ
 from execution.core.calls.media import join_media, split_media
 from execution.core.calls.refusals import MASK
@@ -164,7 +164,10 @@ class ReadRunner:
                     remembered = env.restraints.restricted_among(read_restriction_scopes(read, operation))
                     now_ms = env.clock.now_ms()
                     await env.store.read_for_fence(
-                        lambda conn: check_authority(conn, read, operation, now_ms, remembered)
+                        PrefetchingWork(
+                            lambda conn: check_authority(conn, read, operation, now_ms, remembered),
+                            lambda conn: prefetch_authority(conn, read, operation),
+                        )
                     )
                     if not await end_waiting_if_switch(env, read.intent, read.place, read.operation, read.command_id):
                         raise ReadFailed(ErrorCode.BUSY, retryable=True, retry_after_s=1)

@@ -172,7 +172,7 @@ def add(conn: Connection, read: ReadRecord) -> None:
 
 def read_usage(conn: Connection, tenant: str, principal: str, since_ms: int, now_ms: int) -> ReadUsage:
     """Sum up an agent's reads since that time."""
-    return ReadUsage(*(int(value or 0) for value in _USAGE.first(conn, now_ms, tenant, principal, since_ms)))
+    return ReadUsage(*(int(value or 0) for value in _USAGE.one(conn, now_ms, tenant, principal, since_ms)))
 
 
 def queued_read_ids(conn: Connection, now_ms: int, known: Collection[tuple[str, str]]) -> list[ReadRecord]:

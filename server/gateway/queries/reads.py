@@ -17,7 +17,7 @@ from typing import Any, Final
 from _remit.error_codes import ErrorCode
 from capabilities.reads import read_resource
 from capabilities.token import Capability
-from execution.admission.reads import ReadQuotas, admit_read, check_authority
+from execution.admission.reads import ReadQuotas, admit_read, check_authority, prefetch_authority
 from execution.bus.signals import NEW_READ, Signals
 from execution.catalog import Catalog
 from execution.core.calls.media import split_media
@@ -170,11 +170,7 @@ class ReadService:
 
     async def _await_result(self, read: ReadRecord, mark: int) -> CompletedRead:
         try:
-            ended = (
-                await self._wait_until_read_ends(read, mark)
-                if read.is_open
-                else await self.store.read(partial(self._reload_and_recheck_authority, read))
-            )
+            ended = await self._wait_until_read_ends(read, mark) if read.is_open else await self._reload(read)
             if ended.error_code:
                 raise ReadFailed(ended.error_code, **json.loads(ended.result or "{}"))
             if ended.result is None:
@@ -211,8 +207,15 @@ class ReadService:
                 self.signals.deliver(read.command_id)
             await self.signals.wait(read.command_id, mark, self.signals.pause_s(waited_s), self.stop)
             mark = self.signals.mark()
-            read = await self.store.read(partial(self._reload_and_recheck_authority, asked))
+            read = await self._reload(asked)
         return read
+
+    async def _reload(self, asked: ReadRecord) -> ReadRecord:
+        def prefetch(conn: Connection) -> None:
+            reads.find(conn, asked.command_id, 0)
+            prefetch_authority(conn, asked, self.catalog.reads[asked.intent, asked.operation])
+
+        return await self.store.read(PrefetchingWork(partial(self._reload_and_recheck_authority, asked), prefetch))
 
     def _reload_and_recheck_authority(self, asked: ReadRecord, conn: Connection) -> ReadRecord:
         """Check the authority again once the read has ended, because a freeze may have begun in the meantime."""

@@ -5,16 +5,19 @@ import threading
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from functools import partial
+from types import SimpleNamespace
 
 import psycopg
 import pytest
 
 from execution.admission.intake import Intake
+from execution.admission.reads import ReadQuotas, admit_read
 from execution.catalog import Catalog, Plan
 from execution.core.states import State
 from execution.core.unit_of_work import CommitUnit
 from execution.engine.leased_saga import _apply_guarded
 from execution.engine.orchestrator import claim, run_saga
+from execution.ports.reads import ReadFailed
 from execution.proposal import CommandView
 from execution.settings import EngineSettings, TenantQuotas
 from execution.store import incarnation
@@ -24,8 +27,11 @@ from execution.store.batches.jobs import PrefetchingWork, UnitWork
 from execution.store.commands import registry
 from execution.store.errors import CommandNotFound, Stale
 from execution.store.opening import open_store
+from execution.store.reads.reads import ReadRecord
 from execution.views.status import StatusReader
+from server.gateway.queries.reads import ReadService
 from server.machine import UlidGenerator
+from server.runtime.connections.bus import send_once
 from tests.benchmarks.engine import INTENT, Clock, Numbers, new_worker, proposal, proposer
 from tests.execution.store.building import (
     NOW,
@@ -306,6 +312,40 @@ async def test_a_status_takes_one_round_trip_even_with_its_search_for_the_same_o
     view = await statuses.view_for_agent(accepted.command_id, accepted.root)
     assert await statuses.view(accepted.command_id) == view
     assert proxy.round_trips - before == 2
+
+
+async def test_an_occasional_wake_up_takes_one_round_trip(counted):
+    store, proxy = counted
+    identity = SimpleNamespace(installation="inst_1")
+    at = SimpleNamespace(store=store, identity=identity, config=SimpleNamespace(bus_url=lambda: None))
+    for _ in range(2):  # the first one prepares the statement
+        before = proxy.round_trips
+        await send_once(at, [b'["cmd_a", "acme"]'])
+    assert proxy.round_trips - before == 1
+
+
+async def test_a_read_is_admitted_in_four_round_trips_and_checked_again_in_one(counted):
+    store, proxy = counted
+    operation = SimpleNamespace(system="notes", throttle=str)
+    names = ("tenant", "principal", "client_id", "issuer", "token_id", "key_id", "decision_id", "intent", "place")
+    service = SimpleNamespace(store=store, clock=Clock(), catalog=SimpleNamespace(reads={("a", "get"): operation}))
+    service._reload_and_recheck_authority = partial(ReadService._reload_and_recheck_authority, service)
+    times = {"created_at_ms": NOW, "deadline_at_ms": NOW + 1}
+    read = ReadRecord(command_id="", operation="get", scopes="", size=0, **times, **dict.fromkeys(names, "a"))
+
+    def admit(command_id):
+        new = replace(read, command_id=command_id)
+        return store.transact(partial(admit_read, read=new, operation=operation, quotas=ReadQuotas(9, 9)), locks=())
+
+    for command_id in ("cmd_0", "cmd_1"):  # the first one prepares the statements
+        before = proxy.round_trips
+        await admit(command_id)
+        admission = proxy.round_trips - before
+        await ReadService._reload(service, replace(read, command_id=command_id))
+    assert (admission, proxy.round_trips - before - admission) == (4, 1)
+    await store.transact(partial(authority.restrict, scope="freeze:all", reason="test", by="olivia", now_ms=NOW))
+    with pytest.raises(ReadFailed, match="frozen"):
+        await admit("cmd_2")
 
 
 async def test_simultaneous_proposals_share_their_round_trips(counted):
