@@ -13,6 +13,7 @@ from adapters.wordpress.noise import strip_php_output
 from adapters.wordpress.transport import WordPressHttp
 from remit import (
     Bounds,
+    ErrorCode,
     LoginBackoff,
     NoReply,
     Rejected,
@@ -32,7 +33,11 @@ _JSON: Final = {"Content-Type": "application/json"}
 
 
 class UnknownOutcome(ConnectionError):
-    """The site may have run the request."""
+    """The site may have run the request. Even a firewall can replace the response to one that has run."""
+
+    def __init__(self, problem: str, obstacle: str = "") -> None:
+        super().__init__(problem)
+        self.obstacle = obstacle
 
 
 class SiteClient:
@@ -72,6 +77,8 @@ class SiteClient:
         try:
             return await self.send(route, body)
         except UnknownOutcome as error:
+            if error.obstacle == ErrorCode.FIREWALL_BLOCKED and "args" in body:  # a retry would send the same text
+                raise Rejected(error.obstacle, "The site's firewall refused these arguments.") from None
             raise _unreachable(error) from None
 
     async def send(self, route: str, body: Mapping[str, Any]) -> dict[str, Any]:
@@ -123,8 +130,9 @@ class SiteClient:
             case 404, {"code": "rest_no_route"}:
                 return _no_plugin()
             case _:
-                obstacle = host_obstacle(reply) or "unexpected"
-                return UnknownOutcome(f"The site responded with HTTP {reply.status} ({obstacle}).")
+                obstacle = host_obstacle(reply)
+                cause = f" ({obstacle})" if obstacle else ""
+                return UnknownOutcome(f"The site responded with HTTP {reply.status}{cause}.", obstacle)
 
 
 def _no_plugin() -> Unavailable:

@@ -123,10 +123,7 @@ TOOLS: Final = (
     ),
     Write(
         "moderate_comments",
-        summary=(
-            f"Approve, hold, mark as spam or trash up to {_COMMENTS_MAX} WordPress comments with one approval. "
-            f"In a plan, use one call for each {_PER_PAGE}."
-        ),
+        summary=(f"Approve, hold, mark as spam or trash up to {_COMMENTS_MAX} WordPress comments with one approval."),
         arguments=Moderation,
         title=_moderation_title,
         parts=Moderation.pages,

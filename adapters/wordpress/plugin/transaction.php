@@ -19,6 +19,7 @@ class Transaction {
     private $is_open = false;
     private $failure;
     private $mails = [];
+    private $mailers;
     private $reconnect_retries;
 
     public function __construct($tables) {
@@ -36,7 +37,9 @@ class Transaction {
         $this->run('START TRANSACTION');
         $this->run('SAVEPOINT remit');
         add_filter('query', [$this, 'before_statement'], PHP_INT_MAX);
-        add_filter('pre_wp_mail', [$this, 'hold_mail'], PHP_INT_MIN, 2);
+        $this->mailers = $GLOBALS['wp_filter']['pre_wp_mail'] ?? null; // some plugins send from this filter
+        unset($GLOBALS['wp_filter']['pre_wp_mail']);
+        add_filter('pre_wp_mail', [$this, 'hold_mail'], 10, 2);
         // If a hook exits, what WordPress writes at shutdown must not join or commit this transaction.
         add_action('shutdown', [$this, 'roll_back'], PHP_INT_MIN);
     }
@@ -117,7 +120,10 @@ class Transaction {
         $this->is_open = false;
         $GLOBALS['wpdb']->reconnect_retries = $this->reconnect_retries;
         remove_filter('query', [$this, 'before_statement'], PHP_INT_MAX);
-        remove_filter('pre_wp_mail', [$this, 'hold_mail'], PHP_INT_MIN);
+        remove_filter('pre_wp_mail', [$this, 'hold_mail']);
+        if ($this->mailers) {
+            $GLOBALS['wp_filter']['pre_wp_mail'] = $this->mailers;
+        }
         wp_suspend_cache_addition(false);
     }
 }

@@ -13,7 +13,7 @@ def add_comments(site, *comments, post=None):
     defaults = {"author": "Ann", "author_email": EMAIL, "author_IP": IP, "author_url": "https://ann.example/"}
     defaults |= {"approved": "0", "content": "Thanks!"}
     fields = [{f"comment_{name}": value for name, value in (defaults | each).items()} for each in comments]
-    post = {"post_title": "Espresso", "post_status": "publish", "post_author": 1, **(post or {})}
+    post = {"post_title": "Quokka notes", "post_status": "publish", "post_author": 1, **(post or {})}
     code = f"""[$post, $comments] = json_decode(hex2bin('{json.dumps([post, fields]).encode().hex()}'), true);
         $id = wp_insert_post($post);
         return array_map(fn($each) => wp_insert_comment(wp_slash($each + ['comment_post_ID' => $id])), $comments);"""

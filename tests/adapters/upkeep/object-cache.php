@@ -2,7 +2,7 @@
 require_once ABSPATH . WPINC . '/class-wp-object-cache.php';
 
 function testbed_cache_file($key = null, $group = '') {
-    $folder = WP_CONTENT_DIR . '/uploads/cache-CACHE_NAME';
+    $folder = WP_CONTENT_DIR . '/uploads/object-cache';
     is_dir($folder) || @mkdir($folder);
     return $key === null ? $folder : "$folder/" . md5(($group ?: 'default') . ":$key");
 }

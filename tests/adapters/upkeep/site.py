@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import shutil
 import subprocess
 import uuid
 from dataclasses import dataclass, replace
@@ -54,11 +55,12 @@ def killed(site, when):
 def object_cache(site):
     """Give the site an empty cache that outlasts requests."""
     drop_in = site.directory / "site/wp-content/object-cache.php"
-    drop_in.write_text(OBJECT_CACHE.read_text().replace("CACHE_NAME", uuid.uuid4().hex))
+    shutil.copyfile(OBJECT_CACHE, drop_in)
     try:
         yield
     finally:
         drop_in.unlink()
+        shutil.rmtree(drop_in.parent / "uploads/object-cache", ignore_errors=True)
 
 
 @dataclass(frozen=True)

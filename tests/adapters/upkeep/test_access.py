@@ -28,7 +28,7 @@ async def test_a_long_queue_takes_one_approval_and_one_undo(site, agent):
     seen = [await agent.read("blog_upkeep_comments", limit=100)]
     seen.append(waiting := await agent.propose(MODERATE, {"approve": ids[:2], "spam": ids[2:]}))
     page = await agent.page(waiting)
-    assert all(text in page for text in ("Visit pills.example", "Espresso", *(f"#{each}" for each in ids)))
+    assert all(text in page for text in ("Visit pills.example", "Quokka notes", *(f"#{each}" for each in ids)))
     seen.append(done := await agent.approve(waiting))
     assert (done["state"], statuses(site, ids)) == ("SUCCESS", ["1"] * 2 + ["spam"] * 58)
     seen.append(undone := await agent.undo(done))

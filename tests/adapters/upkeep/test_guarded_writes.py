@@ -13,8 +13,8 @@ pytestmark = pytest.mark.services
 ON_SECOND_STATUS = (
     "add_action('wp_set_comment_status', function ($id) {{ static $n; global $wpdb; if (++$n == 2) {{ {} }} }});"
 )
-LOGS_MAIL = """add_filter('pre_wp_mail', function ($held) {
-    if ($held === null) file_put_contents(WP_CONTENT_DIR . '/uploads/mails', 'x', FILE_APPEND);
+LOGS_MAIL = """add_filter('pre_wp_mail', function () {
+    file_put_contents(WP_CONTENT_DIR . '/uploads/mails', 'x', FILE_APPEND);
     return true;
 });"""
 
@@ -153,6 +153,14 @@ async def test_it_follows_a_change_to_plain_permalinks_without_database_locks(si
             await tools.read("comments")
         await tools.run("moderate_comments", spam=ids)
     assert statuses(site, ids) == ["spam"]
+
+
+async def test_a_firewalls_refusal_of_one_text_is_no_outage(site, tools):
+    (parent,) = add_comments(site, {"approved": "1"})
+    firewall = "if (strpos(file_get_contents('php://input'), '<script')) { http_response_code(403); exit('Blocked'); }"
+    with hosted_with(site, firewall), pytest.raises(remit.Rejected) as refusal:
+        await tools.preview("reply_to_comment", comment_id=parent, text="Use a <script> tag.")
+    assert refusal.value.code == "firewall_blocked"
 
 
 async def test_a_site_without_the_plugin_is_named_as_the_cause(site, tools):
