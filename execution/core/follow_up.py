@@ -11,7 +11,7 @@ from enum import StrEnum
 from typing import Final
 
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
-from execution.core.root_kinds import STEP_LINK, STEP_RUN, Kind
+from execution.core.root_kinds import STEP_LINK, Kind
 from execution.core.states import EffectClass, State
 
 ADDED_STEPS: Final = "added_steps"
@@ -75,11 +75,6 @@ def has_steps_to_run(saga: SagaState) -> bool:
     if not frozen_step_names(root) or (root.receipt and parse_receipt(root.receipt).resource_id == STEPS_FINISHED):
         return False
     return has_reached_steps(saga)
-
-
-def is_step_run(root: Command) -> bool:
-    """Whether the command only runs added steps, at a person's request."""
-    return root.command_type == STEP_RUN
 
 
 def has_reached_steps(saga: SagaState) -> bool:

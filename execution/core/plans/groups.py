@@ -187,11 +187,6 @@ def is_call_under_rules(root: Command) -> bool:
     return root.role is Role.CALL_UNDER_RULES
 
 
-def is_group(root: Command) -> bool:
-    """Whether the command is a plan."""
-    return root.command_type == GROUP
-
-
 def link_of(root: Command) -> GroupLink | None:
     """Return the link of a command that a group admitted, or None."""
     found = parse_params(root.params).get(LINK) if root.params else None
