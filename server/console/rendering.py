@@ -26,6 +26,7 @@ from execution.intents.previews.compare import is_unpredicted
 from execution.policy.permissions import Action
 from execution.text.invisible_chars import escape_invisible
 from execution.text.phrases import Remark, added_step_label, step_label
+from execution.text.plurals import count_of
 from execution.text.timestamps import format_duration
 from execution.views.causes import explain_transport_error
 from execution.views.stops.change_requests import NO_REASON
@@ -173,6 +174,7 @@ _TEMPLATES.filters |= {
     "coded": times.render_warning,
     "restriction": wording.restriction_headline,
     "who": wording.display_name,
+    "count_of": count_of,
     "took": wording.format_short_duration,
 }
 _TEMPLATES.tests["check_heading"] = lambda heading: heading.startswith(CHECK_HEADING)
