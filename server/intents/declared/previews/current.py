@@ -171,7 +171,7 @@ async def _compare_with_reading(
     if reading is None:
         return own_result(ctx, UNSEEN)
     require_safe_write(ctx, reading, proposed, is_edit=current.proposes_from_state)
-    caution = _judge_edit_in_plan(current, reading, proposed)
+    caution = _judge_edit(current, reading, proposed)
     preview = PreviewData(state_digest=reading.digest, is_named=bool(reading.object))
     if _depends_on_earlier_call(declaration, current, ctx, proposed, is_absent=reading.is_absent):
         outlook = {} if reading.is_absent else outlook_fields(declaration, ctx, {CURRENT: reading}, is_stale=True)
@@ -199,18 +199,18 @@ async def _compare_with_reading(
     return own_result(ctx, preview.stored() | outlook | changes_field(ctx, changes) | digits)
 
 
-def _judge_edit_in_plan(current: CurrentValueTable, reading: Reading, proposed: Any) -> str:
-    """Raise Unprepared for a new plan's edit that must fail. Return a caution if an earlier call might still help it.
+def _judge_edit(current: CurrentValueTable, reading: Reading, proposed: Any) -> str:
+    """Raise Unprepared for a new plan's edit that must fail. Return a caution for one that may yet work.
 
-    A single edit may wait for another command, which can add the text.
+    A call of unknown effect can add the text, and so can a command for which a single edit waits.
     """
-    projection = active_projection()
     is_known = reading.is_absent or (isinstance(reading.value, str) and not reading.missing)
-    if projection is None or not (current.replaces_passages and is_known and proposed is None):
+    if not (current.replaces_passages and is_known and proposed is None):
         return ""
-    if projection.stage == "proposal" and reading.object and not projection.has_unknown_effects:
+    projection = active_projection()
+    if projection and projection.stage == "proposal" and reading.object and not projection.has_unknown_effects:
         raise Unprepared(FailureClass.BUSINESS, TEXT_NOT_FOUND)
-    return "fails unless an earlier call adds the text that it replaces"
+    return "fails unless an earlier change adds the text that it replaces"
 
 
 def _digits_to_send(declaration: Declaration, scope: Scope, note: str) -> dict[str, str]:

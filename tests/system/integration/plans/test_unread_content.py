@@ -252,6 +252,8 @@ async def test_an_edit_that_an_unknown_call_may_prepare_is_shown_with_a_caution(
     async with planning(desk) as agent:
         waiting = await agent.plan(call("shell_save"), notes.edit("a.md", "generated", "x"))
         assert "fails unless" in json.dumps((await page(desk, waiting))["calls"][1]["changes"])
+        single = await agent.propose(*alone(notes.edit("b.md", "absent", "x")))
+        assert "fails unless" in json.dumps(await page(desk, single)).lower()
 
 
 async def test_the_status_of_an_undone_new_file_names_the_hidden_copy(desk, notes):
