@@ -27,6 +27,7 @@ KEY_UNAVAILABLE: Final = ErrorCode.ENCRYPTION_KEY_UNAVAILABLE
 SAVED_DAYS: Final = 30
 SAVED_MS: Final = SAVED_DAYS * 86_400_000
 """How long the values that a command replaced are kept."""
+UNGUARDED: Final = "Remit cannot tell whether the object was changed since."
 
 
 def undoes(root: Command) -> str | None:

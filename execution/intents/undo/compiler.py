@@ -31,6 +31,7 @@ from execution.core.calls.undo import (
     ORIGINAL_DIGEST,
     SAVED_DAYS,
     STILL_PENDING,
+    UNGUARDED,
     undo_object_id,
 )
 from execution.core.command import Command, SagaState, StepContext, parse_receipt
@@ -64,7 +65,6 @@ if TYPE_CHECKING:
     from execution.core.calls.written_values import WrittenValue
 
 _CHANGED: Final = "The object was changed after this command, and undoing it would overwrite that change."
-_UNGUARDED: Final = "Remit cannot tell whether the object was changed since."
 _START: Final = "start_of_undo"
 _UNFINISHED: Final = "The command is unfinished, or a request of it may still take effect. Try again when it is done."
 
@@ -123,7 +123,7 @@ def outlook_of(plan: InversePlan, *, is_guarded: bool = True) -> UndoOutlook:
     if not plan.calls:
         return UndoOutlook(kind="stays", note=plan.note)
     if not is_guarded:
-        return UndoOutlook(kind="final", note=f"It is undone only on request, because {_UNGUARDED}")
+        return UndoOutlook(kind="final", note=f"It is undone only on request, because {UNGUARDED}")
     return UndoOutlook(kind="undoable", note=plan.note)
 
 
@@ -390,7 +390,7 @@ def _frozen_undo(conn: Connection, binding: UndoBinding, original: SagaState) ->
         raise undo_refusal("None of the steps that have a compensation has changed anything.", NOTHING_TO_UNDO)
     if binding.intent.all_steps[0].name not in steps:
         steps = [_START, *steps]
-    note = " ".join(filter(None, (plan.note, "" if _is_guarded(binding, unsealed_plan(original)) else _UNGUARDED)))
+    note = " ".join(filter(None, (plan.note, "" if _is_guarded(binding, unsealed_plan(original)) else UNGUARDED)))
     return FrozenUndo(steps=steps, calls=plan.calls, note=note)
 
 

@@ -13,7 +13,7 @@ from execution.core.calls.existing import was_already_there
 from execution.core.calls.read_back import NOT_RESTORED
 from execution.core.calls.readings import from_document, is_same_state
 from execution.core.calls.shown_values import AS_SHOWN
-from execution.core.calls.undo import undoes
+from execution.core.calls.undo import UNGUARDED, undoes
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.plans.groups import Reversibility, call_ids, call_link_of, progress_of
 from execution.core.root_kinds import Kind
@@ -41,7 +41,7 @@ def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catal
     if plan_id := root.plan_id:
         view = replace(view, group_id=plan_id)
     if original := undoes(root):
-        return replace(view, undoes=original, warnings=(*view.warnings, *notes_of_undo(saga)))
+        return replace(view, undoes=original, warnings=(*view.warnings, *filter(None, [_note_of(saga)])))
     if root.state is not State.SUCCESS:
         return view
     if root.saga_kind is Kind.PLAN:
@@ -56,9 +56,13 @@ def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catal
     return _with_unfinished_undo(view, saga, [registry.load_saga(conn, each.command_id) for each in undos])
 
 
+def _note_of(undo: SagaState) -> str:
+    return str(unsealed_plan(undo).get("arguments", {}).get("note") or "")
+
+
 def notes_of_undo(undo: SagaState) -> list[str]:
     """Return what an undo's declaration says that it leaves behind, such as a hidden copy of a new file."""
-    note = unsealed_plan(undo).get("arguments", {}).get("note")
+    note = _note_of(undo).removesuffix(UNGUARDED).strip()  # that warns before an undo, and says nothing after it
     return [note] if note else []
 
 
