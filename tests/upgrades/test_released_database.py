@@ -40,6 +40,10 @@ INSERT INTO note VALUES (1, 'first', NULL), (2, 'second', NULL), (3, 'third', NU
 CREATE TABLE fee (id integer PRIMARY KEY, amount numeric(8, 2));
 INSERT INTO fee VALUES (1, 7.50);
 """
+CARDS = """
+CREATE TABLE card (id integer PRIMARY KEY, credit integer);
+INSERT INTO card VALUES (20, 0), (21, 0), (22, 0);
+"""
 SQLITE_TRIGGER = """
 CREATE TRIGGER touch AFTER UPDATE OF body ON note
 BEGIN UPDATE note SET updated_at = CURRENT_TIMESTAMP WHERE id = NEW.id; END;
@@ -67,7 +71,7 @@ def rows(db):
 
 @pytest.mark.parametrize(("db", "release"), CASES, indirect=True)
 async def test_released_database_changes_finish_and_are_undone(release, db, tmp_path):
-    db.sql(SHOP + NOTES + (SQLITE_TRIGGER if db.is_sqlite else POSTGRESQL_TRIGGER))
+    db.sql(SHOP + NOTES + CARDS + (SQLITE_TRIGGER if db.is_sqlite else POSTGRESQL_TRIGGER))
     original = rows(db)
     location = db.path if db.is_sqlite else f"{db.url}&user={db.owner}"
     old = wrapped_home(release, tmp_path, "shop", "--database", location, PGPASSWORD=OWNER_PASSWORD)
@@ -84,12 +88,16 @@ async def test_released_database_changes_finish_and_are_undone(release, db, tmp_
             "UPDATE customer SET note = CASE WHEN CURRENT_DATE > '2020-01-01' THEN 'due' END WHERE id = 1"
         ),
         "waiting pair": arguments("DELETE FROM customer WHERE id = 2", "INSERT INTO account VALUES (4, 6)"),
+        "waiting twice": arguments(  # signed as four rows
+            "UPDATE card SET credit = credit + 10 WHERE id = 20", ("UPDATE card SET credit = credit + 10", 3)
+        ),
     }
     calls = {name: ("shop_sql", change) for name, change in changes.items()}
 
     async with upgraded(old, calls) as (agent, finished):
         assert db.sql("SELECT id, balance FROM account ORDER BY id") == [(1, 70), (2, 40), (3, 5), (4, 6)]
         assert db.sql("SELECT amount FROM fee") == [(8.5,)]
+        assert db.sql("SELECT credit FROM card ORDER BY id") == [(20,), (10,), (10,)]
         assert db.sql("SELECT note FROM customer") == [("due",)]
         assert db.sql("SELECT body FROM note ORDER BY id") == [("edited",), ("Grüße",), ("third",)]
         assert (db.sql("SELECT id FROM customer"), db.sql("SELECT id FROM message")) == ([(1,)], [])

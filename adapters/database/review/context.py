@@ -78,8 +78,8 @@ class Contexts:
     """The context of one call's rows. `is_sample` says that these are not all of them."""
 
     def __init__(self, relatives: Relatives, changes: Sequence[RowChange], *, is_sample: bool) -> None:
-        groups = defaultdict(list)
-        cascades = defaultdict(list)
+        groups: defaultdict[Hashable, list[RowChange]] = defaultdict(list)
+        cascades: defaultdict[Hashable, list[RowChange]] = defaultdict(list)
         for change in changes:
             (cascades if change.cause else groups)[_event(change)].append(change)
         self._groups = {event: _Group(relatives, group) for event, group in groups.items()}

@@ -50,4 +50,4 @@ def net_changes(changes: Iterable[RowChange], repeated: Sequence[Sequence[RowCha
             else:
                 start = change
                 net = change
-    return [net for change in changes if (net := joined.get(id(change), change)) is not None]
+    return [kept for change in changes if (kept := joined.get(id(change), change)) is not None]

@@ -93,7 +93,7 @@ def summarize_items(
         sentences += _duplicates(items, noun, fields)
     objects = _net_edits(items)
     additive = [] if _has_several_units(items) else [each.name for each in quantities if _is_additive(each.name)]
-    if totals := [found for name in additive if (found := _total(name, objects))][:_TOTALS_MAX]:
+    if totals := [total for name in additive if (total := _total(name, objects))][:_TOTALS_MAX]:
         sentences.append(f"Total of {len(objects):,} {noun}{place and f' of {place}'}: {'; '.join(totals)}.")
     return sentences
 

@@ -64,7 +64,7 @@ def _title(changes: ChangeList) -> str:
         return ""
     if first.kind == PLAIN_KIND:  # the original's title says more
         return ""
-    count = sum(change.count for change in changes.changes)
+    count = sum(change.count for change in changes.changes) - changes.repeats
     if count > 1:
         return _TITLES[first.action].format(f"{count:,} {plural(first.kind, count)}")
     if first.kind in ("file", "folder"):

@@ -337,13 +337,15 @@ def _staying_change(stay: Stay, saga: SagaState) -> StayingChange:
 def _describe_extent(saga: SagaState) -> str:
     """Name a command's objects if it has several. Its edited values alone would pass for all that is left to repair."""
     receipts = [full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt]
-    changes = signed_changes([receipt.data for receipt in receipts]).changes
-    count = sum(change.count for change in changes)
+    listed = signed_changes([receipt.data for receipt in receipts])
+    changes = listed.changes
+    count = sum(change.count for change in changes) - listed.repeats
     if count <= 1:
         return ""
     kinds = {change.kind for change in changes}
     noun = plural(kinds.pop() if len(kinds) == 1 else "object", count)
-    named = changes[:_NAMED_MAX]
+    distinct = list({change.name: change for change in changes}.values()) if listed.repeats else changes
+    named = distinct[:_NAMED_MAX]
     names = ", ".join(change.name for change in named)
     if others := count - sum(change.count for change in named):
         names += f" and {others:,} more"

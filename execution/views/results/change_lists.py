@@ -66,8 +66,8 @@ def _without_repeated_edits(calls: Sequence[CallView]) -> list[ChangeList]:
     for call in calls:
         listed = changes_of(call)
         system = (call.intent.partition(".")[0], call.site)
-        edits = set()
-        others = set()
+        edits: set[tuple[str, ...]] = set()
+        others: set[tuple[str, ...]] = set()
         for change in listed.changes:
             if change.name and change.count == 1:
                 names = edits if change.action is ChangeAction.CHANGE else others
