@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from execution.secrets.names import may_name_secret
+from execution.text.titles import first_sentence
 
 PART_CHARS_MAX: Final = 80
 NAMES_MAX: Final = 2
@@ -22,9 +23,7 @@ def default_title(summary: str, arguments: Mapping[str, Any]) -> str:
     """Return, for example, `Write file: /srv/app.ini`. A wrapped tool's values are nested in `arguments`."""
     if isinstance(nested := arguments.get("arguments"), Mapping):
         arguments = nested
-    action = re.split(r"(?<=\w{3}\.)\s+(?=[A-Z])|\n", summary.strip())[0]
-    if len(action) > PART_CHARS_MAX:
-        action = f"{action[:PART_CHARS_MAX].rsplit(' ', 1)[0]}…"
+    action = first_sentence(summary, PART_CHARS_MAX)
     names = {
         name: text
         for name, value in arguments.items()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import unicodedata
 from collections.abc import Sequence
 from typing import Final
@@ -20,6 +21,12 @@ def shorten_title(title: str, chars_max: int = TITLE_CHARS_MAX) -> str:
     visible = "".join(" " if unicodedata.category(each) in ("Cc", "Cf", "Cs") else each for each in title)
     line, tail = " ".join(visible.split()).rstrip("."), chars_max // 3
     return line if len(line) <= chars_max else f"{line[: chars_max - tail - 1]}…{line[-tail:]}"
+
+
+def first_sentence(summary: str, chars_max: int = TITLE_CHARS_MAX) -> str:
+    """Return how an intent's summary begins. A long sentence is cut between two words."""
+    sentence = re.split(r"(?<=\w{3}\.)\s+(?=[A-Z])|\n", summary.strip())[0]
+    return sentence if len(sentence) <= chars_max else f"{sentence[:chars_max].rsplit(' ', 1)[0]}…"
 
 
 def undeclared_warning(paths: Sequence[str]) -> str:

@@ -39,14 +39,13 @@ from execution.core.plans.same_finding import has_only_own_fields
 from execution.core.plans.selection import is_work_undo
 from execution.core.root_kinds import UNDOES
 from execution.core.states import IN_DOUBT, Blocker, ReviewKind
-from execution.intents.titles import default_title
 from execution.plans.preview import Preview
 from execution.proposal import CallView, GroupView
 from execution.store.commands import registry
 from execution.store.commands.groups import load_documents
 from execution.store.connection import Connection
 from execution.store.objects.undone import undone_by
-from execution.text.titles import shorten_title
+from execution.text.titles import first_sentence, shorten_title
 from execution.views.results.change_lists import is_undo
 from execution.views.results.readiness import wait_notes
 
@@ -234,7 +233,7 @@ def _with_action(call: CallView, catalog: Catalog | None) -> CallView:
     elif call.replaces_nothing and entry.wording and entry.wording.past == "sent":
         action = f"Send the {entry.wording.noun}"
     else:
-        action = default_title(entry.tool.description, {})
+        action = first_sentence(entry.tool.description).rstrip(".")
     is_pointed_out = call.replaces_nothing or call.undo == Reversibility.FINAL
     risks = (risk for risk in call.risks if not (is_pointed_out and risk.kind is RiskKind.UNKNOWN_EFFECT))
     return replace(call, action=action, risks=tuple(risks))

@@ -39,7 +39,7 @@ def mail_of(arguments: Mapping[str, Any], results: Iterable[Mapping[str, Any]] =
 
 def _addresses(value: object) -> str:
     """Join a value's addresses, or return an empty string if it is something else."""
-    items = value if isinstance(value, list) else [value]
+    items: list[Any] = value if isinstance(value, list) else [value]
     return ", ".join(items) if all(_is_line(each) and "@" in each for each in items) else ""
 
 
