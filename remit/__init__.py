@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from adapters.http.system import HttpSystem
     from adapters.site_settings import SiteSettings
     from execution.core.calls.batches import Progress
-    from execution.core.calls.changes import Change, ChangeAction, ChangeList, DecimalText
+    from execution.core.calls.changes import Change, ChangeAction, ChangeList, DecimalText, Headline
     from execution.core.calls.findings import Finding
     from execution.core.calls.footprint import FieldUse, Footprint
     from execution.core.calls.refusals import CREDENTIAL_MASK
@@ -130,6 +130,7 @@ __all__ = [
     "Followed",
     "Footprint",
     "Foreign",
+    "Headline",
     "HttpSystem",
     "InProgress",
     "Incomplete",

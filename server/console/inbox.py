@@ -11,6 +11,8 @@ from typing import Final
 from starlette.responses import Response
 
 from capabilities.passkeys import BATCH_MAX
+from execution.core.calls.attachments import full_params
+from execution.core.calls.member_order import ordered_arguments
 from execution.core.plans.readiness import ReadinessState
 from execution.proposal import CommandView
 from execution.store.approvals.attention import WaitingRequest, versions_of
@@ -23,6 +25,7 @@ from server.console.approvals.pending import Attention, cleared_cookie_name, loa
 from server.console.approvals.queue import queue_items
 from server.console.approvals.rows import row_values
 from server.console.approvals.selected import load_stopped_selection
+from server.console.layout.row import Row, row_of_arguments
 from server.console.loosening import load_loosening
 from server.console.notices import load_notices
 from server.console.rendering import OperatorRequest, render_page
@@ -67,6 +70,9 @@ async def inbox_page(visit: OperatorRequest) -> Response:
         stopped=stopped,
         unlisted=unlisted,
         views=views,
+        review_rows=await _review_rows(
+            visit, [each.review.root_id for each in needs.reviews if each.review.root_id in views]
+        ),
         undoable=await _undoable(visit, [view for view in views.values() if view.readiness == ReadinessState.STUCK]),
         decided=[each for each in decided if each not in elsewhere],
         notices=notices,
@@ -106,6 +112,15 @@ async def load_views(visit: OperatorRequest, command_ids: Sequence[str]) -> list
     distinct = dict.fromkeys(command_ids)
     views = await visit.at.store.read(lambda conn: read_each(conn, distinct, visit.at.status.read_view))
     return [view for view in views if view is not None]
+
+
+async def _review_rows(visit: OperatorRequest, command_ids: Sequence[str]) -> dict[str, Row]:
+    """Return the arguments of the reviewed calls by their commands, because several may have the same title."""
+    if not command_ids:
+        return {}
+    sagas = await visit.at.store.read(lambda conn: read_each(conn, dict.fromkeys(command_ids), registry.load_saga))
+    plans = {saga.root.command_id: full_params(saga).get("plan", {}) for saga in sagas}
+    return {command_id: row_of_arguments(ordered_arguments(plan)) for command_id, plan in plans.items()}
 
 
 async def _undoable(visit: OperatorRequest, views: Sequence[CommandView]) -> set[str]:

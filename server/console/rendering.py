@@ -33,6 +33,7 @@ from execution.views.stops.change_requests import NO_REASON
 from server.configuration.roles import OperatorVerb, verbs_of
 from server.console.layout import terminal_steps, times, wording
 from server.console.layout.call_tables import with_tables
+from server.console.layout.subjects import headed_subjects
 from server.console.sessions import ConsoleSession
 from server.endpoints.http_guard import json_response
 from server.operations.approvals.argument_layout import CHECK_HEADING, check_heading
@@ -182,6 +183,7 @@ _TEMPLATES.tests["remark"] = lambda text: isinstance(text, Remark)
 _TEMPLATES.globals |= {
     "was_left_in_place": was_left_in_place,
     "ArticleState": ArticleState,
+    "headed_subjects": headed_subjects,
     "is_exception": is_exception,
     "is_irregularity": is_irregularity,
     "without_rule_options": without_rule_options,

@@ -69,7 +69,7 @@ async def test_released_search_fields_are_published_and_restored(release, tmp_pa
                 approval = await olivia.get(f"/approvals/{ids[name]}")
                 assert (hashes[name] in approval.text, "draft-link" in approval.text) == (True, False)
                 assert "<p>" in (await olivia.get(f"/previews/{ids[name]}")).text
-            assert (await olivia.get("/")).text.count("Boil them.</span>") == 2
+            assert (await olivia.get("/")).text.count("Boil them.</p>") == 2
         with reachable(new) as server:
             async with http_agent(server.mcp, token) as agent:
                 for name in ("waiting edit", "waiting article"):

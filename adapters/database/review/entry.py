@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Hashable, Sequence
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from itertools import groupby
 from operator import attrgetter
@@ -23,9 +23,14 @@ from adapters.database.review.labels import Labels, label_columns
 from adapters.database.rows.catalog import Column, Table
 from adapters.database.rows.changes import LEFT_OUT, Masked, Row, RowChange, Unknown
 from adapters.database.rows.display import ACTIONS, joined, row_key, row_keys, shortened, shown, shown_column
-from remit import Change, plural
+from remit import Change, Headline, plural
 
 _OLD_VALUE_CHARS_MAX: Final = 1_000
+
+
+def change_kind(change: RowChange) -> Hashable:
+    """Identify the rows to which the same thing happens."""
+    return change.table, change.action, frozenset(change.written)
 
 
 @dataclass
@@ -38,6 +43,8 @@ class Entries:
     has_cut_value: bool = False
     omitted_columns: frozenset[str] = frozenset()
     contexts: Contexts | None = None
+    headlines: dict[Hashable, Headline] = field(default_factory=dict)
+    """By `change_kind`. Each goes to the first entry of its kind."""
 
     def of(self, change: RowChange, irreversible: str = "") -> Change:
         """Return a row's entry. An update shows what differs in its assigned columns, or all if the row has no key."""
@@ -45,6 +52,8 @@ class Entries:
         revealed = _for_approver(change)
         name = self.labels.name(revealed.table, revealed.before or revealed.row)
         entry = self._entry(revealed, name, key, irreversible)
+        if not change.cause and (headline := self.headlines.pop(change_kind(change), None)):
+            entry = replace(entry, headline=headline)
         return self.contexts.added_to(entry, change) if self.contexts else entry
 
     def of_all(self, changes: Sequence[RowChange]) -> list[Change]:
@@ -135,7 +144,7 @@ class Entries:
             after = self._cut(self._values(change.table, change.after, change.table.visible))
         else:
             values = self._values(change.table, change.row, _identity_first(change.table, change.row))
-            before = {field: shortened(value, _OLD_VALUE_CHARS_MAX) for field, value in values.items()}
+            before = {column: shortened(value, _OLD_VALUE_CHARS_MAX) for column, value in values.items()}
         for side in filter(None, (before, after)):
             side.update({name: as_json(side[name]) for name in _json_columns(change.table) if name in side})
         self._add_left_out(change, before, after)

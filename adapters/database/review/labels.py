@@ -58,7 +58,7 @@ def _is_named_after_table(table: Table, name: str) -> bool:
 
 
 @lru_cache(maxsize=256)
-def _is_person(table: Table) -> bool:
+def is_person(table: Table) -> bool:
     """Masked columns count too. Only their names are used here."""
     return any(_plain(name) in _PERSONAL for name in table.columns)
 
@@ -72,6 +72,12 @@ def _is_link(table: Table) -> bool:
 @lru_cache(maxsize=256)
 def _separator(*columns: str) -> str:
     return " " if list(map(_plain, columns)) == ["firstname", "lastname"] else ", "
+
+
+def name_columns(table: Table, row: Row) -> list[str]:
+    """Return the column that has a row's name, or those of a first and a last name."""
+    names = [name for name in label_columns(table) if isinstance(row.get(name), str)][:_PARTS_MAX]
+    return names if _separator(*names) == " " else names[:1]
 
 
 def _labelled(name: str, label: str) -> str:
@@ -102,8 +108,8 @@ class Labels:
         return [self._with_owners(table, *each) for each in zip(rows, names, labels, strict=True)]
 
     def _with_owners(self, table: Table, row: Row, name: str, label: str) -> str:
-        owners = [] if _is_person(table) and label_columns(table) else self._owners(table, row, _LEVELS)
-        people = [each for each in owners if _is_person(each[0])]
+        owners = [] if is_person(table) and label_columns(table) else self._owners(table, row, _LEVELS)
+        people = [each for each in owners if is_person(each[0])]
         chosen = people or ([] if label else owners)
         if _is_link(table):
             chosen = [*people, *owners]
@@ -131,9 +137,7 @@ class Labels:
 
     def short_label(self, table: Table, row: Row) -> str:
         """Like `own_label`, without a second part such as an email address. A first and a last name stay together."""
-        names = [name for name in label_columns(table) if isinstance(row.get(name), str)][:_PARTS_MAX]
-        if _separator(*names) != " ":
-            names = names[:1]
+        names = name_columns(table, row)
         return self.own_label(table, {name: row[name] for name in names}) or self.own_label(table, row)
 
     def _labels(self, table: Table, rows: Sequence[Row]) -> list[str]:
@@ -160,7 +164,7 @@ class Labels:
         owners = []
         for key in usable_keys(table) if levels else ():
             if parent := self._parent(key, row):
-                is_named = self.own_label(*parent) or _is_person(parent[0])
+                is_named = self.own_label(*parent) or is_person(parent[0])
                 if is_named:
                     owners.append(parent)
                 elif parent[0].label != table.label:  # another row of the same table can have another owner

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
 from adapters.database.review import summary
 from adapters.database.review.context import Contexts
-from adapters.database.review.entry import Entries
+from adapters.database.review.entry import Entries, change_kind
+from adapters.database.review.headlines import headline
 from adapters.database.review.labels import Labels
 from adapters.database.review.patterns import Patterns
 from adapters.database.review.relatives import Relatives
@@ -19,7 +20,7 @@ from adapters.database.rows.changes import RowChange, pick
 from adapters.database.rows.display import ACTIONS, joined
 from adapters.database.rows.masking import all_without_secrets, without_secrets
 from adapters.database.statement.clauses import Action
-from remit import Change, ChangeList, plural
+from remit import Change, ChangeList, Headline, plural
 
 ENTRIES_MAX: Final = 50
 _SENTENCES_MAX: Final = 8
@@ -68,6 +69,7 @@ def list_changes(
     if isinstance(names, Relatives):
         is_sample = any(part.is_sample or part.patterns for part in parts)
         entries.contexts = Contexts(names, [change for part in parts for change in part.changes], is_sample=is_sample)
+        entries.headlines = _headlines(parts, patterns, names)
     total = sum(len(part.changes) for part in parts)
     room = ENTRIES_MAX // len(parts) if total > ENTRIES_MAX else ENTRIES_MAX
     changes = [entry for part in parts for entry in _shown(part, entries, exceptions, room)]
@@ -82,6 +84,31 @@ def list_changes(
         repeats=sum(len(edits) - 1 for edits in repeated),
         highlights=entries.contexts.highlights() if entries.contexts else (),
     )
+
+
+def _headlines(parts: Sequence[Part], patterns: Sequence[Patterns], relatives: Relatives) -> dict[Hashable, Headline]:
+    """Each counts all rows of its table that have its action, and a row that two statements change only once."""
+    rows: defaultdict[Hashable, set[Hashable]] = defaultdict(set)
+    unlisted = Counter[Hashable]()
+    for part in parts:
+        own = [change for change in part.changes if not change.cause]
+        for change in own:
+            rows[change.table, change.action].add(change.id if change.before and change.id else id(change))
+        if part.patterns and own:
+            unlisted[own[0].table, own[0].action] += part.patterns.all.count - len(own)
+    groups = defaultdict(list)
+    repeated = edits_by_row([part.changes for part in parts])
+    for change in net_changes((each for part in parts for each in part.changes if not each.cause), repeated):
+        groups[change_kind(change)].append(change)
+    has_no_count = any(part.is_sample for part in parts)
+    found = {}
+    for each in patterns:
+        kind = change_kind(each.all.examples[0]) if each.all.examples else None
+        if group := groups.get(kind):
+            event = group[0].table, group[0].action
+            made = headline(relatives, group, each, is_sample=has_no_count or unlisted[event] > 0)
+            found[kind] = replace(made, count=0 if has_no_count else len(rows[event]) + unlisted[event])
+    return found
 
 
 def _without_secrets(
@@ -126,7 +153,7 @@ def _patterns(parts: Sequence[Part], labels: Labels, repeated: Sequence[Sequence
     found: defaultdict[object, Patterns] = defaultdict(lambda: Patterns(labels.dialect))
     own = (each for part in parts if part.patterns is None for each in part.changes if not each.cause)
     for change in net_changes(own, repeated):
-        found[change.table, change.action, frozenset(change.written)].add(change)
+        found[change_kind(change)].add(change)
     return [*found.values(), *(part.patterns for part in parts if part.patterns)]
 
 

@@ -112,7 +112,7 @@ class Naming:
     def _identifier(self, table: Table, row: Row, besides: str = "") -> str:
         for name in identifier_columns(table):
             text = text_of(self._dialect, table, name, row.get(name))
-            if text and text.lower().removesuffix("…")[:40] not in besides.lower():
+            if text not in ("", "true", "false") and text.lower().removesuffix("…")[:40] not in besides.lower():
                 return f"{name} {text}" if text.isdigit() else text
         return ""
 

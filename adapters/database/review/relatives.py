@@ -10,9 +10,11 @@ from typing import Final, NamedTuple
 
 from adapters.database.connection.client import Database
 from adapters.database.connection.rounds import both, together
+from adapters.database.review.crossings import Crossing, crossings
 from adapters.database.review.labels import Labels, labels_in, usable_keys
+from adapters.database.review.neighbours import has_one_row, read_namesakes, read_sample
 from adapters.database.review.probable_keys import probable_keys
-from adapters.database.rows.catalog import Catalog, ForeignKey, Table
+from adapters.database.rows.catalog import Catalog, ForeignKey, Name, Table
 from adapters.database.rows.changes import Row, RowChange, by_table, known, pick
 from adapters.database.rows.source import RowSource
 from remit import Rejected
@@ -49,6 +51,9 @@ class Relatives:
         probable: The references without a foreign key.
         whole_rows: By table and key, the rows of a sample that was read with only some columns.
         estimates: What the values that depend on the clock would be at the preview, by `estimate_key`.
+        namesakes: For a table with one changed row, the result of `read_namesakes`.
+        tables_of_one_row: The parents' tables that have a single row.
+        crossings: The written references that lead into another parent, unlike those of the table's other rows.
     """
 
     labels: Labels
@@ -56,6 +61,9 @@ class Relatives:
     parents: dict[tuple[ForeignKey, _Values], Relative] = field(default_factory=dict)
     whole_rows: dict[tuple[Table, _Values | None], Row] = field(default_factory=dict)
     estimates: Estimates = field(default_factory=dict)
+    namesakes: dict[Table, list[Row]] = field(default_factory=dict)
+    tables_of_one_row: set[Name] = field(default_factory=set)
+    crossings: dict[Table, list[Crossing]] = field(default_factory=dict)
 
     def keys(self, table: Table) -> list[ForeignKey]:
         """Return the declared and the probable keys that the reader can follow, in the order of their columns."""
@@ -91,6 +99,7 @@ async def relatives_in(source: RowSource, changes: Sequence[RowChange]) -> Relat
     found = Relatives(Labels(source.dialect))
     extras = [_complete_rows(source, table, group, found) for table, group in own.items()]
     extras += [_add_probable_keys(source, table, found) for table in own]
+    extras += [_add_namesakes(source, group[0], found) for group in own.values() if len(group) == 1]
     reads = both(source.session, labels_in(source, changes), together(source.session, extras, is_isolated=True))
     found.labels, _ = await reads
     found.parents = {reference: Relative(*each) for reference, each in found.labels.parents.items()}
@@ -101,8 +110,29 @@ async def relatives_in(source: RowSource, changes: Sequence[RowChange]) -> Relat
     inserted = by_table(change for change in changes if change.before is None)
     parents = await _read_parents(source, rows, inserted, found)
     await together(source.session, [_add_probable_keys(source, table, found) for table in parents], is_isolated=True)
-    await _read_parents(source, parents, inserted, found)
+    tables = dict.fromkeys(key.parent for table in (*own, *parents) for key in found.keys(table))
+    counts = together(source.session, [_add_if_one_row(source, name, found) for name in tables], is_isolated=True)
+    await both(source.session, _read_parents(source, parents, inserted, found), counts)
+    await together(source.session, [_add_crossings(source, group, found) for group in own.values()], is_isolated=True)
     return found
+
+
+async def _add_namesakes(source: RowSource, change: RowChange, found: Relatives) -> None:
+    found.namesakes[change.table] = await read_namesakes(source, change)
+
+
+async def _add_if_one_row(source: RowSource, name: Name, found: Relatives) -> None:
+    if await has_one_row(source, name):
+        found.tables_of_one_row.add(name)
+
+
+async def _add_crossings(source: RowSource, changes: Sequence[RowChange], found: Relatives) -> None:
+    table = changes[0].table
+    if candidates := crossings(found, changes):
+        columns = dict.fromkeys(name for each in candidates for path in each for name in path[0].columns)
+        sample = await read_sample(source, table, list(columns))
+        await _read_parents(source, {table: sample}, {}, found)
+        found.crossings[table] = [each for each in candidates if each.is_unusual(found, sample)]
 
 
 async def _add_probable_keys(source: RowSource, table: Table, found: Relatives) -> None:

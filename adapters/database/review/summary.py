@@ -56,14 +56,15 @@ def _assignments(patterns: Patterns, labels: Labels) -> Iterator[Finding]:
             yield Finding(f"{name} gets various values in {rows(patterns.all.count - kept)} of {table.label}.")
             continue
         for rule, group in sorted(groups.items(), key=lambda item: item[1].count):
-            start = f"{name} {_describe(rule, name, group, labels)} in {rows(group.count)} of {table.label}"
+            start = f"{name} {describe_rule(rule, name, group, labels)} in {rows(group.count)} of {table.label}"
             if patterns.is_rare(group) and (rule is None or rule.kind != "same"):
                 yield Finding(f"Exception: {start}: {_names([group], labels)}.", group.examples)
             else:
                 yield Finding(f"{start}.")
 
 
-def _describe(rule: Rule | None, name: str, group: Group, labels: Labels) -> str:
+def describe_rule(rule: Rule | None, name: str, group: Group, labels: Labels) -> str:
+    """Return words such as `rises by 5%`, which quote no secret."""
     if rule is None or _may_quote_secret(rule, name, group, labels):
         return "gets other values"
     if group.is_rounded:

@@ -61,8 +61,14 @@ def identifier_columns(table: Table) -> tuple[str, ...]:
         for name in readable_columns(table)
         if name not in referring and name not in table.key and not _REFERENCE.fullmatch(words(name))
     ]
+    names = [name for name in names if not _holds_flags(table.columns[name])]
     named = [name for name in names if _IDENTIFIER.fullmatch(words(name))]
     return tuple(dict.fromkeys([*(name for name in names if name in unique), *named]))
+
+
+def _holds_flags(column: Column) -> bool:
+    is_boolean = column.type.lower() in ("bool", "boolean", "tinyint(1)", "bit(1)")
+    return is_boolean or _FLAG.fullmatch(words(column.name)) is not None
 
 
 def text_of(dialect: Dialect, table: Table, name: str, value: Value) -> str:
@@ -95,7 +101,7 @@ def kind_of(table: Table, name: str, text: str) -> Kind:
         return Kind.IDENTIFIER
     if _REFERENCE.fullmatch(named):
         return Kind.REFERENCE
-    if text in ("true", "false") or column.type == "tinyint(1)" or _FLAG.fullmatch(named):
+    if text in ("true", "false") or _holds_flags(column):
         return Kind.FLAG
     if _STATE.fullmatch(named):
         return Kind.STATE
@@ -113,7 +119,7 @@ def ranked(table: Table, texts: Mapping[str, str]) -> list[str]:
         if not text:
             continue
         kind = kind_of(table, name, text)
-        if kind in (Kind.TEXT, Kind.NUMBER, Kind.FLAG) and _is_default(table.columns[name], text):
+        if kind in (Kind.TEXT, Kind.NUMBER, Kind.FLAG) and is_default(table.columns[name], text):
             defaults.append(name)
         elif kind is Kind.DATE and _is_routine_time(table.columns[name]):
             routine_times.append(name)
@@ -130,10 +136,11 @@ def is_routine(table: Table, name: str, text: str) -> bool:
     kind = kind_of(table, name, text)
     if kind is Kind.DATE:
         return _is_routine_time(column)
-    return kind >= Kind.DOCUMENT or (kind is not Kind.STATE and _is_default(column, text))
+    return kind >= Kind.DOCUMENT or (kind is not Kind.STATE and is_default(column, text))
 
 
-def _is_default(column: Column, text: str) -> bool:
+def is_default(column: Column, text: str) -> bool:
+    """Whether a result of `text_of` is the column's default."""
     default = column.default.partition("::")[0].strip("'()").lower()
     return text.lower() in (default, {"true": "1", "false": "0"}.get(default))
 

@@ -9,11 +9,11 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import asdict, replace
 from itertools import permutations
 from typing import Any, Final
 
-from execution.core.calls.changes import CONTEXT_ATTRIBUTES, Change, ChangeAction, ChangeList
+from execution.core.calls.changes import CONTEXT_ATTRIBUTES, Change, ChangeAction, ChangeList, Headline
 from execution.core.calls.list_summary import Item, is_irregularity, is_total, recognizable, summarize_items
 
 _HIGHLIGHTS_MAX: Final = 10
@@ -36,7 +36,11 @@ def context_json(changes: ChangeList, listed_max: int, mask: Callable[[str], str
         entry = _entry(change, mask)
         room -= len(json.dumps(entry))
         if room < 0:
-            break
+            entry = {}
+        if change.headline:
+            entry["headline"] = {
+                name: _all_masked(value, mask) for name, value in asdict(change.headline).items() if value
+            }
         entries.append(entry)
     if not (highlights or any(entries)):
         return None
@@ -58,6 +62,12 @@ def _masked(texts: Mapping[str, str], mask: Callable[[str], str]) -> dict[str, s
     return {mask(name): mask(str(text)) for name, text in list(texts.items())[:_VALUES_MAX]}
 
 
+def _all_masked(value: Any, mask: Callable[[str], str]) -> Any:
+    if isinstance(value, list | tuple):
+        return [_all_masked(each, mask) for each in value]
+    return mask(value) if isinstance(value, str) else value
+
+
 def with_context(listed: ChangeList, text: str | None) -> ChangeList:
     """Return a stored list with the result of `context_json`."""
     if text is None:
@@ -72,6 +82,8 @@ def with_context(listed: ChangeList, text: str | None) -> ChangeList:
         values: dict[str, Any] = {
             name: tuple(value) if isinstance(value, list) else value for name, value in known.items()
         }
+        if "headline" in values:
+            values["headline"] = Headline(**values["headline"])
         if values:
             changes[index] = replace(changes[index], **values)
     return replace(listed, changes=tuple(changes), highlights=tuple(document["highlights"]))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import Any, Final
@@ -12,7 +12,7 @@ from typing import Any, Final
 from execution.core.events import canonical
 
 ChangeValue = str | Mapping[str, Any] | None
-CONTEXT_ATTRIBUTES: Final = ("full_name", "context", "value_notes", "minor_fields", "opaque_fields")
+CONTEXT_ATTRIBUTES: Final = ("full_name", "context", "value_notes", "minor_fields", "opaque_fields", "headline")
 """The attributes of a `Change` that only approvers get. They are stored apart from the list, and never compared."""
 _NUMBER: Final = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?(e[+-]?[0-9]+)?")
 
@@ -46,6 +46,31 @@ class ChangeAction(StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Headline:
+    """What an approver reads first about objects of one kind to which the same thing happens.
+
+    Attributes:
+        noun: What they are, such as the name of their table.
+        count: How many they are, or 0 if only the list of changes can tell.
+        name: The name of one object, or those of a few.
+        flag: A few words on what stands out, such as `2 completed`.
+        facts: Their state and their parents, each after a word that introduces it, such as `("in", "Riverside")`.
+        fields: The name, the old and the new value of those fields that the diff shows less clearly.
+        named_fields: The fields that `name` and `facts` have said.
+        notes: Unchanged values against which the change can be judged, each after its name.
+    """
+
+    noun: str
+    count: int = 0
+    name: str = ""
+    flag: str = ""
+    facts: Sequence[Sequence[str]] = ()
+    fields: Sequence[Sequence[str]] = ()
+    named_fields: Sequence[str] = ()
+    notes: Sequence[Sequence[str]] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Change:
     """What a call does to one object, or to several of one kind that are not listed one by one.
 
@@ -69,6 +94,7 @@ class Change:
         value_notes: What a field's new or deleted value stands for, such as `{"group_id": "Editors"}`.
         minor_fields: The fields that a page may fold, such as nulls and `updated_at`.
         opaque_fields: The fields that are never totalled or quoted above a list, such as references to other objects.
+        headline: Remit's own connectors give it to one of the objects to which the same thing happens.
     """
 
     kind: str
@@ -87,6 +113,7 @@ class Change:
     value_notes: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
     minor_fields: tuple[str, ...] = field(default=(), compare=False, repr=False)
     opaque_fields: tuple[str, ...] = field(default=(), compare=False, repr=False)
+    headline: Headline | None = field(default=None, compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

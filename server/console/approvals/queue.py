@@ -29,8 +29,10 @@ from server.console.approvals.differences import diffs_against_live
 from server.console.approvals.pending import load_attention
 from server.console.approvals.risks import RiskEntry, warning_entries
 from server.console.layout.change import Change, change_of
+from server.console.layout.changed_words import cut_text
+from server.console.layout.excerpt import excerpt_of
 from server.console.layout.mail import mail_of
-from server.console.layout.row_change import PLAN_CALLS_MAX, RowChange, cut_text, row_of_call, row_of_plan
+from server.console.layout.row import Row, row_of_article, row_of_call, row_of_plan
 from server.console.layout.word_diff import DiffPassage
 from server.console.rendering import OperatorRequest
 from server.console.visibility import each_without_hidden_commands, visible_commands
@@ -44,10 +46,12 @@ from server.operations.approvals.independence import is_independent
 from server.operations.approvals.notes import is_too_outdated_to_run
 from server.operations.approvals.plan_screen import PlanApprovalScreen
 from server.operations.approvals.revisions import RevisionComparison, read_comparison
+from server.operations.approvals.summaries.plan_summary import SummaryLine
 
 SEARCHED_MAX: Final = 1_000
 ARGUMENT_CHARS_MAX: Final = 2_000
 _WARNINGS_MAX: Final = 3
+_PLAN_LINES_MAX: Final = 10
 _WARNING_CHARS_MAX: Final = 240
 _FOLDED_NOTES: Final = (RiskKind.SUMMARY, RiskKind.DETAIL)
 
@@ -64,9 +68,13 @@ class QueueItem:
     """False if it is out of date, and none of the later calls in the list can depend on it."""
     change: Change | None = None
     all_risks: Sequence[Risk] = ()
-    excerpt: RowChange | None = None
-    deletions: str = ""
-    """The counts of a call that deletes something, because its title may mention only the edits."""
+    row: Row = field(default_factory=Row)
+    counts: str = ""
+    sentences: Sequence[str] = ()
+    """How its objects compare."""
+    excerpt: Change | None = None
+    """The start of a call that must be approved on its own page."""
+    plan_lines: Sequence[SummaryLine] = ()
     plan_warnings: Sequence[str] = ()
     differences: Mapping[str, list[DiffPassage]] = field(default_factory=dict)
     """How an article differs from the live post, if its row can be opened."""
@@ -95,9 +103,18 @@ class QueueItem:
 
     @property
     def folded_notes(self) -> list[str]:
-        """The notes that ask nothing of the approver, and that the excerpt does not have."""
-        above = self.excerpt.sentences if self.excerpt else ()
-        return [risk.text for risk in self.all_risks if risk.kind in _FOLDED_NOTES and risk.text not in above]
+        """The notes that ask nothing of the approver, so they come last."""
+        return [risk.text for risk in self.all_risks if risk.kind in _FOLDED_NOTES]
+
+    @property
+    def deletes(self) -> bool:
+        """Whether a single call deletes something."""
+        return any(risk.kind is RiskKind.DELETION for risk in self.all_risks)
+
+    @property
+    def is_undo(self) -> bool:
+        """Whether it reverses an earlier command."""
+        return bool(undoes(self.shown.saga.root))
 
     @property
     def worst_warnings(self) -> list[str]:
@@ -262,33 +279,35 @@ def _queue_item(visit: OperatorRequest, request: _ListedRequest) -> QueueItem:
         all_risks=risks,
     )
     if isinstance(shown, PlanApprovalScreen):
-        return _with_plan_excerpt(item, shown, visit.at.catalog)
-    return _with_call_excerpt(item, change, summary) if change and summary else item
+        return _with_plan(item, shown)
+    if change and summary and isinstance(shown, approvals.CustomApprovalScreen):
+        return _with_call(replace(item, row=row_of_call(shown, change, summary, risks)), change, summary)
+    return replace(item, row=row_of_article(shown, risks))
 
 
-def _with_call_excerpt(item: QueueItem, change: Change, summary: CallSummary) -> QueueItem:
-    # An undo that has no diff has no arguments either, so only its steps say what it does.
-    is_blank = not (change.parts or change.fields)
-    skipped = ("Arguments",) if is_blank else ("Arguments", "Steps")
-    excerpt = row_of_call(
-        change, summary, {name: rows for name, rows in item.shown.sections().items() if rows and name not in skipped}
-    )
-    deletes = any(risk.kind is RiskKind.DELETION for risk in item.all_risks)
-    return replace(item, excerpt=excerpt, deletions=summary.counts if deletes else "")
+def _with_call(item: QueueItem, change: Change, summary: CallSummary) -> QueueItem:
+    sentences = [*summary.highlights, *(summary.overview if item.excluded else ())]
+    excerpt = excerpt_of(change) if item.excluded else None
+    return replace(item, counts=summary.counts, sentences=sentences, excerpt=excerpt)
 
 
-def _with_plan_excerpt(item: QueueItem, plan: PlanApprovalScreen, catalog: Catalog) -> QueueItem:
+def _with_plan(item: QueueItem, plan: PlanApprovalScreen) -> QueueItem:
     if SELECTION in plan.subject or not plan.group.complete:  # the undo of an agent's work has a page of its own
         return item
     summary = plan.summary()
-    calls = _call_layouts(plan, catalog) if len(plan.group.calls) <= PLAN_CALLS_MAX else []
     warnings = []
     for each in summary.highlights:
         if each.is_risk:
             others = f" and {len(each.calls) - 1:,} more" if len(each.calls) > 1 else ""
             warnings.append(f"Call {each.calls[0].position}{others}: {each.reasons} {each.total}".rstrip())
-    excerpt = row_of_plan(summary, [(call, change) for call, change, _ in calls])
-    return replace(item, excerpt=excerpt, plan_warnings=warnings)
+    return replace(
+        item,
+        row=row_of_plan(plan.group.calls, summary),
+        counts=summary.sum,
+        sentences=summary.comparisons,
+        plan_lines=summary.lines[:_PLAN_LINES_MAX],
+        plan_warnings=warnings,
+    )
 
 
 def _is_too_long(shown: approvals.RequestScreen, change: Change | None) -> bool:

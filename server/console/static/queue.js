@@ -23,7 +23,7 @@ function planSelectAll() {
 // Selecting a row shows its change, so that nothing is signed unseen.
 function select(row, checked) {
   boxOf(row).checked = checked;
-  row.querySelector(".peek")?.toggleAttribute("open", checked);
+  row.querySelector(".peek").toggleAttribute("open", checked);
 }
 
 function selectionWarning(rows) {
@@ -111,7 +111,7 @@ document.addEventListener("refreshed", markDepartures);
 byId("arrived").addEventListener("click", () => {
   const selected = rowsOf(document).filter(isSelected).map(signed);
   update(byId("proposals"), latestPage.getElementById("proposals"), true);
-  for (const row of rowsOf(document)) boxOf(row).checked = selected.includes(signed(row));
+  for (const row of rowsOf(document)) if (selected.includes(signed(row))) select(row, true);
   showArrivals();
   showSelection();
   rowsOf(document).findLast((row) => row.classList.contains("new"))?.scrollIntoView({ block: "center" });
@@ -121,6 +121,12 @@ document.addEventListener("click", ({ target }) => {
   if (!target.dataset?.cookie) return;
   document.cookie = `${target.dataset.cookie}; max-age=604800; path=/; samesite=strict`;
   location.reload();
+});
+
+// A browser may restore a selection without a change event.
+window.addEventListener("pageshow", () => {
+  for (const row of rowsOf(document).filter(isSelected)) select(row, true);
+  showSelection();
 });
 
 formHandlers.set("reject-selection", (form) => act(form, Object.fromEntries(rowsOf(document).filter(isSelected).map((row) => [boxOf(row).name, ""]))));

@@ -5,7 +5,7 @@ An agent's status does not get this, because those commands may be another agent
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -18,6 +18,7 @@ from execution.proposal import CommandView
 from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.store.objects.undone import undone_by
+from execution.views.titles import command_title
 from server.operations.history.later_changes import later_changes
 from server.permissions.viewer import ADMINISTRATOR, Viewer
 from server.runtime.installation import Installation
@@ -32,6 +33,7 @@ class BlockedUndo:
     original_id: str
     later: Sequence[Command]
     unnamed_count: int
+    titles: Mapping[str, str]
 
     def advice(self) -> str:
         """Return the next step, for the terminal."""
@@ -66,7 +68,9 @@ async def find_blocked_undo(at: Installation, view: CommandView, viewer: Viewer 
         return None
     later = await later_changes(at, standing)
     named = [each for each in later if viewer.sees(each)][:_NAMED_MAX]
-    return BlockedUndo(original_id=original_id, later=named, unnamed_count=len(later) - len(named))
+    sagas = await at.store.read(lambda conn: [registry.load_saga(conn, each.command_id) for each in named])
+    titles = {saga.root.command_id: command_title(saga) for saga in sagas}
+    return BlockedUndo(original_id=original_id, later=named, unnamed_count=len(later) - len(named), titles=titles)
 
 
 def _load_original(undo_id: str, conn: Connection) -> tuple[str, list[SagaState]]:

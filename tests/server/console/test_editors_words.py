@@ -64,7 +64,7 @@ async def test_a_correction_is_no_warning(room):
     page, _ = await site.screens(proposed)
     visitor = await console_of(site, "olivia")
     inbox = (await visitor.get("/")).text
-    assert (">corrected<" in inbox, ">warning<" in inbox, "Check before approving" in page) == (True, False, False)
+    assert (">corrected<" in inbox, "flag state bad" in inbox, "Check before approving" in page) == (True, False, False)
     await site.approve(await site.status(proposed))
     done = readable((await visitor.get(f"/commands/{proposed['command_id']}")).text)
     assert ("changes that an editor made" in done, "Warning" in done) == (True, False)

@@ -1,7 +1,9 @@
 """An inbox row and a terminal show the object, its change and what identifies it, before the agent's words."""
 
+import contextlib
 import html
 import re
+import sqlite3
 
 import pytest
 
@@ -18,12 +20,21 @@ async def desk(tmp_path):
     return await shop_home(tmp_path)
 
 
-async def row_of(desk, status):
-    """Return the text of the row's link, which is what shows without a click."""
+async def parts_of(desk, status):
+    """Return the text of the row's link, which is what shows without a click, and that of its fold."""
     async with operating(desk) as operator:
         inbox = (await operator.get("/")).text
-    link = re.search(rf'<a class="what" href="/approvals/{status["command_id"]}">(.*?)</a>', inbox, re.DOTALL)[1]
-    return " ".join(html.unescape(re.sub("<[^>]*>", "", link)).split())
+    row = inbox.partition(f'<a class="what row" href="/approvals/{status["command_id"]}">')[2]
+    link, _, fold = row.partition("<li data-id")[0].partition("</section>")[0].partition("</a>")
+    return [" ".join(html.unescape(re.sub("<[^>]*>", "", each)).split()) for each in (link, fold)]
+
+
+async def row_of(desk, status):
+    return (await parts_of(desk, status))[0]
+
+
+async def fold_of(desk, status):
+    return (await parts_of(desk, status))[1]
 
 
 async def terminal_of(desk, status, *options):
@@ -40,10 +51,10 @@ async def test_one_row_and_its_undo(desk):
     async with connected(desk) as agent:
         waiting = await agent.propose("shop_sql", sql(COMPLETE, title="Complete 8 January"), reason="Ann asked")
         row = await row_of(desk, waiting)
-        assert_in_order(row, "Change delivery 3", "Ann Lee", "state 5 → 10", "2027-01-22", "Complete 8 January")
+        assert_in_order(row, "Edit delivery 3", "Ann Lee", "2027-01-22", "state 5 → 10", "Complete 8 January")
         assert "CURRENT_TIMESTAMP" not in row.upper()
         undo = await agent.propose_undo(await agent.approve(waiting))
-        assert_in_order(await row_of(desk, undo), "Change delivery 3", "state 10 → 5", "2027-01-22")
+        assert_in_order(await row_of(desk, undo), "Undo: Edit delivery 3", "2027-01-22", "state 10 → 5")
         assert "an undo cannot itself be undone" in await terminal_of(desk, undo)
 
 
@@ -71,7 +82,7 @@ async def test_a_statement_with_a_comment_keeps_its_lines_in_a_terminal(desk):
 async def test_several_rows_say_how_they_differ(desk):
     async with connected(desk) as agent:
         waiting = await agent.propose("shop_sql", sql("UPDATE customer SET options = '[]'", 5))
-    for shown in (await row_of(desk, waiting), await terminal_of(desk, waiting)):
+    for shown in (*await parts_of(desk, waiting), await terminal_of(desk, waiting)):
         assert re.search(r"Riverside\W+3\W+Hillcrest\W+2", shown)
         assert "Eva Kim" in shown
 
@@ -79,9 +90,10 @@ async def test_several_rows_say_how_they_differ(desk):
 async def test_a_row_that_must_be_opened_has_its_change_and_its_warning(desk):
     async with connected(desk) as agent:
         waiting = await agent.propose("shop_sql", sql("UPDATE customer SET options = '<b>{' WHERE id = 1"))
-    row = await row_of(desk, waiting)
-    assert row.endswith("Open it to decide.")
-    assert_in_order(row, "Ann Lee", '"<b>{"', "breaks JSON")
+    row, fold = await parts_of(desk, waiting)
+    assert_in_order(row, "Ann Lee", "breaks JSON", "<b>{")
+    assert_in_order(fold, "breaks JSON", "Open it to decide.", "Ann Lee", '"<b>{"', "UPDATE customer")
+    assert "UPDATE" not in row
 
 
 async def test_a_plan_has_its_edits_its_outlier_and_its_deletions(desk):
@@ -92,8 +104,12 @@ async def test_a_plan_has_its_edits_its_outlier_and_its_deletions(desk):
         short = await agent.plan(*map(edit, range(1, 7)), title="Raise prices")
         deletion = call("shop_sql", **sql("DELETE FROM visit WHERE id <= 710", 710))
         long = await agent.plan(*map(edit, range(1, 9)), deletion)
-    assert_in_order(await row_of(desk, short), "6 rows edited", "Outlier: price is 13 → 140", "02-12", "Raise prices")
-    assert_in_order(await row_of(desk, long), "710 rows deleted", "Outlier: price", "Call 9: Deletes 710 rows.")
+    row, fold = await parts_of(desk, short)
+    assert_in_order(row, "Plan: Edit 6 deliveries", "Outlier: price is 13 → 140", "price 13 → 14", "Raise prices")
+    assert_in_order(fold, "6 rows edited", "Outlier: price is 13 → 140", "02-12")
+    row, fold = await parts_of(desk, long)
+    assert_in_order(row, "Plan: Delete 710 visits", "edit 8 deliveries", "Outlier: price")
+    assert_in_order(fold, "710 rows deleted", "Call 9: Deletes 710 rows.", "Outlier: price")
     assert "Outlier: price is 13 → 140" in await terminal_of(desk, short)
 
 
@@ -101,11 +117,30 @@ async def test_a_number_has_its_unit_and_a_loop_its_outlier_and_total(desk):
     async with connected(desk) as agent:
         seat = await propose(agent, "seat", customer="acme", holder="ann", price=49)
         loop = await propose(agent, "payouts", run="w1", lines=PAYOUTS)
-        for show in (row_of, terminal_of):
+        for show in (row_of, fold_of, terminal_of):
             assert_in_order(await show(desk, seat), "49", "Price in cents")
-            assert_in_order(await show(desk, loop), "Outlier: amount is 99,999", "Total of 150")
+            assert_in_order(await show(desk, loop), "Outlier: amount is 99,999", "150")
+        for show in (fold_of, terminal_of):
+            assert "Total of 150" in await show(desk, loop)
         steps = await terminal_of(desk, loop)
         assert "point of no return" in steps
         assert "pay_150" not in steps
         undo = await agent.propose_undo(await agent.approve(seat))
-        assert_in_order(await row_of(desk, undo), "reverse assign", "does not check for other people's edits")
+        row, fold = await parts_of(desk, undo)
+        assert "reverse assign" in row.lower()
+        assert ("reverse assign" in fold, "does not check for other people's edits" in fold) == (True, True)
+
+
+async def test_a_long_url_is_cut_around_its_difference_and_a_page_opens_with_the_rare_value(desk):
+    url = "https://shop.example/catalogue/" + "spring/" * 20 + "?lang=en&" + "x" * 90
+    with contextlib.closing(sqlite3.connect(desk.home.parent / "shop.db")) as db, db:
+        db.execute("UPDATE visit SET page = ? WHERE id = 1", [url])
+        db.execute("UPDATE delivery SET state = 10 WHERE id = 2")
+    async with connected(desk) as agent:
+        edit = await agent.propose("shop_sql", sql("UPDATE visit SET page = replace(page, '=en', '=da') WHERE id = 1"))
+        deletion = await agent.propose("shop_sql", sql("DELETE FROM delivery WHERE id > 0", 8))
+    assert re.search(r"page .*lang= ?en.* → .*da", await row_of(desk, edit))
+    assert "Delete 8 deliveries 1 state 10" in await row_of(desk, deletion)
+    async with operating(desk) as operator:
+        page = (await operator.proposal(deletion)).text
+    assert "1 state 10" in page.partition('id="risks"')[0]

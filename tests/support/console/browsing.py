@@ -91,7 +91,7 @@ async def check_page(window, name, selector):
 
 
 @contextlib.asynccontextmanager
-async def browsing(desk, window):
+async def browsing(desk, window, *login_options):
     """Serve the console, log in with a link and create a passkey. Yield the console's URL."""
     with bind("127.0.0.1", 0) as listener:
         settings = tomlkit.parse(desk.settings.read_text())
@@ -101,7 +101,7 @@ async def browsing(desk, window):
             stop = asyncio.Event()
             serving = asyncio.create_task(serve(console_app(at), listener, stop))
             try:
-                await window.open((await desk.asks("login")).document["url"])
+                await window.open((await desk.asks("login", *login_options)).document["url"])
                 await window.press("#enroll button")
                 await window.find("[data-passkey]")
                 yield f"http://remit.localhost:{listener.getsockname()[1]}"

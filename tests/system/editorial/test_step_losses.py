@@ -207,7 +207,7 @@ async def test_a_loss_without_an_undo_is_a_warning_of_the_article(chain, tmp_pat
         assert "tidy: cannot be undone." in screen.lower()
     visitor = Visitor(console_app(chain.room.at))
     await visitor.logs_in()
-    assert ">warning<" in (await visitor.get("/")).text
+    assert "flag state bad" in (await visitor.get("/")).text
     assert states(await chain.run(article)) == {"tidy": "SUCCESS"}
 
 

@@ -129,7 +129,7 @@ async def test_ordinary_articles_with_steps_have_no_warning_and_take_one_selecti
     visitor = Visitor(console_app(chain.room.at))
     await visitor.logs_in()
     inbox = await visitor.get("/")
-    assert (">warning<" in inbox.text, "Open it to decide" in inbox.text) == (False, False)
+    assert ("flag state bad" in inbox.text, "Open it to decide" in inbox.text) == (False, False)
     await visitor.post("/queue", await selection(visitor, *(each["command_id"] for each in articles)))
     assert [states(await chain.rested(each)) for each in articles] == [{"indexnow": "SUCCESS"}] * 10
 

@@ -54,7 +54,7 @@ async def test_ordinary_sql_changes_have_no_warning_and_are_approved_together(te
     items = (await listed(team)).values()
     assert [each["by_itself"] for each in items] == [None] * 10
     assert {risk["gravity"] for each in items for risk in each.get("risks", ())} <= {"label", "note"}
-    assert ">warning<" not in (await ben.get("/")).text
+    assert "flag state bad" not in (await ben.get("/")).text
     await ben.post("/queue", await ben.selection(*calls))
     assert [(await agent.ended(each))["state"] for each in calls] == ["SUCCESS"] * 10
 

@@ -24,7 +24,7 @@ async def test_one_deletion_among_many_edits_is_in_view(team):
     agent = await team.agent("ann.codex")
     status = await agent.propose("shop_sql", arguments(edits, "DELETE FROM customer WHERE id = 31"))
     console = await team.console("ben")
-    closed_row = (await console.get("/")).text.partition('class="what"')[2].partition("</a>")[0]
+    closed_row = (await console.get("/")).text.partition('class="what row"')[2].partition("</a>")[0]
     assert "delete" in closed_row.lower()
     rows = text(await console.proposal(status)).partition("WHERE id = 31")[2]
     assert rows.index("customer 31") < rows.index("customer 10")

@@ -44,7 +44,8 @@ async def test_following_the_advice_puts_the_row_back(team, as_plan):
     undo, to_undo = await blocked_undo(team, first)
     assert to_undo == [{"command_id": each["command_id"]} for each in (third, second, first)]
     assert third["command_id"] in (await team.desk.asks("status", undo["command_id"], as_json=False)).stdout
-    assert f"/commands/{third['command_id']}" in (await (await team.console("ben")).command(undo)).text
+    title = (await team.at.status.view(third["command_id"])).short_title
+    assert f'/commands/{third["command_id"]}">{title}</a>' in (await (await team.console("ben")).command(undo)).text
     assert third["command_id"] not in str(await agent.send("query_command_status", undo))
 
     for each in to_undo:

@@ -194,7 +194,9 @@ async def test_a_structured_result_is_shown_as_json(upstream, agent, operator):
 async def test_a_review_shows_the_call_and_says_that_nothing_checks_the_ruling(agent, operator):
     lost = await agent.run("files_move_file", {"source": "a.md", "destination": "b.md", "exit": True})
     (review,) = (await operator.at.status.view(lost["command_id"])).reviews
-    assert count_of(await operator.get("/")) == 1
+    inbox = await operator.get("/")
+    assert count_of(inbox) == 1
+    assert re.search(r"needs your answer .* source a\.md destination b\.md", text(inbox))
     page = await operator.get(f"/reviews/{review.review_id}")
     assert re.search('Did this happen.* It happened .* It did not happen: send it again .* source "a.md"', text(page))
     asked = await operator.submit(page, "/acts", verb="review rule", verdict="absent")

@@ -20,4 +20,4 @@ async def test_every_entrance_says_that_a_new_folder_stays(desk, tmp_path):
             shown[name] = " ".join((await desk.asks("approve", chosen, "--show", as_json=False)).stdout.split())
     assert [name for name, output in shown.items() if "Remit cannot undo this" not in output] == []
     assert f'name="approve-{waiting["command_id"]}"' in inbox.text
-    assert ">warning<" not in inbox.text
+    assert "flag state bad" not in inbox.text

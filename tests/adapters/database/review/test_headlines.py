@@ -1,0 +1,97 @@
+"""The first line that an approver reads about a change's rows, and that ordinary changes get no flag."""
+
+from dataclasses import replace
+
+from adapters.database.write.tool import SQL_WRITE
+from execution.core.calls.change_context import context_json, with_context
+from tests.adapters.database.writing import Writer
+
+TICKETS = """
+CREATE TABLE account (id integer PRIMARY KEY, name varchar(40));
+CREATE TABLE city (id integer PRIMARY KEY, name varchar(40));
+CREATE TABLE event (
+    id integer PRIMARY KEY, account_id integer, city_id integer, name varchar(40), starts_on date,
+    FOREIGN KEY (account_id) REFERENCES account (id), FOREIGN KEY (city_id) REFERENCES city (id)
+);
+CREATE TABLE ticket (
+    id integer PRIMARY KEY, event_id integer NOT NULL, name varchar(40), is_hidden_without_code boolean, price integer,
+    FOREIGN KEY (event_id) REFERENCES event (id)
+);
+CREATE TABLE guest (
+    id integer PRIMARY KEY, event_id integer NOT NULL, ticket_id integer NOT NULL, city_id integer, name varchar(40),
+    status varchar(20), seat varchar(20), deleted_at date,
+    FOREIGN KEY (event_id) REFERENCES event (id), FOREIGN KEY (ticket_id) REFERENCES ticket (id),
+    FOREIGN KEY (city_id) REFERENCES city (id)
+);
+INSERT INTO account VALUES (1, 'Lantern');
+INSERT INTO city VALUES (1, 'Leeds'), (2, 'York');
+INSERT INTO event VALUES (1, 1, 1, 'Jazz', '2027-02-06'), (2, 1, 1, 'Jazz', '2027-03-06'), (3, 1, 2, 'Films', NULL);
+INSERT INTO ticket VALUES (1, 1, 'VIP', false, 100), (2, 1, 'Basic', false, 40), (3, 3, 'Day', false, 20),
+    (4, 3, 'Night', false, 60);
+INSERT INTO guest VALUES (1, 1, 1, 1, 'Ann', 'open', NULL, NULL), (2, 1, 1, 2, 'Ben', 'open', NULL, NULL),
+    (3, 1, 2, 1, 'Cleo', 'paid', NULL, NULL), (4, 1, 2, 2, 'Dev', 'open', NULL, NULL),
+    (5, 1, 2, 1, 'Eva', 'open', NULL, NULL), (6, 3, 3, 2, 'Finn', 'open', NULL, '2026-12-01');
+"""
+
+
+async def listed(writer, *statements):
+    proposed = await writer.propose(*statements)
+    return (await SQL_WRITE.preview(replace(proposed.call, stage="turn", planned={}))).changes
+
+
+async def headline(writer, *statements):
+    return next(change.headline for change in (await listed(writer, *statements)).changes if change.headline)
+
+
+async def test_a_row_has_its_status_its_parents_and_what_tells_it_from_a_namesake(any_db):
+    writer = Writer(any_db, TICKETS)
+    (entry,) = (await listed(writer, "UPDATE guest SET seat = 'A1' WHERE id = 1")).changes
+    assert (entry.headline.name, entry.headline.facts) == ("Ann", (("", "open"), ("in", "Jazz"), ("\u203a", "VIP")))
+    assert entry.context["ticket"] == "VIP", "a flag is no part of a name"
+    namesake = await headline(writer, "UPDATE event SET city_id = 1, name = 'Blues' WHERE id = 2")
+    assert namesake.facts == (("starts_on", "2027-03-06"), ("", "name not unique")), "all rows share the account"
+
+
+async def test_what_stands_out_is_flagged(any_db):
+    writer = Writer(any_db, TICKETS)
+    for statement, flag in {
+        ("DELETE FROM guest WHERE event_id = 1", 5): "1 paid",
+        ("UPDATE guest SET status = 'void' WHERE event_id = 1", 5): "1 paid",
+        "UPDATE guest SET seat = 'A1' WHERE id = 6": "deleted_at set",
+        "UPDATE guest SET ticket_id = 3 WHERE id = 1": "ticket of another event",
+        "INSERT INTO guest (id, event_id, ticket_id, name) VALUES (9, 1, 4, 'Gus')": "ticket of another event",
+        "INSERT INTO ticket (id, event_id, name) VALUES (9, 1, 'VIP')": "exists already",
+    }.items():
+        assert (await headline(writer, statement)).flag == flag, statement
+
+
+async def test_ordinary_changes_have_no_flag(any_db):
+    writer = Writer(any_db, TICKETS)
+    for statement in (
+        "UPDATE guest SET ticket_id = 2 WHERE id = 1",
+        "UPDATE guest SET event_id = 3, ticket_id = 3 WHERE id = 2",
+        "UPDATE guest SET city_id = 2 WHERE id = 1",  # guests come from other cities than their event's
+        "UPDATE guest SET deleted_at = NULL WHERE id = 6",
+        "DELETE FROM guest WHERE id = 6",
+        ("DELETE FROM guest WHERE event_id = 1 AND status = 'open'", 4),
+        "INSERT INTO ticket (id, event_id, name) VALUES (9, 3, 'VIP')",
+        "INSERT INTO event (id, account_id, city_id, name, starts_on) VALUES (9, 1, 1, 'Jazz', '2027-04-06')",
+    ):
+        assert (await headline(writer, statement)).flag == "", statement
+
+
+async def test_a_set_has_its_rule_once_and_counts_each_row_once(any_db):
+    writer = Writer(any_db, TICKETS)
+    found = await headline(writer, ("UPDATE ticket SET price = price * 105 / 100", 4))
+    assert (found.count, found.fields) == (4, (("price", "", "+5%"),))
+    assert ("in", "2 events: Jazz (2), Films (2)") in found.facts
+    twice = ("UPDATE guest SET seat = 'A' WHERE id = 1", ("UPDATE guest SET status = 'paid' WHERE id <= 2", 2))
+    assert (await headline(writer, *twice)).count == 2
+
+
+async def test_a_headline_is_masked_and_stays_out_of_the_list_that_agents_get(any_db):
+    changes = await listed(Writer(any_db, TICKETS), "UPDATE guest SET seat = 'A1' WHERE id = 1")
+    stored = context_json(changes, 50, lambda text: text.replace("Jazz", "***"))
+    assert "Jazz" not in stored
+    assert ["in", "***"] in with_context(changes, stored).changes[0].headline.facts
+    assert "headline" not in changes.to_json()
