@@ -18,7 +18,8 @@ HEADER_CHARS_MAX: Final = 512
 REDACTED: Final = "[redacted:credential]"
 HEADER_CHARS_MIN: Final = 22  # {"typ":"at+jwt"}
 _TOKEN_TYPES: Final = frozenset({"at+jwt", "application/at+jwt"})
-_RUN: Final = re.compile(r"[A-Za-z0-9_\-.]++")
+_CANDIDATE: Final = re.compile(rf"(?<![\w-])[\w-]{{{HEADER_CHARS_MIN},}}+(?=(\.[\w-]++\.[\w-]*+))", re.ASCII)
+"""A segment that is long enough for a header. The group is the two segments after it."""
 _BRACE: Final = ord("{")
 
 
@@ -33,16 +34,30 @@ class FoundCredential:
 
 def find_credentials(text: str) -> tuple[FoundCredential, ...]:
     """All access tokens in `text`, in order, without overlap."""
-    return tuple(found for run in _RUN.finditer(text) for found in _credentials_in_run(run.group(), run.start()))
+    found = []
+    position = 0
+    while candidate := _CANDIDATE.search(text, position):
+        position = candidate.end()
+        header = _find_token_header_in_base64(candidate[0])
+        if header is not None:
+            start = candidate.start() + header
+            position = candidate.end(1)
+            found.append(FoundCredential(start=start, end=position, raw=text[start:position]))
+    return tuple(found)
 
 
 def tokens_in(value: Any) -> Iterator[str]:
-    """Every token in any text of a JSON value, keys included. Iterative; a message holds a bounded number of values."""
+    """Every token in any text of a JSON value, keys included."""
+    return (found.raw for text in texts_in(value) for found in find_credentials(text))
+
+
+def texts_in(value: Any) -> Iterator[str]:
+    """Every text of a JSON value, keys included. Iterative; a message holds a bounded number of values."""
     waiting = [value]
     while waiting:
         item = waiting.pop()
         if isinstance(item, str):
-            yield from (found.raw for found in find_credentials(item))
+            yield item
         elif isinstance(item, Mapping):
             waiting += [*item.keys(), *item.values()]
         elif isinstance(item, list | tuple):
@@ -59,29 +74,12 @@ def redact(text: str) -> str:
     return "".join([*parts, text[at:]])
 
 
-def _credentials_in_run(run: str, offset: int) -> Iterator[FoundCredential]:
-    segments = run.split(".")
-    index = position = 0
-    while index + 2 < len(segments):
-        header = _find_token_header_in_base64(segments[index]) if segments[index + 1] else None
-        if header is None:
-            position += len(segments[index]) + 1
-            index += 1
-            continue
-        end = position + sum(map(len, segments[index : index + 3])) + 2
-        yield FoundCredential(start=offset + position + header, end=offset + end, raw=run[position + header : end])
-        position = end + 1
-        index += 3
-
-
 def _find_token_header_in_base64(segment: str) -> int | None:
     """Find the start of an access token header that runs to the end of the segment.
 
     Leading text can shift the base64 alignment, so each of the four alignments is decoded once. The header size
     limit bounds the work.
     """
-    if len(segment) < HEADER_CHARS_MIN:
-        return None
     longest = min(len(segment), HEADER_CHARS_MAX)
     for remainder in (0, 2, 3):
         start = len(segment) - longest + (longest - remainder) % 4

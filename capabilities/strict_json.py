@@ -27,7 +27,8 @@ _BIG_INTEGER_CHARS_MAX: Final = 80
 _FLOAT_CHARS_MAX: Final = 64
 
 # Consumes whole strings (closed or not) so that nothing inside them is counted; possessive, hence linear.
-_STRING_OR_MARK: Final = re.compile(rb'"[^"\\]*+(?>\\.[^"\\]*+)*+"?|[\[\]{},]', re.DOTALL)
+_STRING: Final = re.compile(rb'"[^"\\]*+(?>\\.[^"\\]*+)*+"?', re.DOTALL)
+_NOT_BRACKETS: Final = bytes(byte for byte in range(256) if byte not in b"[]{}")
 _SURROGATE_ESCAPE: Final = re.compile(rb"\\u[dD][89a-fA-F]")
 
 
@@ -88,25 +89,35 @@ def canonical(value: JsonValue) -> bytes:
     return json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=True, allow_nan=False).encode("ascii")
 
 
+def has_too_many_values(raw: bytes, values_max: int) -> bool:
+    """Tell without parsing, by an estimate from the opening brackets and the commas outside strings."""
+    if _count_values(raw) <= values_max and raw.count(b'"') <= 4 * values_max:
+        return False  # within the limit even if the marks inside strings counted
+    strings_max = 2 * values_max  # each value can have a name
+    outside, strings = _STRING.subn(b"", raw, strings_max + 1)
+    return strings > strings_max or _count_values(outside) > values_max
+
+
+def _count_values(raw: bytes) -> int:
+    return 1 + raw.count(b"[") + raw.count(b"{") + raw.count(b",")
+
+
 def _check_structure(raw: bytes, depth_max: int, values_max: int | None) -> None:
-    """Check structural limits before parsing, estimating the value count from opening brackets and commas."""
-    opened = raw.count(b"[") + raw.count(b"{")
-    if opened <= depth_max and (values_max is None or 1 + opened + raw.count(b",") <= values_max):
-        return  # within the limits even if the marks inside strings counted
-    depth, values = 0, 1
-    for match in _STRING_OR_MARK.finditer(raw):
-        first = raw[match.start()]
-        if first in b"[{":
-            depth += 1
-            values += 1
-        elif first in b"]}":
-            depth -= 1
-        elif first in b",":
-            values += 1
+    """Check structural limits before parsing."""
+    if values_max is not None and has_too_many_values(raw, values_max):
+        _check_depth(raw[:values_max], depth_max)  # endless nesting has many values too, but is the better reason
+        raise StrictJsonError(TOO_MANY_VALUES)
+    _check_depth(raw, depth_max)
+
+
+def _check_depth(raw: bytes, depth_max: int) -> None:
+    if raw.count(b"[") + raw.count(b"{") <= depth_max:
+        return
+    depth = 0
+    for bracket in _STRING.sub(b"", raw).translate(None, _NOT_BRACKETS):
+        depth += 1 if bracket in b"[{" else -1
         if not 0 <= depth <= depth_max:
             raise StrictJsonError("nested too deeply, or not JSON")
-        if values_max is not None and values > values_max:
-            raise StrictJsonError(TOO_MANY_VALUES)
 
 
 def _reject_duplicate_keys(pairs: list[tuple[str, JsonValue]]) -> dict[str, JsonValue]:

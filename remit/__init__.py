@@ -97,6 +97,7 @@ if TYPE_CHECKING:
     from execution.secrets.secrecy import Judgment, Secrecy, judge_setting, judge_values
     from execution.store.drivers.libpq import libpq_parameters
     from execution.text.diffs.cut_text import is_cut_copy
+    from execution.text.diffs.matcher import FastMatcher
     from execution.text.plurals import plural
     from execution.text.sizes import format_size
 
@@ -124,6 +125,7 @@ __all__ = [
     "Fact",
     "Failed",
     "FailureClass",
+    "FastMatcher",
     "FieldUse",
     "FileError",
     "Finding",
@@ -211,6 +213,7 @@ _MODULES = (
     "execution.secrets.names",
     "execution.intents.connectors.login_backoff",
     "execution.text.diffs.cut_text",
+    "execution.text.diffs.matcher",
     "execution.text.plurals",
     "execution.text.sizes",
     "_remit.files",

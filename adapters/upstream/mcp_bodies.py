@@ -10,6 +10,7 @@ from typing import Final
 from mcp_types import jsonrpc_message_adapter
 
 from adapters.http.responses import BODY_BYTES_MAX
+from adapters.upstream.mcp_limits import within_limits
 from adapters.upstream.mcp_repair import parse_line
 
 _END_OF_EVENT: Final = re.compile(rb"(?>\r\n|\n|\r){2}")
@@ -20,7 +21,8 @@ _DATA: Final = b"data:"
 async def repaired_json(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
     """Yield a body that consists of one message."""
     body = b"".join([chunk async for chunk in chunks])
-    yield _repaired_response(body) or body
+    repaired = _repaired_response(body)
+    yield body if repaired is None else repaired
 
 
 async def repaired_events(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
@@ -51,6 +53,8 @@ def _repaired_event(event: bytes) -> bytes:
 
 def _repaired_response(text: bytes) -> bytes | None:
     """Return None if the text is a valid message, or is no response even after a repair."""
+    if (limited := within_limits(text)) is not text:
+        return limited
     with suppress(ValueError):
         jsonrpc_message_adapter.validate_json(text, by_name=False)
         return None

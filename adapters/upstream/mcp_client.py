@@ -60,6 +60,7 @@ from adapters.upstream.calls import (
 )
 from adapters.upstream.folders import folder_problem
 from adapters.upstream.mcp_http import CAUSE, FOLLOWED, NO_RESPONSE, mcp_http_client
+from adapters.upstream.mcp_limits import TOO_LARGE
 from adapters.upstream.mcp_repair import with_repairs
 from adapters.upstream.mcp_requests import (
     RefusedRequest,
@@ -68,7 +69,7 @@ from adapters.upstream.mcp_requests import (
     refused_in_result,
     with_refusal,
 )
-from adapters.upstream.mcp_stdio import TOO_LARGE, ProcessExit, private_files, stdio_transport
+from adapters.upstream.mcp_stdio import ProcessExit, private_files, stdio_transport
 from adapters.upstream.programs import current_program, search_path_for
 from adapters.upstream.responses import CallResponse, parse_json
 from execution.core.events import canonical

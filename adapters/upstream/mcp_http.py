@@ -15,7 +15,7 @@ from adapters.http.network import NetworkSettings, is_certificate_error, tls_con
 from adapters.http.responses import BODY_BYTES_MAX, Reply, retry_after_s
 from adapters.upstream.calls import METHOD_KEEPING_REDIRECTS
 from adapters.upstream.mcp_bodies import repaired_events, repaired_json
-from adapters.upstream.mcp_stdio import TOO_LARGE
+from adapters.upstream.mcp_limits import TOO_LARGE
 from adapters.upstream.responses import parse_json
 
 CONNECT_S: Final = 10.0

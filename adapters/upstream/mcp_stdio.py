@@ -6,7 +6,6 @@ The server's stderr may hold secrets, so only its end is kept, to explain an exi
 
 from __future__ import annotations
 
-import re
 import signal
 import subprocess
 import tempfile
@@ -22,20 +21,15 @@ from anyio.abc import ObjectReceiveStream, ObjectSendStream, Process
 from mcp.client.stdio import get_default_environment
 from mcp.os.posix.utilities import terminate_posix_process_tree
 from mcp.shared.message import SessionMessage
-from mcp_types import PARSE_ERROR, ErrorData, JSONRPCError
 
 from _remit.tls import default_authorities_pem
 from adapters.http.network import NetworkSettings
 from adapters.http.responses import BODY_BYTES_MAX
+from adapters.upstream.mcp_limits import EDGE_BYTES, size_error, within_limits
 from adapters.upstream.mcp_repair import parse_line
 from execution.intents.redaction import register_secret
 
-TOO_LARGE: Final = "The response exceeds Remit's size limit"
 EXIT_S: Final = 2.0
-_EDGE_BYTES: Final = 128
-_VERSION: Final = rb'"jsonrpc"\s*:\s*"2.0"\s*'
-_ID_FIRST: Final = re.compile(rb'\s*\{\s*(?:%b,\s*)?"id"\s*:\s*(\d+)' % _VERSION)
-_ID_LAST: Final = re.compile(rb'"id"\s*:\s*(\d+)\s*(?:,\s*%b)?\}\s*$' % _VERSION)
 _CLOSED: Final = (anyio.ClosedResourceError, anyio.BrokenResourceError, OSError)
 _OUTPUT_BYTES_KEPT: Final = 32_768
 _WATCHDOG: Final = 'read _; sleep "$2"; kill -s TERM -- "-$1" && sleep "$2" && kill -s KILL -- "-$1"'
@@ -164,21 +158,13 @@ async def _read_lines(chunks: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
     async for chunk in chunks:
         for index, piece in enumerate(chunk.split(b"\n")):
             if index:
-                yield _size_error(bytes(line)) if oversized else bytes(line)
+                yield size_error(bytes(line)) if oversized else within_limits(bytes(line))
                 line, oversized = bytearray(), False
             line += piece
             if oversized := oversized or len(line) > BODY_BYTES_MAX:
-                del line[_EDGE_BYTES:-_EDGE_BYTES]
+                del line[EDGE_BYTES:-EDGE_BYTES]
     if line and not oversized:
-        yield bytes(line)
-
-
-def _size_error(edges: bytes) -> bytes:
-    found = _ID_FIRST.match(edges) or _ID_LAST.search(edges)
-    if found is None:
-        return b""
-    error = ErrorData(code=PARSE_ERROR, message=TOO_LARGE)
-    return JSONRPCError(jsonrpc="2.0", id=int(found[1]), error=error).model_dump_json().encode()
+        yield within_limits(bytes(line))
 
 
 async def _stop_process(process: Process) -> None:

@@ -35,6 +35,7 @@ from execution.engine.performer import Performer
 from execution.engine.quiescence_timer import QuiescenceTimer
 from execution.engine.scheduling.slow_systems import LookupTimes
 from execution.engine.scheduling.throttle import Throttle
+from execution.engine.stale_reads.opened_digests import OpenedDigests
 from execution.policy.people import Approvers
 from execution.policy.restrictions import RestrictionCache
 from execution.policy.size_limits import SizeLimit
@@ -88,6 +89,7 @@ class WorkerContext:
     limits_of: LimitsSource = no_limits
     late_responses: set[asyncio.Task[None]] = field(default_factory=set)
     lookup_times: LookupTimes = field(default_factory=LookupTimes)
+    opened_digests: OpenedDigests = field(default_factory=OpenedDigests)
     wake: Callable[[DueSaga], None] = lambda due: None
     admit: Callable[[SagaState], bool] = lambda saga: True
     """Returns whether a saga that was loaded may be claimed now, or is left to the worker's backlog."""

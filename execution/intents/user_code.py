@@ -16,7 +16,16 @@ from typing import Any, Final
 from execution.core.outcomes import Unprepared
 
 _LOG: Final = logging.getLogger("remit.intents")
-_BUGS: Final = (TypeError, LookupError, AttributeError, NameError, ImportError, AssertionError, StopIteration)
+_BUGS: Final = (
+    TypeError,
+    LookupError,
+    AttributeError,
+    NameError,
+    ImportError,
+    AssertionError,
+    StopIteration,
+    RecursionError,
+)
 FRAMES_MAX: Final = 6
 """How many frames are logged at each end of a traceback."""
 PLANNING_TIMEOUT_S: Final = 10.0

@@ -144,8 +144,15 @@ class Naming(Enum):
 
 def words(name: str) -> str:
     """Return a name in lower case, with one underscore between its words, and a neutral word for each lookalike."""
+    return _words_of_short_name(name) if len(name) <= NAME_CHARS_MAX else _words(name)
+
+
+def _words(name: str) -> str:
     separated = re.sub(r"[\W_]+", "_", re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", name))
     return _LOOKALIKE.sub("thing", separated.lower())
+
+
+_words_of_short_name: Final = lru_cache(maxsize=4096)(_words)
 
 
 @lru_cache(maxsize=4096)

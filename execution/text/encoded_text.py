@@ -13,6 +13,8 @@ _BASE64_NAME: Final = re.compile(r"base_?64|b64", re.IGNORECASE)
 _CONTROL_CHARACTER: Final = re.compile(r"[\x00-\x08\x0b\x0e-\x1f\x7f]")
 _UNLABELLED_CHARS_MIN: Final = 24
 """A shorter word may be valid base64 by chance."""
+JSON_DEPTH_MAX: Final = 200
+"""Deeper JSON counts as plain text. Python's stack would hold it in one place, and overflow in the next."""
 _SEPARATORS: Final = ((",", ":"), (", ", ": "))
 
 
@@ -50,9 +52,19 @@ def is_json_text(strings: Sequence[str]) -> bool:
         return False
     try:
         documents = [json.loads(each) for each in strings]
+        if _is_too_deep(documents):
+            return False
         return any(
             [json.dumps(each, separators=separators, ensure_ascii=is_ascii) for each in documents] == list(strings)
             for separators, is_ascii in product(_SEPARATORS, (False, True))
         )
     except (ValueError, RecursionError):
         return False
+
+
+def _is_too_deep(documents: list[Any]) -> bool:
+    level = documents
+    for _ in range(JSON_DEPTH_MAX):
+        members = (member for each in level for member in (each.values() if isinstance(each, dict) else each))
+        level = [member for member in members if isinstance(member, dict | list)]
+    return bool(level)

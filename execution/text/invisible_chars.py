@@ -33,6 +33,7 @@ _KINDS: Final = {"Cc": "control", "Cs": "surrogate", "Co": "private", "Cn": "una
     "Cf": "invisible",
 }
 _UNUSUAL: Final = re.compile(r"[^\n\r\t -~]")
+_MISLEADING: Final = re.compile(rf"[\x00-\x1f\x7f-\x9f\u2028\u2029\U000e0000-\U000e007f{''.join(sorted(_BIDI))}]")
 _BREAKS: Final = frozenset("\n\r\t")
 """Normal in an article, but not in a single-line field."""
 
@@ -75,7 +76,7 @@ def escape_invisible(text: str, *, keep: str = "") -> str:
 
 def has_misleading_chars(text: str) -> bool:
     """Whether one line of text has a control, a line separator, a direction control or a tag character."""
-    return any(char in _BIDI or ord(char) in _TAGS or unicodedata.category(char) in ("Cc", "Zl", "Zp") for char in text)
+    return _MISLEADING.search(text) is not None
 
 
 def _character_kind(text: str, index: int) -> str | None:

@@ -150,11 +150,12 @@ def _require_plain_json(value: dict[str, Any]) -> dict[str, Any]:
 
 
 Segment = Annotated[str, Field(pattern=_SEGMENT)]
-Line = Annotated[str, AfterValidator(_validate_single_line)]
-Title = Annotated[str, Field(min_length=1, max_length=TITLE_CHARS_MAX), AfterValidator(_validate_single_line)]
-Term = Annotated[str, Field(min_length=1, max_length=100), AfterValidator(_validate_single_line)]
-Link = Annotated[str, Field(min_length=1, max_length=2_048), AfterValidator(_validate_single_line)]
-Reference = Annotated[str, Field(max_length=500), BeforeValidator(_id_as_text), AfterValidator(_validate_single_line)]
+_SINGLE_LINE: Final = AfterValidator(_validate_single_line)
+"""It must follow the limit on the length. Normalizing a long run of accents takes quadratic time."""
+Title = Annotated[str, Field(min_length=1, max_length=TITLE_CHARS_MAX), _SINGLE_LINE]
+Term = Annotated[str, Field(min_length=1, max_length=100), _SINGLE_LINE]
+Link = Annotated[str, Field(min_length=1, max_length=2_048), _SINGLE_LINE]
+Reference = Annotated[str, Field(max_length=500), BeforeValidator(_id_as_text), _SINGLE_LINE]
 Terms = Annotated[tuple[Term, ...], Field(strict=False, max_length=30)]
 Links = Annotated[tuple[Link, ...], Field(strict=False, max_length=50)]
 Lists = Annotated[tuple[Segment, ...], Field(strict=False, max_length=10)]
@@ -317,9 +318,8 @@ class ProposePublish(StrictArguments):
         default=False,
         description="Turn a published or scheduled post into a draft. Do not combine it with changes or `more_edits`.",
     )
-    redirect_to: Line | None = Field(
+    redirect_to: Annotated[str, Field(max_length=1_000), _SINGLE_LINE] | None = Field(
         default=None,
-        max_length=1_000,
         description="With `unpublish`, the URL on the same site to send the post's readers to.",
     )
     more_edits: MoreEdits = None
@@ -356,11 +356,11 @@ class ProposePublish(StrictArguments):
         default=None,
         description="The last part of the post's URL, such as plum-jam-2. The default comes from the title.",
     )
-    excerpt: Annotated[str, AfterValidator(_validate_excerpt)] | None = Field(
-        default=None, max_length=1_000, description="The summary shown in lists of posts, as plain text."
+    excerpt: Annotated[str, Field(max_length=1_000), AfterValidator(_validate_excerpt)] | None = Field(
+        default=None, description="The summary shown in lists of posts, as plain text."
     )
-    meta_description: Line | None = Field(
-        default=None, max_length=320, description="The description that search engines show for the post."
+    meta_description: Annotated[str, Field(max_length=320), _SINGLE_LINE] | None = Field(
+        default=None, description="The description that search engines show for the post."
     )
     seo: Annotated[Annotated[_Seo, _SEO_SCHEMA] | None, BeforeValidator(_given_seo)] = Field(
         default=None,
@@ -384,9 +384,8 @@ class ProposePublish(StrictArguments):
             "The post's main picture: a media ID, a URL, a data: URL, or the reference that a POST to /uploads returns."
         ),
     )
-    featured_image_alt: Line | None = Field(
+    featured_image_alt: Annotated[str, Field(max_length=200), _SINGLE_LINE] | None = Field(
         default=None,
-        max_length=200,
         description="Alt text for a `featured_image` that is not in the media library yet.",
     )
     structured_data: _JsonLd | None = Field(

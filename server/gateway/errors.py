@@ -248,6 +248,10 @@ class GatewayRefused(Exception):
         self.refusal = refusal
 
 
+class CallTooLarge(GatewayRefused):
+    """The call was not searched for tokens in full, so none of its text may be stored or quoted."""
+
+
 def standard_refusal(
     code: str,
     *,

@@ -10,15 +10,16 @@ identifiers and permissions as its grant (`proposer_of`), and `execution.policy.
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import islice
+from itertools import accumulate, islice
 from typing import Any, Final, Protocol
 
 from _remit.error_codes import ErrorCode
 from capabilities.access_limits import NO_LIMITS, AccessLimits
-from capabilities.credential import tokens_in
+from capabilities.credential import texts_in, tokens_in
 from capabilities.details import DETAILS_MAX, AuthorizationDetail, GrantAction, IntentName
 from capabilities.errors import CredentialError, ExpiredTokenError, KeyFileError, ScopeCode, ScopeError
 from capabilities.revocation import RevocationScope, scopes_of, token_scope
@@ -38,6 +39,7 @@ from server.gateway.arguments import CONTENT_BYTES_MAX, QueryCommandStatus
 from server.gateway.articles.unpublish import check_may_unpublish
 from server.gateway.callers import Caller
 from server.gateway.errors import (
+    CallTooLarge,
     GatewayRefused,
     Refusal,
     credential_refusal,
@@ -52,6 +54,10 @@ from server.rate_limit import RateLimiter
 
 CHOICES_MAX: Final = 15
 LEAKED_TOKENS_MAX: Final = 8
+CALL_CHARS_MAX: Final = 8 * 1024 * 1024
+"""For all the texts of a call together. It is twice the largest plan."""
+_INLINE_SCAN_CHARS_MAX: Final = 65_536
+_OVERSIZED_SCAN_CHARS_MAX: Final = 262_144
 STRANGERS_FILED_MAX: Final = 600
 """Refusals recorded per rate window for unauthenticated callers, so that they cannot fill the disk."""
 AGENT_FILED_MAX: Final = 200
@@ -225,10 +231,22 @@ class Gateway:
             raise await self.refuse_anonymous(standard_refusal("credential_misplaced"))
 
     async def _revoke_leaked_tokens(self, values: Mapping[str, Any] | Sequence[str]) -> bool:
-        """Revoke the tokens among the values, and return whether there were any."""
-        tokens = tuple(islice(tokens_in(values), LEAKED_TOKENS_MAX))
+        """Revoke the tokens among the values, and return whether there were any.
+
+        Raises CallTooLarge if the values are too large to search. Only their shortest texts are searched then.
+        """
+        texts = list(texts_in(values))
+        size = sum(map(len, texts))
+        if size > CALL_CHARS_MAX:
+            texts.sort(key=len)
+            texts = texts[: sum(total <= _OVERSIZED_SCAN_CHARS_MAX for total in accumulate(map(len, texts)))]
+        search = islice(tokens_in(texts), LEAKED_TOKENS_MAX)
+        tokens = tuple(search) if size <= _INLINE_SCAN_CHARS_MAX else await asyncio.to_thread(lambda: tuple(search))
         for raw in tokens:
             await self._revoke_token(raw)
+        if size > CALL_CHARS_MAX and not tokens:
+            fix = "The texts of one call may have `limit` characters together. Shorten them, or split the call."
+            raise CallTooLarge(standard_refusal("payload_too_large", fix=fix, limit=CALL_CHARS_MAX, actual=size))
         return bool(tokens)
 
     def offers(self, intent: GrantAction) -> bool:
@@ -425,8 +443,7 @@ class Gateway:
 
     def _check_scope(self, proposal: Proposal, capability: Capability, size: int) -> AuthorizationDetail:
         """Return the token's authorization detail that permits the proposal. Raises GatewayRefused."""
-        if size > CONTENT_BYTES_MAX:
-            raise refusal_error("limit_exceeded", field="content", limit=CONTENT_BYTES_MAX, actual=size)
+        check_content_size(size)
         target = target_of(proposal.intent)
         resource = resource_of(proposal)
         is_repeat = proposal.repeat_of is not None
@@ -519,6 +536,12 @@ class Gateway:
         if refusal.code in WORTHLESS and self._refusal_record_rates.take(claims.jti, 1) == 0:
             return True
         return self._refusal_record_rates.take(claims.sub, AGENT_FILED_MAX) == 0
+
+
+def check_content_size(size: int) -> None:
+    """Raise GatewayRefused for content that no token allows."""
+    if size > CONTENT_BYTES_MAX:
+        raise refusal_error("limit_exceeded", field="content", limit=CONTENT_BYTES_MAX, actual=size)
 
 
 def proposer_of(capability: Capability, detail: AuthorizationDetail) -> Proposer:

@@ -45,8 +45,8 @@ from server.gateway.arguments import (
 from server.gateway.brief_tools import brief_texts
 from server.gateway.callers import Caller
 from server.gateway.discovery import CommandDiscovery
-from server.gateway.errors import RETRY_AFTER_S, GatewayRefused, refusal_error, standard_refusal
-from server.gateway.gateway import AuthorizedProposal, Gateway, may_see_command, with_choices
+from server.gateway.errors import RETRY_AFTER_S, CallTooLarge, GatewayRefused, Refusal, refusal_error, standard_refusal
+from server.gateway.gateway import AuthorizedProposal, Gateway, check_content_size, may_see_command, with_choices
 from server.gateway.offers import BUILT_IN, ProposeTool, instructions_for
 from server.gateway.proposals.based_on import parse_based_on, with_based_on
 from server.gateway.proposals.plans import PlanTool, authorize_plan
@@ -297,6 +297,9 @@ class GatewayTools:
             if handler is None:
                 raise refusal_error("unknown_tool")
             return ToolResponse(result=await handler(call))
+        except CallTooLarge as error:
+            refusal = await self._oversized_field(call) or error.refusal
+            return ToolResponse(result=problem_result(refusal), refused=True)
         except GatewayRefused as error:
             return ToolResponse(result=problem_result(error.refusal), refused=True)
         except StoreError as error:
@@ -306,6 +309,19 @@ class GatewayTools:
         except json.JSONDecodeError as error:  # from stored data; the arguments were parsed earlier
             log.error("tool %s read a damaged journal", call.name, exc_info=error)
             return _UNAVAILABLE
+
+    async def _oversized_field(self, call: IncomingToolCall) -> Refusal | None:
+        """Return the refusal that names an article's field and its own limit, if one is too long."""
+        if call.name != PROPOSE.name or call.name not in self._handlers:
+            return None
+        given = {name: value for name, value in call.arguments.items() if name not in (REASON, REQUEST_ID)}
+        try:
+            request = publish_call(given)
+            if isinstance(request, ProposalCall):
+                check_content_size(len(request.proposal.content or b""))
+        except GatewayRefused as error:
+            return error.refusal if error.refusal.actual else None
+        return None
 
     async def poll_task(self, command_id: str, caller: Caller) -> tuple[CommandView, CommandStatus]:
         """Return a command and its concise status for a client that waits on it. Raises GatewayRefused."""

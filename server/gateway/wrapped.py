@@ -15,6 +15,7 @@ from typing import Any, Final
 from pydantic import Field, ValidationError
 
 from capabilities.details import Details
+from capabilities.strict_json import has_too_many_values
 from execution import catalog
 from execution.catalog import ServerTool
 from execution.core.calls.tools import dry_run_name
@@ -39,6 +40,8 @@ _OPTIONS: Final[Mapping[str, Any]] = {
     "wait_seconds": {"type": "integer", "description": "How long to wait for the result."},
 }
 """These are shorter than in other tools, because a model reads them once for every tool of the server."""
+_DECODED_VALUES_MAX: Final = 50_000
+"""As many as the request could have had without the encoding."""
 PROPOSES: Final = "This only proposes the call, which runs once after approval. The status then has its result."
 _RUNS_EACH_TIME: Final = "Once you have that result, the same call runs again."
 
@@ -121,6 +124,9 @@ def normalize_options(given: Mapping[str, Any]) -> dict[str, Any]:
     options = {name: value for name, value in given.items() if name != "arguments" and value not in (None, "")}
     arguments = given.get("arguments")
     if isinstance(arguments, str):
+        if has_too_many_values(arguments.encode(errors="replace"), _DECODED_VALUES_MAX):
+            fix = f"`arguments` may have at most {_DECODED_VALUES_MAX} JSON values. Split the call."
+            raise GatewayRefused(standard_refusal("invalid_argument", field="arguments", fix=fix))
         with suppress(ValueError, RecursionError):
             decoded = json.loads(arguments or "{}")
             json.dumps(decoded, allow_nan=False, ensure_ascii=False).encode()  # refuses NaN and lone surrogates

@@ -66,6 +66,7 @@ SLOW = (
     "tests/system/integration/expiry/",
     "tests/system/integration/plans/",
     "tests/system/integration/test_benchmarks.py",
+    "tests/system/integration/test_growth.py",
     "tests/system/integration/test_history_cost.py",
     "tests/system/integration/test_hostile_texts.py",
     "tests/system/integration/test_lossy_reads.py",

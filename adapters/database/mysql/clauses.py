@@ -17,7 +17,7 @@ from adapters.database.statement.clauses import (
     find_write,
     first_name,
 )
-from adapters.database.statement.text import Fragment, tokenize
+from adapters.database.statement.text import Fragment, tokenize, tokenize_request
 from remit import ErrorCode, Rejected
 
 _UPSERT: Final = "INSERT ... ON DUPLICATE KEY UPDATE"
@@ -55,7 +55,7 @@ class UnqualifiedColumn(Rejected):
 
 def parse(sql: str) -> Statement:
     """Raises Rejected unless the text is one INSERT, UPDATE or DELETE that changes one table."""
-    text, verb, start = find_write(_tokens(normalized(sql)), _ADVICE)
+    text, verb, start = find_write(tokenize_request(normalized(sql), "mysql"), _ADVICE)
     text = text[: text.find("returning")]
     _require_no_session_state(text)
     rest = text[start + 1 :]

@@ -6,6 +6,7 @@ as someone else's edit.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
@@ -61,6 +62,7 @@ def _add_rows(rows: _Rows, dialect: Dialect, effect: Effect, table: Table, chang
     # Triggers and clocks move these times, so no preview can say which write left their values.
     times = bookkeeping_columns(dialect, statement, table)
     inputs = _inputs_by_column(dialect, statement, table)
+    member_readers = _columns_reading_own_member(dialect, statement, table)
     unnamed = []
     for change in changes:
         name = _row_name(change)
@@ -70,7 +72,7 @@ def _add_rows(rows: _Rows, dialect: Dialect, effect: Effect, table: Table, chang
         uses = _uses(change, [column for column in _set_columns(change) if column not in times])
         if change.action == "update" and not change.cause:
             uses = _with_inputs(uses, change, inputs)
-            unnamed += _edits_inside_values(dialect, statement, change, uses)
+            unnamed += _edits_inside_values(dialect, change, uses, member_readers)
         if table is effect.table:
             uses |= {column: replace(uses[column], after=None) for column in effect.adjusted if column in uses}
         _merge(rows.setdefault(name, {}), uses)
@@ -141,14 +143,14 @@ def _with_inputs(uses: dict[str, FieldUse], change: RowChange, inputs: dict[str,
             marked[column] = replace(use, source="itself")
         elif read:
             marked[column] = replace(use, source="object")
-        for other in read - uses.keys():
+        for other in (name for name in read if name not in uses):
             value = _text(change.before, other) or ""
             marked[other] = FieldUse(value, value, "unchanged")
     return marked
 
 
 def _edits_inside_values(
-    dialect: Dialect, statement: Statement, change: RowChange, uses: dict[str, FieldUse]
+    dialect: Dialect, change: RowChange, uses: dict[str, FieldUse], member_readers: set[str]
 ) -> Iterator[str]:
     """Describe the edits inside the values that are computed from themselves. A rule approves only the same again."""
     for name, use in uses.items():
@@ -157,21 +159,20 @@ def _edits_inside_values(
         values = [(row or {}).get(name) for row in (change.before, change.after)]
         column = change.table.columns[name]
         before, after = (str(dialect.show(value, column)) if isinstance(value, str) else None for value in values)
-        may_start_empty = _reads_own_member(dialect, statement, change.table, name)
-        if edits := inner_edits(before, after, may_start_empty=may_start_empty):
+        if edits := inner_edits(before, after, may_start_empty=name in member_readers):
             yield ascii((_row_name(change), name, edits))
 
 
-def _reads_own_member(dialect: Dialect, statement: Statement, table: Table, name: str) -> bool:
+def _columns_reading_own_member(dialect: Dialect, statement: Statement, table: Table) -> set[str]:
     """An assignment that only sets a member names its column once. One that also reads a member names it again."""
-    column = table.columns[name]
     conflict = statement.conflict or OnConflict()
-    mentions = 0
+    mentions: Counter[str] = Counter()
     for assignment in (*statement.assignments, *conflict.assignments):
-        if dialect.column(table, assignment.column) == column:
+        if column := dialect.column(table, assignment.column):
             tokens = (*assignment.part.tokens, *assignment.value.tokens)
-            mentions += sum(token.is_name and dialect.column(table, token.text) == column for token in tokens)
-    return mentions > 1
+            names = (token.text for token in tokens if token.is_name)
+            mentions[column.name] += sum(dialect.column(table, name) is column for name in names)
+    return {name for name, count in mentions.items() if count > 1}
 
 
 def _merge(row: dict[str, FieldUse], later: dict[str, FieldUse]) -> None:

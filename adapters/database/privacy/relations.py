@@ -91,6 +91,13 @@ class StoredTable:
         return {row[2]: row[3] for row in self.rows}
 
     @cached_property
+    def readable(self) -> list[str]:
+        """The columns that neither the settings nor their names keep from agents."""
+        names = ((*self.name, column) for column in self.types)
+        shown = (name for name in names if not self.settings.hides(*name))
+        return [name[2] for name in shown if not is_unreviewed_secret(self.settings, name, self.types)]
+
+    @cached_property
     def texts(self) -> list[str]:
         """The columns in which settings and documents are searched."""
         names = ((*self.name, column) for column, type_name in self.types.items() if can_hold_documents(type_name))

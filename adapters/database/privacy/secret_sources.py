@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Iterable, Sequence
+from operator import attrgetter
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
@@ -32,6 +33,7 @@ from adapters.database.verdicts import Verdicts
 from remit import Unavailable
 
 DOCUMENT_ROWS_MAX: Final = ROWS_MAX
+_INLINE_SQL_CHARS_MAX: Final = 10_000
 _TABLE_CHARS_MAX: Final = 1_000_000
 _VALUE_CHARS_MAX: Final = 50_000
 _TABLES_MAX: Final = 50
@@ -84,6 +86,8 @@ class SecretFinder:
         definers_query = self._sources.definers(self.settings) if inspected and self.settings.limit_functions else ""
         if not self.settings.mask_credentials:
             inspected = None
+        if inspected and len(sql) > _INLINE_SQL_CHARS_MAX:
+            await asyncio.to_thread(attrgetter("trees"), inspected)  # parsing it here would hold up other agents
         for _ in range(_ROUNDS_MAX):
             reached = self._relations.reached(rounds, sql, described)
             origins = self._origins(reached, self._judge_columns(rounds, reached, now))

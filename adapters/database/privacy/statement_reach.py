@@ -13,6 +13,7 @@ _WORD: Final = re.compile(r"[^\W\d][\w$]*+")
 _UNCLEAR_QUOTES: Final = re.compile(r"\\'|/\*|\$\w*\$|#")
 """After these, a quotation mark need not start or end a string."""
 _NAMES_MAX: Final = 2_000
+_PLAIN_WORD: Final = re.compile(r"\w+")
 _PLAIN_CHARS_MAX: Final = 5_000
 # These return values of tables that the statement need not name.
 _INDIRECT: Final = re.compile(r"\bpg_stats|\bpg_statistic|_to_xml|\bts_stat\b|\bcrosstab|\bconnectby\b", re.I)
@@ -35,6 +36,7 @@ class Reach:
         self._has_row_values = kind == "postgresql"
         self._has_names_in_strings = kind == "sqlite"
         self._text = ""
+        self._words: set[str] = set()
         self.names: set[str] = set()
         self.is_unknown = False
         self.has_unreadable_code = False
@@ -52,10 +54,13 @@ class Reach:
         names = list(dict.fromkeys(name.replace('""', '"') for name in found if "\0" not in name))[:_NAMES_MAX]
         self.names |= {*names, *map(str.lower, names)}
         self._text += f"\n{code or ''}".lower()
+        self._words.update(_PLAIN_WORD.findall((code or "").lower()))
 
     def mentions(self, name: str) -> bool:
         """Whether the name occurs anywhere, even in a string."""
-        return name.lower() in self._text and bool(re.search(_alone(name), self._text))
+        if _PLAIN_WORD.fullmatch(lower := name.lower()):
+            return lower in self._words
+        return lower in self._text and bool(re.search(_alone(name), self._text))
 
     def may_rename_to(self, name: str) -> bool:
         """Whether a result's column of this name may have the values of another column."""

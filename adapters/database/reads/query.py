@@ -23,7 +23,7 @@ from adapters.database.reads.results import Result, with_notes
 from adapters.database.rows.hidden_errors import without_secret_values, without_setting_values
 from adapters.database.settings import Settings
 from adapters.database.statement.administration import about_administration
-from adapters.database.statement.text import tokenize
+from adapters.database.statement.text import NESTING_MAX, tokenize, tokenize_request
 from adapters.database.tools import Query
 from remit import CREDENTIAL_MASK, Call, ErrorCode, Rejected
 
@@ -43,7 +43,19 @@ _AS_SUBQUERY: Final = "Remit replaced a table with a subquery to mask its secret
 async def run_query(call: Call[Query, Database]) -> dict[str, Any]:
     """Return the statement's first rows. Say if there are more, or if masks or row security affect them."""
     database = call.client
-    return await result_of(database, Reader.of(database.settings.kind)(database).normalized(call.args.sql))
+    sql = Reader.of(database.settings.kind)(database).normalized(call.args.sql)
+    _limit_nesting(sql, database.settings.kind)
+    return await result_of(database, sql)
+
+
+def _limit_nesting(sql: str, kind: str) -> None:
+    if sql.count("(") + sql.count("[") <= NESTING_MAX:
+        return
+    try:
+        tokenize_request(sql, kind)
+    except Rejected as error:
+        if error.code != ErrorCode.INVALID_SQL:  # for bad syntax, the database's own error says where it is
+            raise
 
 
 async def result_of(database: Database, sql: str, *, on_primary: bool = False) -> Result:

@@ -9,10 +9,10 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from decimal import Decimal
-from difflib import SequenceMatcher
+from itertools import islice
 from typing import Any, Final, TypeGuard
 
-from remit import DecimalText
+from remit import DecimalText, FastMatcher
 
 _KEYS_MAX: Final = 40
 _ITEMS_MAX: Final = 1_000
@@ -24,6 +24,7 @@ _SAME_WORDS: Final = 2 * _CONTEXT_WORDS + 1
 SHOWN_CHARS_MAX: Final = 10_000
 _Passage = tuple[int, int, int, int]
 _ABSENT: Final = object()
+_EXACT_ENCODER: Final = json.JSONEncoder(sort_keys=True, default=lambda number: [repr(number)])
 
 
 @dataclass
@@ -50,7 +51,7 @@ def json_difference(name: str, before: object, after: object) -> Difference | No
         return None
     try:
         old, new = _parse(before), _parse(after)
-        members = list(_members(name, old, new)) if type(old) is type(new) else []
+        members = list(islice(_members(name, old, new), _KEYS_MAX + 1)) if type(old) is type(new) else []
     except (ValueError, RecursionError):
         return None
     if not 0 < len(members) <= _KEYS_MAX:
@@ -102,7 +103,7 @@ def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 def _exact(value: Any) -> str:
     """Return text that tells any two different values apart, such as `1` and `true`."""
-    return json.dumps(value, sort_keys=True, default=lambda number: [repr(number)])
+    return str(value) if type(value) is int else _EXACT_ENCODER.encode(value)
 
 
 def _shown(value: Any) -> Any:
@@ -128,7 +129,7 @@ def _members(path: str, old: Any, new: Any) -> Iterator[tuple[str, Any, Any]]:
 
 
 def _items(path: str, old: list[Any], new: list[Any]) -> Iterator[tuple[str, Any, Any]]:
-    matcher = SequenceMatcher(None, list(map(_exact, old)), list(map(_exact, new)), autojunk=False)
+    matcher = FastMatcher(None, list(map(_exact, old)), list(map(_exact, new)), autojunk=False)
     for kind, start, end, new_start, new_end in matcher.get_opcodes():
         if kind == "equal":
             continue
@@ -165,7 +166,7 @@ def _passages(old: list[str], new: list[str]) -> list[_Passage]:
     if end + new_end - 2 * first > _WORDS_MAX:
         passages = list(_passages_of_long_texts(old, new))
     else:
-        groups = SequenceMatcher(None, old[first:end], new[first:new_end]).get_grouped_opcodes(_CONTEXT_WORDS)
+        groups = FastMatcher(None, old[first:end], new[first:new_end]).get_grouped_opcodes(_CONTEXT_WORDS)
         passages = [(first + one[0][1], first + one[-1][2], first + one[0][3], first + one[-1][4]) for one in groups]
     if len(passages) > _PASSAGES_MAX and not _is_too_long("".join(old[first:end]), "".join(new[first:new_end])):
         return whole
@@ -173,7 +174,7 @@ def _passages(old: list[str], new: list[str]) -> list[_Passage]:
 
 
 def _passages_of_long_texts(old: list[str], new: list[str]) -> Iterator[_Passage]:
-    """A passage ends where both texts go on with the same words. Unlike SequenceMatcher, this takes linear time."""
+    """A passage ends where both texts go on with the same words. Unlike a matcher, this takes linear time."""
     places = defaultdict(list)
     for index in range(len(new) - _SAME_WORDS + 1):
         places[tuple(new[index : index + _SAME_WORDS])].append(index)

@@ -312,6 +312,11 @@ class Table:
         return name_columns(texts, self.recognized_name_columns) if self.masker else {}
 
     @cached_property
+    def spelled_columns(self) -> dict[str, Column]:
+        """The index that `Dialect.column` builds on its first use. If two columns have one spelling, the first wins."""
+        return {}
+
+    @cached_property
     def sql(self) -> str:
         """Its qualified and quoted name."""
         return quoted(self.schema, self.name)

@@ -50,7 +50,10 @@ class Dialect(Part):
 
     def column(self, table: Table, name: str) -> Column | None:
         """Return the column that a statement's name refers to."""
-        return next((column for each, column in table.columns.items() if self.name(each) == name), None)
+        spelled = table.spelled_columns
+        if not spelled:
+            spelled.update({self.name(each): table.columns[each] for each in reversed(list(table.columns))})
+        return spelled.get(name)
 
     def values(self, columns: Sequence[Column], rows: Sequence[Sequence[Stored]]) -> str:
         """Return a query of these rows. Its columns are called column1, column2 and so on."""

@@ -41,12 +41,22 @@ class Matches:
         keyed: Those that have one of its keys.
         named: Those that have another of its names, and no other row's key.
         names: The names that were found, with the position of each.
+        by_form: The indexes of its columns that have been needed so far.
     """
 
     rows: Sequence[Cells]
     keyed: dict[WrittenRow, list[Cells]] = field(default_factory=lambda: defaultdict(list))
     named: dict[WrittenRow, list[Cells]] = field(default_factory=lambda: defaultdict(list))
     names: dict[WrittenRow, dict[Name, int]] = field(default_factory=lambda: defaultdict(dict))
+    by_form: dict[str, Mapping[str | None, Sequence[int]]] = field(default_factory=dict)
+
+    @cached_property
+    def numbers(self) -> Mapping[tuple[str | None, ...], Sequence[int]]:
+        """Where each of the result's rows occurs."""
+        found = defaultdict(list)
+        for number, cells in enumerate(self.rows):
+            found[tuple(cells)].append(number)
+        return found
 
     def of(self, written: WrittenRow) -> list[Cells]:
         """Return both kinds of rows."""
@@ -153,16 +163,28 @@ class Reading:
 
         Without a key, a result's row counts only if it is the only one that the row's names lead to.
         """
+        views = self._whole_views.get(column)
+        if not views:
+            return
         rows = self.matches.keyed.get(written)
         if not rows:
             rows = self.matches.of(written) or self.rows_about(self.matches, written, column)
             rows = rows if len(rows) == 1 else []
+        for position, path in views:
+            yield from ((path, cells[position]) for cells in rows)
+
+    @cached_property
+    def _whole_views(self) -> dict[str, list[tuple[int, Path]]]:
+        """By column, the positions that have all of it or of one of its members."""
+        found = defaultdict(list)
         for position, output in enumerate(self.outline.outputs if self.outline else ()):
             view = output.view
-            if view is None or output.mentioned != {column}:
+            if view is None or len(output.mentioned) != 1:
                 continue
             if view.length is None and not (view.is_rounded or view.is_scalar):
-                yield from ((view.path or (), cells[position]) for cells in rows)
+                (column,) = output.mentioned
+                found[column].append((position, view.path or ()))
+        return dict(found)
 
     def states_present(self, written: WrittenRow, column: str) -> bool:
         """Whether the read has returned the row under the condition that a column has its present value."""
@@ -194,7 +216,37 @@ class Reading:
     def rows_about(self, matches: Matches, written: WrittenRow, checked: str) -> list[Cells]:
         """Return the rows of a result that the written row can have shaped through this column."""
         named = matches.of(written)
-        return [cells for cells in matches.rows if cells in named or not self._is_about_others(cells, written, checked)]
+        columns = tuple(name for name in self._columns_that_tell_apart(written) if name != checked)
+        rows = self._candidate_rows(matches, written, columns)
+        return [cells for cells in rows if cells in named or not self._is_about_others(cells, written, columns)]
+
+    def _candidate_rows(self, matches: Matches, written: WrittenRow, columns: Sequence[str]) -> Sequence[Cells]:
+        """Leave out rows that `_is_about_others` is certain to reject, or each written row would meet them all."""
+        for name in columns:
+            column = self.table.table.columns[name]
+            present = self.table.present(written, name)
+            if self.positions_of(name) and spelling.is_plain(column) and isinstance(present, str) and present.isascii():
+                index = self._rows_by_form(matches, name)
+                form = present if spelling.is_integer(column) else plain_label(present)
+                numbers = {*index.get(form, ()), *index.get(None, ())}
+                numbers.update(number for cells in matches.of(written) for number in matches.numbers[tuple(cells)])
+                return [matches.rows[number] for number in sorted(numbers)]
+        return matches.rows
+
+    def _rows_by_form(self, matches: Matches, name: str) -> Mapping[str | None, Sequence[int]]:
+        """Index a result by one plain column. The rows under None may have any value in it."""
+        if name not in matches.by_form:
+            column = self.table.table.columns[name]
+            index: dict[str | None, list[int]] = defaultdict(list)
+            for number, cells in enumerate(matches.rows):
+                for text in (cells[position] for position in self.positions_of(name)):
+                    form = spelling.of_read(column, text)
+                    if form is None or form in ("true", "false") or not str(text).isascii():
+                        index[None].append(number)
+                    else:
+                        index[form if spelling.is_integer(column) else plain_label(form)].append(number)
+            matches.by_form[name] = index
+        return matches.by_form[name]
 
     def positions_of(self, column: str) -> list[int]:
         """Return where the result shows a column as it is stored. Without an outline, only its label says so."""
@@ -217,17 +269,16 @@ class Reading:
                 found.named[written].append(cells)
         return found
 
-    def _is_about_others(self, cells: Cells, written: WrittenRow, checked: str) -> bool:
+    def _columns_that_tell_apart(self, written: WrittenRow) -> Collection[str]:
+        if self.outline is not None and self.outline.is_only_use:
+            return self._grouping_columns
+        return () if written in self.named_in_sql else self._telling_key
+
+    def _is_about_others(self, cells: Cells, written: WrittenRow, columns: Collection[str]) -> bool:
         """Whether a result's row has another key than the written row, or belongs to another group."""
-        if self.outline is None or not self.outline.is_only_use:
-            if written in self.named_in_sql:
-                return False
-            columns: Collection[str] = self._telling_key
-        else:
-            columns = self._grouping_columns
         for column in columns:
             texts = [cells[position] for position in self.positions_of(column)]
-            if column != checked and texts and self._differs_from_all(written, column, texts):
+            if texts and self._differs_from_all(written, column, texts):
                 return True
         return False
 

@@ -17,6 +17,9 @@ from adapters.database.stale_reads.written import WrittenRow, WrittenTable
 from remit import AgentRead, ReadHistory, Rejected
 
 _WORD: Final = re.compile(r"\w+")
+_QUOTE: Final = re.compile(r"['\"$]")
+_IDENTIFIER: Final = re.compile(r"(?<![\w.])[^\W\d][\w.]*")
+_LAST_LIMIT: Final = re.compile(r"\blimit\s++\d++[\s;]*+$", re.I)
 _LITERAL: Final = re.compile(r"""(\\"[^"]*"|`[^`]*`)|'[^'\\]*'|(?<![\w.])\d+\b""")
 """In the JSON text of a query. The group is a quoted name, which must be kept."""
 
@@ -37,7 +40,7 @@ class SessionReads:
     async def naming(self) -> AsyncIterator[Reading]:
         """Yield the reads whose query or result has a name of a written row, newest first."""
         async for read in self.history.reads():
-            if not (self.table.may_be_named_in(read.arguments_json) or self.table.may_be_named_in(read.result_json)):
+            if not self._may_name_row(read):
                 continue
             reading = self._reading(read)
             if reading and reading.outline is None:  # only its views tell which labels can have a key
@@ -45,6 +48,17 @@ class SessionReads:
             if reading and (reading.matches.keyed or reading.matches.named or reading.named_in_sql):
                 await self._add_reaches([reading])
                 yield reading
+
+    def _may_name_row(self, read: AgentRead) -> bool:
+        """Only cells and literals name a row. The 1 in `address_1` or `LIMIT 1` is no reason to parse a query."""
+        may_be_named_in = self.table.may_be_named_in
+        if may_be_named_in(read.searchable_result.partition('"rows"')[2]):
+            return True
+        if not may_be_named_in(read.arguments_json):
+            return False
+        sql = _LAST_LIMIT.sub("", str(read.arguments.get("sql", "")))
+        unquoted, *rest = _QUOTE.split(sql, maxsplit=1)
+        return may_be_named_in(" ".join([_IDENTIFIER.sub("", unquoted), *rest]))
 
     async def newest_of_each_query(self) -> list[Reading]:
         """Return the last read of each query that uses the table, newest first, apart from lookups of other rows.

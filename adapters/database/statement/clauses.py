@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from adapters.database.statement.administration import ADMINISTRATION, about_administration
-from adapters.database.statement.text import Fragment, tokenize
+from adapters.database.statement.text import Fragment, tokenize_request
 from adapters.database.tools import Action as Action
 from remit import ErrorCode, Rejected
 
@@ -155,7 +155,7 @@ def find_write(text: Fragment, advice: Mapping[str, str] = ADVICE) -> tuple[Frag
 
 def parse(sql: str, kind: str) -> Statement:
     """Raises Rejected unless the text is one INSERT, UPDATE or DELETE in the grammar with FROM and ON CONFLICT."""
-    text, verb, start = find_write(tokenize(sql, kind))
+    text, verb, start = find_write(tokenize_request(sql, kind))
     text = text[: text.find("returning")]
     rest = text[start + 1 :]
     ignores_conflicts = rest.at(0) == "or" and rest.at(1) == "ignore"

@@ -18,6 +18,8 @@ from remit import ErrorCode, Rejected
 
 _WORD: Final = re.compile(r"[^\W\d][\w$]*(?=\s|$)")
 _LOWER: Final = str.maketrans(string.ascii_uppercase, string.ascii_lowercase)
+NESTING_MAX: Final = 200
+_BRACKET: Final = re.compile(r"[][()]")
 _NESTING: Final = {"(": 1, "[": 1, ")": -1, "]": -1}
 
 
@@ -34,7 +36,7 @@ class Lexer(Part):
 
 def fold(name: str) -> str:
     """Lower the case of a name as the databases do, in ASCII only."""
-    return name.translate(_LOWER)
+    return name.lower() if name.isascii() else name.translate(_LOWER)
 
 
 class Token(NamedTuple):
@@ -157,6 +159,28 @@ class Fragment:
                 pieces += [self.source[position : first.start], text]
                 position = last.end
         return "".join(pieces) + self.source[position : self.tokens[-1].end]
+
+
+def tokenize_request(sql: str, kind: str) -> Fragment:
+    """Split an agent's statement. Unlike the database's own definitions, it may not be nested to any depth."""
+    text = _overly_nested_start(sql, kind) or tokenize(sql, kind)
+    if any(token.depth > NESTING_MAX for token in text.tokens):
+        raise Rejected(ErrorCode.UNSUPPORTED_STATEMENT, f"Nest brackets at most {NESTING_MAX} levels deep.")
+    return text
+
+
+def _overly_nested_start(sql: str, kind: str) -> Fragment | None:
+    """Return a beginning that already exceeds the limit, so that a refusal need not wait for all the other tokens."""
+    depth = 0
+    for bracket in _BRACKET.finditer(sql):
+        depth += _NESTING[bracket[0]]
+        if depth > NESTING_MAX + 1:
+            try:
+                start = tokenize(f"{sql[: bracket.end()]}\n{')' * depth}", kind)
+            except Rejected:  # some of the brackets are in a string or a comment
+                return None
+            return start if any(token.depth > NESTING_MAX for token in start.tokens) else None
+    return None
 
 
 def tokenize(sql: str, kind: str) -> Fragment:

@@ -70,12 +70,14 @@ def _pieces(token: Token, text: Fragment) -> list[str]:
 def _outer_parentheses(statement: Statement) -> Iterator[Token]:
     """Yield those around the whole condition, or around a whole assigned value."""
     for clause in (statement.where, *(each.value for each in statement.assignments)):
-        inner: Fragment | None = clause.inside()
-        while inner is not None:
-            yield clause.tokens[0]
-            yield clause.tokens[-1]
-            clause = inner
-            inner = clause.inside()
+        tokens = clause.tokens
+        opened = next((index for index in range(len(tokens)) if clause.at(index) != "("), 0)
+        closed = next((index for index in range(len(tokens)) if clause.at(len(tokens) - 1 - index) != ")"), 0)
+        pairs = min(opened, closed)
+        # In `((a) + (b))`, the depth between the candidates falls back to that of the only enclosing pair.
+        pairs = min((token.depth - tokens[0].depth for token in tokens[pairs : len(tokens) - pairs]), default=pairs)
+        yield from tokens[:pairs]
+        yield from tokens[len(tokens) - pairs :]
 
 
 def _names_of_target(statement: Statement) -> Iterator[Token]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
@@ -79,12 +80,17 @@ async def _preview(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | 
     # The last check before the write compares only the state, so nobody reads its page.
     is_brief = call.stage == "write" and bool(call.memo) and _is_long(found)
     advises_batches = await _advises_batches(call, found, is_divisible)
-    shown = describe(with_findings, earlier, about_ids, is_brief=is_brief, advises_batches=advises_batches)
-    shown = replace(shown, state=found.signed_state, former_state=found.state)
-    shown = _with_memo(shown, found, pinning)
-    if call.stage != "write":
+
+    def described() -> Preview:
+        shown = describe(with_findings, earlier, about_ids, is_brief=is_brief, advises_batches=advises_batches)
+        shown = replace(shown, state=found.signed_state, former_state=found.state)
+        shown = _with_memo(shown, found, pinning)
+        if call.stage == "write":
+            return shown
         shown = replace(shown, footprint=footprint_of(found), replacements=partial(replacements_of, call.client, found))
-        shown = replace(shown, cumulative_effects=cumulative_effects(found))
+        return replace(shown, cumulative_effects=cumulative_effects(found))
+
+    shown = await asyncio.to_thread(described)  # many or wide rows would hold up the worker's other commands
     former = await former_forecast(call.client, call.args.statements, earlier, call.planned["written"])
     if former := former or found.without_nullable_keys:
         shown = replace(shown, former_state=former.state)
@@ -128,7 +134,8 @@ async def _dry_run(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | 
         ids = explicit_ids(found)
         found, about_ids = await both(session, learned.with_findings(session, found), ids.findings(session))
     masked = replace(found, unmasked=Unmasked(found.effects))
-    return describe(masked, earlier, about_ids, advises_batches=await _advises_batches(call, found, is_divisible))
+    advises_batches = await _advises_batches(call, found, is_divisible)
+    return await asyncio.to_thread(describe, masked, earlier, about_ids, advises_batches=advises_batches)
 
 
 def _lost_command_warning(lost: Record) -> str:

@@ -8,10 +8,10 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from difflib import SequenceMatcher
 from typing import Any, Final
 
 from adapters.kubernetes.objects.fields import MISSING, Difference, differences, dig, digest
+from remit import FastMatcher
 
 SHORT_LIST_ITEMS: Final = 8
 """A list of at most this many plain values is shown whole."""
@@ -78,7 +78,7 @@ def _are_compared_by_item(before: Any, after: Any) -> bool:
 
 def _aligned(before: list[Any], after: list[Any]) -> Iterator[tuple[int | None, int | None]]:
     """Yield the positions of the items that differ: both for an edited item, and one for a removed or added item."""
-    matcher = SequenceMatcher(None, list(map(digest, before)), list(map(digest, after)), autojunk=False)
+    matcher = FastMatcher(None, list(map(digest, before)), list(map(digest, after)), autojunk=False)
     for tag, old_start, old_end, new_start, new_end in matcher.get_opcodes():
         if tag == "equal":
             continue

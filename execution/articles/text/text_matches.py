@@ -12,12 +12,12 @@ import re
 from bisect import bisect_left
 from collections.abc import Iterator
 from dataclasses import dataclass
-from difflib import SequenceMatcher
 from itertools import accumulate, islice
 from typing import Final
 
 from execution.articles.text.phone_numbers import digits_of, is_number, number_change, spellings_of
 from execution.articles.text.visible_text import BREAK, SPACE, Span, TextRun, fold
+from execution.text.diffs.matcher import FastMatcher
 
 CANDIDATES_MAX: Final = 2_000
 DIFFED_WORDS_MAX: Final = 400
@@ -121,9 +121,7 @@ def splices_for(html: str, match: TextMatch, old: str, new: str) -> list[Splice]
     folded = fold(old).starts
     edges = [match.start + bisect_left(folded, offset) for offset in (0, *accumulate(map(len, words)))]
     splices = []
-    for operation, first, last, new_first, new_last in SequenceMatcher(
-        None, words, wanted, autojunk=False
-    ).get_opcodes():
+    for operation, first, last, new_first, new_last in FastMatcher(None, words, wanted, autojunk=False).get_opcodes():
         if operation != "equal":
             at = run.ends[edges[first] - 1] if edges[first] > match.start else start
             span = run.source(edges[first], edges[last]) if edges[last] > edges[first] else (at, at)

@@ -13,7 +13,7 @@ import re
 import zlib
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 _MARK: Final = "\ue000"
@@ -21,12 +21,14 @@ _MARK: Final = "\ue000"
 _JSON_TEXT: Final = f"{_MARK}json"
 """The only member of what replaces a text that is JSON. It has the placeholder of the text, and those of its parts."""
 _DIGEST_BYTES: Final = 6
+_TEXT_PLACEHOLDER: Final = re.compile(rf"{_MARK}[\w-]{{{_DIGEST_BYTES * 4 // 3}}}", re.ASCII)
 _FIELD_NAME: Final = re.compile(r"[A-Za-z_]\w{0,39}", re.ASCII)
 """Such a member's name is taken for a part of the format. Others, such as a path or an email address, are content."""
 _INTEGER: Final = re.compile(r"-?\d{1,18}", re.ASCII)
 _ENVELOPE: Final = ("", "text", 200, 404, 410)
 """Values that frame the response of a wrapped server."""
 _DEPTH_MAX: Final = 64
+_RESTORED_MAX: Final = 2
 _Cell = str | int | float
 
 
@@ -34,6 +36,11 @@ def pack_digests(arguments_json: str, result_json: str, key: bytes) -> str:
     """Return what is kept of a read after its result. It has the key and the arguments, so store it encrypted."""
     document = [key.hex(), arguments_json, _digested(json.loads(result_json), key, 0)]
     return base64.b64encode(zlib.compress(json.dumps(document).encode())).decode()
+
+
+def without_text_placeholders(text: str) -> str:
+    """Leave only their marks, because their random letters and digits would match a search for a short name."""
+    return _TEXT_PLACEHOLDER.sub(_MARK, text)
 
 
 class KnownValues:
@@ -58,23 +65,36 @@ class ResultDigests:
     arguments_json: str
     shape: Any
     known: Sequence[KnownValues]
+    placeholders: frozenset[_Cell]
+    _last: dict[frozenset[_Cell], tuple[str, bool]] = field(default_factory=dict, compare=False)
+    """The latest results of `restore`, by the placeholders that were known. Copies share it."""
 
     @staticmethod
     def unpack(packed: str) -> ResultDigests:
         """Reverse `pack_digests`."""
         key, arguments_json, shape = json.loads(zlib.decompress(base64.b64decode(packed)))
         own = KnownValues(_ENVELOPE, json.loads(arguments_json))
-        return ResultDigests(bytes.fromhex(key), arguments_json, shape, (own,))
+        return ResultDigests(bytes.fromhex(key), arguments_json, shape, (own,), frozenset(_placeholders(shape)))
 
     def knowing(self, values: KnownValues) -> ResultDigests:
         """Return the digests with more values to restore."""
-        return ResultDigests(self.key, self.arguments_json, self.shape, (*self.known, values))
+        return ResultDigests(
+            self.key, self.arguments_json, self.shape, (*self.known, values), self.placeholders, self._last
+        )
 
     def restore(self) -> tuple[str, bool]:
         """Return the result as JSON, and whether it still has placeholders."""
-        restoring = _Restoring([each.under(self.key) for each in self.known])
-        result = restoring.value(self.shape)
-        return json.dumps(result, ensure_ascii=False, separators=(",", ":")), restoring.has_placeholders
+        tables = [each.under(self.key) for each in self.known]
+        restorable: frozenset[_Cell] = frozenset()
+        for table in tables[1:]:  # the first has the read's own arguments, which never change
+            restorable |= table.keys() & self.placeholders
+        if restorable not in self._last:
+            restoring = _Restoring(tables)
+            text = json.dumps(restoring.value(self.shape), ensure_ascii=False, separators=(",", ":"))
+            if len(self._last) >= _RESTORED_MAX:
+                self._last.clear()
+            self._last[restorable] = text, restoring.has_placeholders
+        return self._last[restorable]
 
 
 class _Restoring:
@@ -105,6 +125,21 @@ class _Restoring:
             self.has_placeholders = True
             return placeholder
         return cell
+
+
+def _placeholders(shape: Any) -> Iterator[_Cell]:
+    """Yield every cell that restoring may look up, and the names of members."""
+    waiting = [shape]
+    while waiting:
+        part = waiting.pop()
+        if isinstance(part, dict):
+            waiting += [*part, *part.values()]
+        elif isinstance(part, list):
+            waiting += part
+        elif isinstance(part, str):
+            yield from part.split("\n")
+        elif part is not None:
+            yield part
 
 
 def _digested(value: Any, key: bytes, depth: int) -> Any:

@@ -11,7 +11,7 @@ from functools import cached_property
 from json import dumps, loads
 from typing import Any, ClassVar, Final, Literal, Protocol
 
-from execution.core.stale_reads.digests import KnownValues, ResultDigests
+from execution.core.stale_reads.digests import KnownValues, ResultDigests, without_text_placeholders
 
 
 @dataclass(frozen=True)
@@ -41,6 +41,11 @@ class AgentRead:
     def is_erased(self) -> bool:
         """Whether the result was restored from digests."""
         return self._digests is not None
+
+    @property
+    def searchable_result(self) -> str:
+        """`result_json` without the random characters of its texts' placeholders, which could match by chance."""
+        return without_text_placeholders(self.result_json) if self.has_placeholders else self.result_json
 
     def restored(self, *values: Any) -> AgentRead:
         """Return the read without the placeholders that stand for a part of these JSON values."""

@@ -12,7 +12,7 @@ from execution.core.command import Command
 from execution.core.outcomes import Unprepared
 from execution.core.principals import BOT_INFIX
 from execution.core.stale_reads.comparison import is_already_written
-from execution.core.stale_reads.digests import KnownValues, ResultDigests
+from execution.core.stale_reads.digests import KnownValues
 from execution.core.stale_reads.own_writes import OwnWrite, explains_difference, has_left
 from execution.core.stale_reads.replacements import AgentRead, ReplacedValue, Replacements, erased_read
 from execution.core.stale_reads.sessions import INHERITED_MS, counts_for_ms
@@ -97,10 +97,8 @@ class AgentHistory:
         tool = self.tool_of(read)
         if read.arguments is not None:
             return AgentRead(read.command_id, tool, read.arguments, read.result or "{}", read.created_at_ms)
-        cipher = self.env.performer.ports.cipher
-        packed = read.digests or ""
         try:
-            digests = ResultDigests.unpack(cipher.decrypt(packed, read.command_id) if cipher else packed)
+            digests = self.env.opened_digests.of(read, self.env.performer.ports.cipher)
         except Unprepared:
             return None
         return erased_read(read.command_id, tool, read.created_at_ms, digests.knowing(self._present_values))

@@ -273,21 +273,27 @@ class ConnectorBinding(BoundIntent):
                 return (CheckFinding(code=INVALID, where=context.params["object_id"], message=problem, is_final=True),)
             if preview.in_batches and (context.is_in_plan or active_projection() is not None):
                 raise Unprepared(FailureClass.BUSINESS, BATCHES_IN_PLAN, message=BATCHES_IN_PLAN_MESSAGE)
-            with catch_user_errors(f"showing the preview of {self.intent.name}"):
-                if self.operation is self.write:  # an undo restores values that Remit has saved whole
-                    refuse_lossy_changes(preview.changes, call.args.model_dump(), call.settings)
-                    report_replacements(preview.replacements or _unlisted_replacements)
-                if preview.if_cut and is_cut(diff_of_changes(preview.changes, secrets_of(call.settings))):
-                    raise Unprepared(FailureClass.BUSINESS, TOO_LARGE, message=preview.if_cut)
-                if not for_page:
-                    # Only a page needs the list of all changes, which takes long to mask and compress.
-                    preview = replace(preview, changes=replace(preview.changes, all_changes=()))
-                note_changes(call, self.intent.name, preview.changes)
-                return self._preview_result(call, preview).receipt()
+            # In a thread, because masking a large preview would hold up the worker's other commands and reads.
+            show = partial(self._show_preview, call, preview, for_page=for_page)
+            label = f"showing the preview of {self.intent.name}"
+            receipt: Receipt = await call_user_code(label, show, threads=self.hooks.threads)
+            return receipt
         except UserCodeError as error:
             return CannotTell(code="check_raised" if error.is_bug else "connection_failed")
         except Unprepared as error:
             return _failed_preview(error, context)
+
+    def _show_preview(self, call: Call[Any, Any], preview: Preview, *, for_page: bool) -> Receipt:
+        if self.operation is self.write:  # an undo restores values that Remit has saved whole
+            refuse_lossy_changes(preview.changes, call.args.model_dump(), call.settings)
+            report_replacements(preview.replacements or _unlisted_replacements)
+        if preview.if_cut and is_cut(diff_of_changes(preview.changes, secrets_of(call.settings))):
+            raise Unprepared(FailureClass.BUSINESS, TOO_LARGE, message=preview.if_cut)
+        if not for_page:
+            # Only a page needs the list of all changes, which takes long to mask and compress.
+            preview = replace(preview, changes=replace(preview.changes, all_changes=()))
+        note_changes(call, self.intent.name, preview.changes)
+        return self._preview_result(call, preview).receipt()
 
     async def _preview(self, call: Call[Any, Any]) -> Any:
         health_check = self.connector.check

@@ -45,6 +45,8 @@ PER_SYSTEM_MAX: Final = 4
 """Reads that hold or wait for one system's permits, so that a burst of reads cannot fill the queue of writes."""
 PURGE_S: Final = 60.0
 DEPTH_MAX: Final = 64
+_INLINE_CHARS_MAX: Final = 65_536
+"""A larger result is searched for secrets in a thread, so that it holds up no other read."""
 _ERROR_CODE: Final = re.compile(r"[a-z0-9_.-]{1,64}")
 
 
@@ -188,7 +190,8 @@ class ReadRunner:
         try:
             result = await operation.run(self._ports, ReadRequest(place=read.place, arguments=arguments, scopes=scopes))
             self._env.pace.on_result(operation.throttle(read.place), "", True)
-            return _success_columns(result, _with_current(secrets, operation, read.place))
+            columns = partial(_success_columns, result, _with_current(secrets, operation, read.place))
+            return await asyncio.to_thread(columns) if len(_encode_json(result)) > _INLINE_CHARS_MAX else columns()
         except (ReadFailed, Unprepared) as error:
             self._env.pace.on_result(operation.throttle(read.place), error.code, True)
             if error.code == ErrorCode.RATE_LIMITED:  # the system asked all of its callers to wait
@@ -245,6 +248,8 @@ def _failure_columns(error: ReadFailed | Unprepared) -> dict[str, str]:
     if isinstance(error, Unprepared):
         retryable = error.failure is FailureClass.TRANSIENT
         error = ReadFailed(error.code, retryable=retryable, retry_after_s=error.retry_after_s)
+    if error.code == ErrorCode.ANSWER_TOO_LARGE:
+        error = ReadFailed(error.code, "The system's response is too large to read. Ask for a smaller part of it.")
     advice = {"detail": error.detail, "retryable": error.retryable, "retry_after_s": error.retry_after_s}
     return {"error_code": error.code, "result": _encode_json(advice)}
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import difflib
 import hashlib
 import json
 from dataclasses import dataclass
@@ -70,6 +69,8 @@ def _line_in_base(line: int, since: list[_Hunk], *, is_end: bool) -> int:
 
 
 def _hunks(old: list[str], new: list[str]) -> list[_Hunk]:
+    from execution.text.diffs.matcher import FastMatcher  # most commands compare nothing
+
     if old == new:
         return []
     first = common_prefix_length(old, new)
@@ -78,5 +79,5 @@ def _hunks(old: list[str], new: list[str]) -> list[_Hunk]:
     new = new[first : len(new) - last]
     if is_too_costly(old, new):
         return [_Hunk(first, first + len(old), first, first + len(new))]
-    opcodes = difflib.SequenceMatcher(None, old, new).get_opcodes()
+    opcodes = FastMatcher(None, old, new).get_opcodes()
     return [_Hunk(*(first + line for line in lines)) for tag, *lines in opcodes if tag != "equal"]

@@ -6,7 +6,6 @@ same way and is not reported as changed. Only a newline ends a line.
 
 from __future__ import annotations
 
-import difflib
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -61,7 +60,7 @@ def unified_diff(before: str, after: str, names: tuple[str, str], *, whole: bool
     if max(len(before), len(after)) > CHARS_MAX or is_too_costly(old, new):
         changes = _coarse_diff(old, new, names)
     else:
-        changes = list(difflib.unified_diff(old, new, *names, lineterm="", n=CONTEXT_LINES))
+        changes = list(_exact_diff(old, new, names))
     return truncate_diff([_format_change(change) for change in changes], whole=whole)
 
 
@@ -145,6 +144,29 @@ def _format_change(change: str) -> str:
     sign, text = change[:1], change[1:]
     continued = CONTINUED if text.startswith(_MARK) else ""
     return sign + continued + escape_invisible(text.removeprefix(_MARK))
+
+
+def _exact_diff(old: list[str], new: list[str], names: tuple[str, str]) -> Iterator[str]:
+    """Yield the lines of `difflib.unified_diff`, which cannot be given another matcher."""
+    from execution.text.diffs.matcher import FastMatcher  # most commands compare nothing
+
+    for number, group in enumerate(FastMatcher(None, old, new).get_grouped_opcodes(CONTEXT_LINES)):
+        if not number:
+            yield from (f"--- {names[0]}", f"+++ {names[1]}")
+        yield f"@@ -{_line_range(group[0][1], group[-1][2])} +{_line_range(group[0][3], group[-1][4])} @@"
+        for kind, start, end, new_start, new_end in group:
+            if kind == "equal":
+                yield from (f" {line}" for line in old[start:end])
+            else:
+                yield from (f"-{line}" for line in old[start:end])
+                yield from (f"+{line}" for line in new[new_start:new_end])
+
+
+def _line_range(start: int, end: int) -> str:
+    """An empty range is named by the line before it."""
+    if end - start == 1:
+        return str(end)
+    return f"{start + 1 if end > start else start},{end - start}"
 
 
 def _coarse_diff(old: list[str], new: list[str], names: tuple[str, str]) -> list[str]:

@@ -9,10 +9,11 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator
-from difflib import Match, SequenceMatcher
-from itertools import groupby, takewhile
+from difflib import Match
+from itertools import accumulate, groupby, takewhile
 from typing import Final, Literal, NamedTuple
 
+from execution.text.diffs.matcher import FastMatcher
 from server.operations.approvals.diff import collapse_whitespace
 from server.operations.approvals.html_text import readable_lines
 
@@ -89,22 +90,22 @@ def _common_prefix_length(old: list[str], new: list[str]) -> int:
     return sum(takewhile(bool, map(str.__eq__, old, new)))
 
 
-class _BudgetedMatcher(SequenceMatcher[str]):
-    """Skips searches that would exceed the budget. Without one, repetitive text takes cubic time."""
+class _BudgetedMatcher(FastMatcher):
+    """Skips searches that would exceed the budget."""
 
     def __init__(self) -> None:
         super().__init__(str.isspace, autojunk=False)
         self._budget = COMPARISONS_MAX
-        self._costs: list[int] = []
+        self._costs_before = [0]
 
     def find_matching_blocks(self, old: list[str], new: list[str]) -> list[Match]:
         counts = Counter(unit for unit in new if not unit.isspace())
-        self._costs = [1 + counts[unit] for unit in old]
+        self._costs_before = list(accumulate((1 + counts[unit] for unit in old), initial=0))
         self.set_seqs(old, new)
         return self.get_matching_blocks()
 
     def find_longest_match(self, alo: int = 0, ahi: int | None = None, blo: int = 0, bhi: int | None = None) -> Match:
-        cost = sum(self._costs[alo:ahi])
+        cost = self._costs_before[-1 if ahi is None else ahi] - self._costs_before[alo]
         if cost > self._budget:
             return Match(alo, blo, 0)
         self._budget -= cost

@@ -7,7 +7,7 @@ from adapters.upstream.calls import SCOPE_NEEDED, SIGN_IN_NEEDED
 _SEE_LOG: Final = "The worker's log names it."
 MESSAGES: Final = {
     "already_exists": "The system says that the object exists, but the lookup did not find this command's object.",
-    "answer_too_large": "The response exceeds 8 MiB, so Remit did not read it.",
+    "answer_too_large": "The response exceeds 8 MiB or 500,000 JSON values, so Remit did not read it.",
     "check_not_boolean": f"A check's condition was neither true nor false. {_SEE_LOG}",
     "connect_oauth_failed": "The OAuth server did not issue an access token.",
     "error_in_response": "The response's body reports an error.",

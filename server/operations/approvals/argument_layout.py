@@ -10,11 +10,11 @@ import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from difflib import SequenceMatcher
 from typing import Any, Final
 
 from execution.core.calls.check_fields import LOCATION_CHECK
 from execution.text.diffs.line_diff import collapse_whitespace, mark_tabs_and_crlf
+from execution.text.diffs.matcher import FastMatcher
 
 CHECK_HEADING: Final = "Read by the check"
 VALUE_CHARS_MAX: Final = 200
@@ -119,7 +119,7 @@ def _full_diff(replacement: _Replacement) -> list[str]:
     old, new = (_display_lines(text) if text else [] for text in (replacement.old, replacement.new))
     changes: Sequence[tuple[str, int, int, int, int]] = [("replace", 0, len(old), 0, len(new))]
     if len(old) * len(new) <= _LINE_PAIRS_MAX:
-        changes = SequenceMatcher(None, old, new).get_opcodes()
+        changes = FastMatcher(None, old, new).get_opcodes()
     lines = []
     for kind, old_start, old_end, new_start, new_end in changes:
         lines += [(" " if kind == "equal" else "-") + line for line in old[old_start:old_end]]

@@ -12,7 +12,7 @@ from execution.proposal import IntakeRefused, Proposal
 from server.gateway import gateway as gateway_module
 from server.gateway.arguments import CONTENT_BYTES_MAX, QueryCommandStatus
 from server.gateway.errors import GatewayRefused, token_file_refusal
-from server.gateway.gateway import Gateway
+from server.gateway.gateway import CALL_CHARS_MAX, Gateway
 from server.gateway.request import target_of
 from tests.execution.core.rows import row
 from tests.system.security.forge import DEC, NOW_S, STRANGER, detail, query_detail, token, verifier, with_details
@@ -215,7 +215,17 @@ async def test_refusals_cannot_fill_the_journal(gateway, journal, monkeypatch, i
     assert len(journal.refusals) == 2
 
 
-async def test_a_token_in_the_arguments_is_refused_and_revoked(gateway):
-    leak = gateway.refuse_leaked_tokens("propose_publish", {"content": f"My token is {TOKEN}"})
+@pytest.mark.parametrize("texts", [["x" * (CALL_CHARS_MAX + 1)], ["x" * 1_000_000] * 9], ids=["one", "several"])
+async def test_an_oversized_call_is_refused_before_its_texts_are_searched(gateway, monkeypatch, texts):
+    searched = []
+    monkeypatch.setattr(gateway_module, "tokens_in", lambda given: searched.extend(given) or ())
+    refusal = await refusal_of(gateway.refuse_leaked_tokens("propose_publish", {"tags": texts}))
+    assert (refusal.code, refusal.limit, searched) == ("payload_too_large", CALL_CHARS_MAX, ["tags"])
+
+
+@pytest.mark.parametrize(("before", "beside"), [(0, 0), (1_000_000, 0), (0, CALL_CHARS_MAX)])
+async def test_a_token_in_the_arguments_is_refused_and_revoked(gateway, before, beside):
+    given = {"content": f"{'x' * before} My token is {TOKEN}", "excerpt": "x" * beside}
+    leak = gateway.refuse_leaked_tokens("propose_publish", given)
     assert (await refusal_of(leak)).code == "credential_in_arguments"
     assert (await refusal_of(gateway.authenticate(TOKEN))).code == "revoked"

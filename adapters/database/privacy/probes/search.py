@@ -22,7 +22,6 @@ from adapters.database.privacy.probes.sql import ProbeSql
 from adapters.database.privacy.probes.uses import Depth, Path, Use, uses_of
 from adapters.database.privacy.query_rounds import QueryRounds
 from adapters.database.privacy.relations import Reached, StoredTable
-from adapters.database.privacy.secret_names import is_unreviewed_secret
 from adapters.database.privacy.value_flow import parser_dialect
 from adapters.database.settings import Settings, quoted
 from adapters.database.verdicts import Verdicts
@@ -207,13 +206,7 @@ class ProbeSearch:
 
     def _readable(self, table: StoredTable) -> list[str]:
         """Remit's own query must not test a column that a statement may not."""
-        return [
-            column
-            for column in table.types
-            if not self._settings.hides(*table.name, column)
-            and (*table.name, column) not in self._verdicts.secret
-            and not is_unreviewed_secret(self._settings, (*table.name, column), table.types)
-        ]
+        return [column for column in table.readable if (*table.name, column) not in self._verdicts.secret]
 
     def _searched(self, table: StoredTable) -> list[str]:
         """Return the columns whose values may have masked secrets."""
@@ -225,7 +218,7 @@ class ProbeSearch:
 
     def _name_column(self, table: StoredTable, column: str) -> str:
         name = table.name_columns(self._verdicts).get(column, "")
-        return name if name in self._readable(table) else ""
+        return name if name and name in self._readable(table) else ""
 
     def _identity(self, probe: Probe) -> str:
         table = probe.table

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from difflib import SequenceMatcher
 from html import unescape
 from itertools import islice
 from typing import Any, Final
@@ -15,6 +14,7 @@ from execution.articles.ports.post_fields import FOOTNOTES, META
 from execution.articles.ports.search import LABELS, SEO, SOCIAL
 from execution.articles.publishing.params import PublishParams
 from execution.core.events import canonical
+from execution.text.diffs.matcher import FastMatcher
 
 PASSAGES_MAX: Final = 10
 PASSAGE_CHARS_MAX: Final = 300
@@ -108,7 +108,7 @@ def changed_passages(before: str, after: str) -> list[dict[str, str]]:
     old, new = before.splitlines(keepends=True), after.splitlines(keepends=True)
     if max(len(old), len(new)) > LINES_MAX:
         old, new = [before], [after]
-    groups = (each for each in SequenceMatcher(None, old, new).get_opcodes() if each[0] != "equal")
+    groups = (each for each in FastMatcher(None, old, new).get_opcodes() if each[0] != "equal")
     return [
         _passage("".join(old[first:last]), "".join(new[new_first:new_last]))
         for _, first, last, new_first, new_last in islice(groups, PASSAGES_MAX)

@@ -12,13 +12,13 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from difflib import SequenceMatcher
 from html import escape
 from typing import Final, Literal, NamedTuple
 
 from execution.articles.text.blocks import block_start
 from execution.articles.text.escaping import escape_attribute
 from execution.articles.text.reading.markup import block_delimiter
+from execution.text.diffs.matcher import FastMatcher
 from execution.text.html_tokens import HtmlTag, decode_entities, tokenize_with_source
 
 _SPACE: Final = " \t\r\n"
@@ -113,7 +113,7 @@ def without_repeated_anchors(html: str) -> str:
 
 def matching_ranges(old: Sequence[object], new: Sequence[object]) -> Iterator[tuple[bool, slice, slice]]:
     """Split two sequences into consecutive ranges, each with whether it is the same in both."""
-    matcher = SequenceMatcher(None, old, new, autojunk=len(old) * len(new) > _COMPARISONS_MAX)
+    matcher = FastMatcher(None, old, new, autojunk=len(old) * len(new) > _COMPARISONS_MAX)
     for kind, old_start, old_end, new_start, new_end in matcher.get_opcodes():
         yield kind == "equal", slice(old_start, old_end), slice(new_start, new_end)
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from difflib import SequenceMatcher
 from typing import Any, Final
 
 from execution.articles.text.notices import quote_excerpt
@@ -16,6 +15,7 @@ from execution.store.batches.lockstep import read_each
 from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.store.objects import history as object_history
+from execution.text.diffs.matcher import FastMatcher
 from server.operations.approvals.articles.editor_changes import (
     COVER,
     TERM_FIELDS,
@@ -162,7 +162,7 @@ def _replacements(before: str, after: str) -> Iterator[_Replacement]:
 
 
 def _differing_parts(old: _Words, new: _Words) -> list[tuple[slice, slice]]:
-    opcodes = SequenceMatcher(None, old, new, autojunk=len(old) * len(new) > _COMPARISONS_MAX).get_opcodes()
+    opcodes = FastMatcher(None, old, new, autojunk=len(old) * len(new) > _COMPARISONS_MAX).get_opcodes()
     return [(slice(i, end_i), slice(j, end_j)) for kind, i, end_i, j, end_j in opcodes if kind != "equal"]
 
 

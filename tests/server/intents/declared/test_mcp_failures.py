@@ -11,6 +11,7 @@ import pytest
 
 from adapters.http.network import NetworkSettings, Proxy
 from adapters.upstream.mcp_client import McpServerConnection, ToolCall
+from adapters.upstream.mcp_limits import VALUES_MAX
 from execution.core.outcomes import Lost
 from execution.intents.redaction import contains_secret
 from tests.adapters.raw_server import self_signed
@@ -79,6 +80,19 @@ async def test_an_http_result_is_limited_to_8_mib(api, streamed):
     async with contextlib.aclosing(McpServerConnection(name="big", url=api.url)) as server:
         assert await call(server, "make", size=9 * MIB) == Lost(code="answer_too_large")
         assert len((await call(server, "make", size=2 * MIB)).text) == 2 * MIB
+
+
+@pytest.mark.parametrize("streamed", [False, True])
+async def test_an_http_result_is_limited_in_its_number_of_values(api, streamed):
+    def respond(message):
+        values = {"values": [0] * message["params"]["arguments"]["count"]}
+        result = {"jsonrpc": "2.0", "id": message["id"], **plain_mcp.text("", structuredContent=values)}
+        return (200, f"data: {json.dumps(result)}\n\n", EVENTS) if streamed else result
+
+    serve_tools(api, respond)
+    async with contextlib.aclosing(McpServerConnection(name="big", url=api.url)) as server:
+        assert await call(server, "make", count=VALUES_MAX) == Lost(code="answer_too_large")
+        assert (await call(server, "make", count=3)).structured == {"values": [0, 0, 0]}
 
 
 @pytest.mark.parametrize("id_first", [False, True])
