@@ -7,7 +7,7 @@ import json
 from collections.abc import AsyncIterator, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from execution.core.calls.attachments import AGENT_REASON, full_params
 from execution.core.calls.batches import runs_in_batches, shortfall_of
@@ -49,6 +49,7 @@ from server.permissions.viewer import Viewer
 from server.runtime.installation import Installation
 
 _PAGE_COMMANDS: Final = 500
+_LOADED_AT_ONCE: Final = 20
 _INDEXED_MAX: Final = 1_000_000
 _DECISION_EVENTS: Final[dict[EventType, str]] = {
     FactType.APPROVAL_SIGNED: "approved",
@@ -65,6 +66,12 @@ _RESTORED: Final = (
 )
 _ABOUT_PROPOSER: Final = frozenset({TABLES_PARAMETER, "authority", "chain", "person"})
 """The parameters that say who asked and what they may change, and not what they asked for."""
+
+
+class _Loaded(NamedTuple):
+    row: RootRow
+    saga: SagaState
+    decision_events: list[JournalEvent]
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,13 +100,19 @@ class CommandEntries:
         if self.query.name:
             find = partial(name_index.find, tenant=self.at.tenant, name=self.query.name, before=name_index.NEWEST)
             self._indexed = {each.command_id for each in await self.at.store.read(partial(find, limit=_INDEXED_MAX))}
-        async for row in roots_in_period(self.at, self.query):
-            saga = await self._load(row.command_id)
-            if not self.viewer.sees(saga.root):
-                continue
-            if relevance := await self._relevance(saga):
-                self.entries += filter(self._is_wanted, await self._entries_of(saga, row, relevance))
-            elif row.written_at_ms is not None and not await asyncio.to_thread(changed_objects, saga):
+        rows = [row async for row in roots_in_period(self.at, self.query)]
+        for start in range(0, len(rows), _LOADED_AT_ONCE):
+            await self._collect_from(rows[start : start + _LOADED_AT_ONCE])
+
+    async def _collect_from(self, rows: Sequence[RootRow]) -> None:
+        """A change of thread costs as much as loading a small command, so several share each one."""
+        loaded = await self.at.store.read(partial(_load_with_decisions, rows))
+        visible = [each for each in loaded if self.viewer.sees(each.saga.root)]
+        all_objects = await asyncio.to_thread(lambda: [changed_objects(each.saga) for each in visible])
+        for command, objects in zip(visible, all_objects, strict=True):
+            if relevance := await self._relevance(command.saga, objects):
+                self.entries += filter(self._is_wanted, await self._entries_of(command, relevance))
+            elif command.row.written_at_ms is not None and not objects:
                 self.unsearched += 1
 
     async def _load(self, command_id: str) -> SagaState:
@@ -112,8 +125,11 @@ class CommandEntries:
     def _is_wanted(self, entry: Entry) -> bool:
         return self.query.covers(entry.at_ms) and self.query.asks_about(entry.person, entry.agent)
 
-    async def _relevance(self, saga: SagaState) -> _Relevance | None:
-        objects = await asyncio.to_thread(changed_objects, saga)
+    async def _relevance_of_call(self, command_id: str) -> _Relevance | None:
+        saga = await self._load(command_id)
+        return await self._relevance(saga, await asyncio.to_thread(changed_objects, saga))
+
+    async def _relevance(self, saga: SagaState, objects: Sequence[ChangedObject]) -> _Relevance | None:
         if not self.query.name or self.query.name == normalize(await self._request_id(saga)):
             return _Relevance(Match.CERTAIN, objects)
         if saga.kind is Kind.PLAN:
@@ -126,7 +142,7 @@ class CommandEntries:
 
     async def _relevance_of_plan(self, plan: SagaState) -> _Relevance | None:
         calls = progress_of(plan).commands if plan.members else ()
-        found = [each for call in calls if (each := await self._relevance(await self._load(call)))]
+        found = [each for call in calls if (each := await self._relevance_of_call(call))]
         if any(each.match is Match.CERTAIN for each in found):
             return _Relevance(Match.CERTAIN)
         if found:
@@ -141,7 +157,8 @@ class CommandEntries:
         text = text.replace("\\n", " ").replace("\\t", " ").replace("\\", "")  # these are JSON documents
         return _Relevance(Match.POSSIBLE, remark=_UNLISTED) if self.query.is_mentioned_in(text) else None
 
-    async def _entries_of(self, saga: SagaState, row: RootRow, relevance: _Relevance) -> list[Entry]:
+    async def _entries_of(self, command: _Loaded, relevance: _Relevance) -> list[Entry]:
+        row, saga, events = command
         root, link = saga.root, link_of(saga.root)
         view = await find_status(self.at, root.command_id)
         approval = view.approval
@@ -162,7 +179,7 @@ class CommandEntries:
             request_id=await self._request_id(saga),
         )
         entries = [] if link else [_with_agent_reason(proposed, saga)]
-        entries += await _decisions(self.at, saga, proposed)
+        entries += await _decisions(self.at, saga, events, proposed)
         if row.written_at_ms is not None:
             approvers = [f"rule {approval.rule}"] if approval.rule else _marking_emergencies(saga, approval.given)
             # A change in batches belongs to every period in which it wrote, and not only to that of its last batch.
@@ -250,14 +267,18 @@ def outcome_of(view: CommandView) -> str:
     return f"{outcome}, {view.undone_label} by {view.undone_by}" if view.undone_by else outcome
 
 
+def _load_with_decisions(rows: Sequence[RootRow], conn: Connection) -> list[_Loaded]:
+    sagas = [registry.load_saga(conn, row.command_id) for row in rows]
+    return [_Loaded(row, saga, _decision_events(saga, conn)) for row, saga in zip(rows, sagas, strict=True)]
+
+
 def _decision_events(saga: SagaState, conn: Connection) -> list[JournalEvent]:
     gates = dict.fromkeys(approval.command_id for approval in saga.approvals)
     return [event for gate in gates for event in journal.events_of_types(conn, gate, tuple(_DECISION_EVENTS))]
 
 
-async def _decisions(at: Installation, saga: SagaState, proposed: Entry) -> list[Entry]:
+async def _decisions(at: Installation, saga: SagaState, events: list[JournalEvent], proposed: Entry) -> list[Entry]:
     """Use the events, because a request keeps only its last state and time."""
-    events = await at.store.read(partial(_decision_events, saga))
     if not events and saga.approvals:
         archived = await load_saga_events(at, saga.root.command_id)
         if archived.absent:
