@@ -45,6 +45,7 @@ from tests.benchmarks import (
     wrapping,
 )
 from tests.benchmarks.baselines import Unavailable
+from tests.benchmarks.growth import beyond_limits, tenfold
 from tests.benchmarks.measure import fsync_ms
 
 SECTIONS = {
@@ -60,6 +61,8 @@ SECTIONS = {
     "plans": plans.report,
     "undo": agent_undo.report,
     "reads": stale_reads.report,
+    "growth": tenfold.report,
+    "limits": beyond_limits.report,
     "wrapped": wrapped_call.report,
     "database": database.report,
     "distance": distance.report,

@@ -128,7 +128,7 @@ async def recheck_ended(at, command_id):
     """Opening a page makes the worker compare the rows again. The next job must not pay for that."""
     while True:
         recheck = await at.store.read(lambda conn: find_recheck(conn, command_id, at.clock.now_ms()))
-        if not recheck.is_open:
+        if recheck is None or not recheck.is_open:
             return
         await asyncio.sleep(0.02)
 
