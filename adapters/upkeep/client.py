@@ -7,6 +7,7 @@ import json
 import secrets
 from collections.abc import Mapping
 from typing import Any, Final
+from urllib.parse import urljoin
 
 from adapters.wordpress.host_responses import host_obstacle
 from adapters.wordpress.noise import strip_php_output
@@ -53,6 +54,8 @@ class SiteClient:
             reads_max=2,  # shared hosts allow only a few requests
             network=settings.network(),
         )
+        origin = urljoin(settings.url, "/")
+        self._visitor = WordPressHttp(origin, bounds=Bounds(), headers={}, network=settings.network())
         self._backoff = LoginBackoff()
         self._is_checked = False
 
@@ -93,8 +96,15 @@ class SiteClient:
             raise UnknownOutcome("Something other than the Remit plugin responded.")
         return response
 
+    async def visit(self, path: str) -> Reply | NoReply:
+        """Get the headers of a page as a visitor without a login, past any page cache."""
+        page = path.partition("#")[0]
+        uncached = f"{page}{'&' if '?' in page else '?'}remit_at={secrets.token_hex(8)}"
+        return await self._visitor.read("HEAD", uncached, b"", {"Accept": "text/html,*/*"})
+
     async def aclose(self) -> None:
         await self._http.aclose()
+        await self._visitor.aclose()
 
     def _document(self, reply: Reply | NoReply) -> dict[str, Any]:
         if isinstance(reply, NoReply):

@@ -54,6 +54,10 @@ _STORED_DESCRIPTION: Final = (
     "WordPress filters the description whenever a {kind} is saved, and would remove {removed} from it. The user must "
     "make this change in WordPress."
 )
+_FORMER_ARCHIVE: Final = (
+    "Its present address will redirect to the new one, with its pages and feed, as will those of any subcategories. "
+    "Links in content stay as they are."
+)
 _NEEDS_UNFILTERED: Final = (
     "WordPress would remove {removed} from the {field}, because Remit's account lacks unfiltered_html. The user can "
     "grant that, or make the change in WordPress."
@@ -295,7 +299,7 @@ class WordPressParts:
             version=digest,
             raw_hash=digest,
             parent=row.get("parent", 0) if kind == "category" else 0,
-            caution=CUSTOMIZED if row.get("source") in ("theme", "plugin") else "",
+            caution=_caution(row),
         )
         if kind == MEDIA:
             part = _with_file(part, row)
@@ -321,6 +325,14 @@ def _with_file(part: LivePost, row: Row) -> LivePost:
 def _path(part_id: str) -> str:
     kind, _, key = part_id.partition(":")
     return f"{API}/{_KINDS[kind].route}" + ("" if kind == "site" else f"/{key}")
+
+
+def _caution(row: Row) -> str:
+    if row.get("source") in ("theme", "plugin"):
+        return CUSTOMIZED
+    if "?cat=" in str(row.get("link")):
+        return "Its address has only its ID, and stays the same."
+    return _FORMER_ARCHIVE if row.get("remit_redirects_moves") is True else ""
 
 
 def _texts(kind: str, row: Row) -> tuple[str, str] | None:

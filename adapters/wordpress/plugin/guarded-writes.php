@@ -83,6 +83,18 @@ function digest($value) {
     return substr(hash('sha256', serialize($value)), 0, 24);
 }
 
+/** The preview of an undo only reports its obstacle, because an earlier step of a plan may remove it. */
+function undo_findings($found, $saved, $obstacle) {
+    $found['versions']['restores'] = digest($saved);
+    return $found + ['obstacle' => $obstacle];
+}
+
+function refuse_obstacle($found) {
+    if ($found['obstacle'] !== '') {
+        throw new Refusal('changed_since', $found['obstacle']);
+    }
+}
+
 function preview_change($kind, $args) {
     require_transactions($kind);
     return $kind['inspect']($args);
@@ -228,6 +240,19 @@ function undoable_receipt($name, $body) {
         throw new Refusal('changed_since', 'This change has already been undone.');
     }
     return $receipt;
+}
+
+/** Yield what the changes of this kind saved, if they contain this text and have not been undone. */
+function standing_changes($name, $text) {
+    global $wpdb;
+    $find = "SELECT option_name FROM $wpdb->options
+        WHERE option_name LIKE %s AND LOCATE(%s, FROM_BASE64(SUBSTRING_INDEX(option_value, ':', -1)))";
+    foreach ($wpdb->get_col($wpdb->prepare($find, $wpdb->esc_like(RECEIPT_PREFIX) . '%', $text)) as $option) {
+        $receipt = read_receipt(substr($option, strlen(RECEIPT_PREFIX)));
+        if (($receipt['kind'] ?? null) === $name && empty($receipt['is_undone'])) {
+            yield $receipt['saved'];
+        }
+    }
 }
 
 function delete_expired_receipts() {

@@ -6,6 +6,9 @@
  *
  * The former URLs of a page and of the pages below it also redirect, whoever changed its slug or parent. WordPress does
  * that only for types without a hierarchy. The field remit_redirects_moves tells Remit so.
+ *
+ * This file also sends the redirects of redirect-store.php. Those come first, so a post that leaves a URL removes the
+ * entry that is stored for it.
  */
 
 namespace Remit;
@@ -62,6 +65,9 @@ function write_redirect($post, $target) {
         $target = '';
     }
     if ($target !== read_text($post->ID, REDIRECT_TARGET)) {
+        if ($target !== '') {
+            store_redirect(published_location($post), null);
+        }
         // The target comes last, so that whoever reads it knows that the redirect is complete.
         store($post->ID, REDIRECT_SOURCE, $target === '' ? '' : published_location($post));
         store($post->ID, REDIRECT_TARGET, $target);
@@ -75,14 +81,23 @@ function is_on_site($url) {
     return preg_match('~^/(?!/)[^\x00-\x20\\\\<>"]*\z~', $path) && !preg_match('~/\.\.?([/?#]|$)~', rawurldecode($path));
 }
 
-/** Reduce a URL to what selects a post: its path, and the query arguments of plain permalinks. */
+/** Reduce a URL to what selects a post or an archive: its path, and the query arguments of plain permalinks. */
 function location($url) {
     $url = wp_sanitize_redirect($url);
     wp_parse_str((string) wp_parse_url($url, PHP_URL_QUERY), $query);
     $names = ['p', 'page_id', ...array_filter(array_column(get_post_types([], 'objects'), 'query_var'))];
     $segments = array_filter(explode('/', rawurldecode((string) wp_parse_url($url, PHP_URL_PATH))), 'strlen');
     $path = implode('/', array_map('rawurlencode', $segments));
-    return strtolower("/$path?" . http_build_query(wp_array_slice_assoc($query, $names)));
+    $selectors = wp_array_slice_assoc($query, $names);
+    if (!$selectors && in_array("/$path", home_paths(), true)) { // on another page, `tag` is often a tracking code
+        $selectors = wp_array_slice_assoc($query, ['cat', 'tag']);
+    }
+    return strtolower("/$path?" . http_build_query($selectors));
+}
+
+function home_paths() {
+    $home = trim((string) wp_parse_url(home_url(), PHP_URL_PATH), '/');
+    return ["/$home", '/' . ltrim("$home/index.php", '/')];
 }
 
 /** Return the location that the post has when it is published. A draft's own permalink is only its ID. */
@@ -101,14 +116,17 @@ function last_occupant($location) {
     return (int) $wpdb->get_var($wpdb->prepare($find, REDIRECT_SOURCE, FORMER_LOCATION, $location));
 }
 
-/** Return where this location leads because its post is taken down, or '' if it does not. */
+/** Return where this location leads because of a stored redirect, or because its post is taken down, or ''. */
 function redirect_target($location) {
-    return read_text(last_occupant($location), REDIRECT_TARGET);
+    return destination(stored_redirect($location)) ?: read_text(last_occupant($location), REDIRECT_TARGET);
 }
 
 /** Return the present URL of the public page that had this location, or ''. Several moves thus need one redirect. */
 function moved_to($location) {
-    $post_id = last_occupant($location);
+    return present_url(last_occupant($location), $location);
+}
+
+function present_url($post_id, $location) {
     if (!$post_id || get_post_status($post_id) !== 'publish') {
         return '';
     }
@@ -118,6 +136,9 @@ function moved_to($location) {
 
 function loops($source, $target) {
     for ($hops = 0; $hops < REDIRECT_HOPS_MAX && location($target) !== $source; $hops++) {
+        if (isset(stored_redirect(location($target))['term'])) { // it ends at an archive, which exists
+            return false;
+        }
         $target = redirect_target(location($target));
         if ($target === '') {
             return false;
@@ -126,18 +147,21 @@ function loops($source, $target) {
     return true;
 }
 
-// This runs before WordPress guesses a similar URL. The headers of the 404 stay, so browsers do not cache the redirect.
-add_action('template_redirect', function () {
-    if (!is_404()) {
-        return;
-    }
-    $source = location(wp_unslash($_SERVER['REQUEST_URI'] ?? ''));
+function not_found_target($source) {
     $target = redirect_target($source);
     // Two simultaneous writes can form a loop that neither of them saw.
-    if ($target === '' || loops($source, $target)) {
-        $target = moved_to($source);
+    return $target === '' || loops($source, $target) ? moved_to($source) : $target;
+}
+
+// This runs before WordPress guesses a similar URL. Browsers do not cache the redirect, so that it can be undone.
+add_action('template_redirect', function () {
+    $uri = wp_unslash($_SERVER['REQUEST_URI'] ?? '');
+    $target = former_archive_target($uri) ?: (is_404() ? not_found_target(location($uri)) : '');
+    if (isset($_GET['remit_at']) && ($target !== '' || is_404())) {
+        header('X-Remit-Can-Redirect: 1'); // a 404 from the web server, or WordPress's redirect of a live page, lacks it
     }
     if ($target !== '' && wp_validate_redirect($target)) {
+        nocache_headers();
         wp_safe_redirect($target, 301, 'Remit');
         exit;
     }
@@ -162,6 +186,7 @@ add_action('pre_post_update', function ($post_id, $row) {
     foreach (with_descendants($page) as $moved) {
         if ($moved->post_status === 'publish') {
             $location = wp_slash(location(get_permalink($moved)));
+            store_redirect(wp_unslash($location), null);
             delete_post_meta($moved->ID, FORMER_LOCATION, $location);
             add_post_meta($moved->ID, FORMER_LOCATION, $location);
         }

@@ -23,6 +23,12 @@
  *   guarded-writes.php       The routes of the upkeep connector: checked versions, receipts and undo.
  *   transaction.php          The database transaction of such a write.
  *   comments.php             Lists, moderates and answers comments.
+ *   redirect-store.php       The redirects that belong to no post.
+ *   former-archives.php      Redirects the former archive of a category or tag.
+ *   redirect-changes.php     Lists, adds and removes redirects.
+ *   redirect-list.php        The page Tools > Redirects.
+ *   terms.php                Lists, creates, renames and moves categories and tags.
+ *   term-removal.php         Merges and deletes them.
  *   deactivation.php         Hands Remit's descriptions to the SEO plugin and unmarks pictures, on each site of a network.
  */
 
@@ -55,6 +61,12 @@ require __DIR__ . '/includes/picture-usage.php';
 require __DIR__ . '/includes/guarded-writes.php';
 require __DIR__ . '/includes/transaction.php';
 require __DIR__ . '/includes/comments.php';
+require __DIR__ . '/includes/redirect-store.php';
+require __DIR__ . '/includes/former-archives.php';
+require __DIR__ . '/includes/redirect-changes.php';
+require __DIR__ . '/includes/redirect-list.php';
+require __DIR__ . '/includes/terms.php';
+require __DIR__ . '/includes/term-removal.php';
 require __DIR__ . '/includes/deactivation.php';
 
 register_deactivation_hook(__FILE__, 'Remit\on_deactivation');

@@ -26,7 +26,7 @@ class LivePost:
     custom_fields: the allowed ACF values and term names, by key. added_fields: the same as the site stores them.
     footnotes: as the block editor stores them, in JSON. Three fields hold a sentence of Remit's own, or nothing:
     cannot_edit: why the account cannot edit it. content_unused: why readers do not get its content. caution: what else
-    any edit of it does.
+    any edit of it does, or for a term, an edit of its slug.
     """
 
     post_id: str

@@ -7,6 +7,7 @@ import tomlkit
 
 import remit
 from adapters.upkeep.client import SiteClient
+from tests.adapters.upkeep.filing import furnished
 from tests.adapters.upkeep.site import Tools
 from tests.support.connectors import connected, connector_home
 from tests.support.wordpress.plugins import with_plugins
@@ -43,3 +44,9 @@ def desk(site, tmp_path):
 async def agent(desk):
     async with connected(desk) as agent:
         yield agent
+
+
+@pytest.fixture
+def ids(site):
+    with furnished(site) as ids:
+        yield ids

@@ -9,8 +9,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 import remit
 from adapters.upkeep import connector
+from adapters.upkeep.client import UnknownOutcome
 from tests.support.services import REST_MAX_S
 from tests.support.wordpress.hosting import hosted_with
 
@@ -115,3 +118,14 @@ class Tools:
 
     async def undo(self, done):
         return await self.apply(await self.preview_undo(done))
+
+
+async def survive_kill(site, tools, step, when):
+    """Do what the engine does after a lost response, and then send the write once more."""
+    with killed(site, when), pytest.raises(UnknownOutcome):
+        await tools.apply(step)
+    found = await tools.lookup(step)
+    assert (found is not None) == (when == "after")
+    done = await tools.apply(step)
+    assert done.result == (await tools.apply(step)).result == await tools.lookup(step)
+    return done

@@ -5,7 +5,7 @@ import pytest
 import remit
 from adapters.upkeep.client import UnknownOutcome
 from tests.adapters.upkeep.commenting import add_comments, replies, statuses, tables
-from tests.adapters.upkeep.site import killed, object_cache, php
+from tests.adapters.upkeep.site import killed, object_cache, php, survive_kill
 from tests.support.wordpress.hosting import hosted_with
 from tests.support.wordpress.plugins import with_plugins
 
@@ -24,17 +24,6 @@ def cached(site, ids):
     code = f"""$all = array_map('get_comment', {ids});
         return [array_column($all, 'comment_approved'), (int) get_post($all[0]->comment_post_ID)->comment_count];"""
     return php(site, code)
-
-
-async def survive_kill(site, tools, step, when):
-    """Do what the engine does after a lost response, and then send the write once more."""
-    with killed(site, when), pytest.raises(UnknownOutcome):
-        await tools.apply(step)
-    found = await tools.lookup(step)
-    assert (found is not None) == (when == "after")
-    done = await tools.apply(step)
-    assert done.result == (await tools.apply(step)).result == await tools.lookup(step)
-    return done
 
 
 @pytest.mark.parametrize("when", ["before", "after"])

@@ -58,3 +58,19 @@ def test_former_addresses_follow_a_persons_later_changes(wordpress):
         assert destinations(page["link"], second, third) == [200, page["link"], page["link"]]
         save(f"/{page['id']}", remit_redirect="")
         assert destinations(second, third) == [404, 404]
+
+
+async def test_the_edit_of_a_terms_slug_says_whether_its_archive_redirects(real_room, wordpress):
+    room, slug = real_room, fresh_name()
+    with with_plugins(wordpress):
+        tag = await room.write("tags", name=fresh_name())
+        old, new = tag["link"], tag["link"].replace(tag["slug"], slug)
+        subject, done = await applied(room, await edit(room, f"tag:{tag['id']}", slug=slug))
+        assert ("will redirect" in subject, "stop working" in subject) == (True, False)
+        assert destinations(old, f"{old}feed/", new) == [new, f"{new}feed/", 200]
+
+        subject, _ = await applied(room, await room.propose(undo=done["command_id"]))
+        assert ("stop working" in subject, destinations(old, new)) == (False, [200, old])
+    with with_plugins(wordpress, remit=False):
+        subject, _ = await applied(room, await edit(room, f"tag:{tag['id']}", slug=slug))
+        assert ("stop working" in subject, destinations(old)) == (True, [404])

@@ -143,7 +143,9 @@ def _for_part(params: PublishParams, base: LivePost) -> PublishParams:
     is_shared = base.post_type not in (*TERM_KINDS, MEDIA)
     notes = [_SHARED.format(PART_NAMES[base.post_type]), base.caution] if is_shared else []
     if "slug" in params.named:
-        notes.append(f"The address {base.url} will stop working, because WordPress does not redirect it.")
+        notes.append(
+            base.caution or f"The address {base.url} will stop working, because WordPress does not redirect it."
+        )
     if params.purge:
         notes.append("Other pages that show it are not purged from the cache.")
     return replace(

@@ -18,7 +18,7 @@ from capabilities.details import GrantAction
 from execution.articles.ports.live_post import LivePost
 from execution.articles.ports.post_fields import FOOTNOTES, TEXTS, field_hash, field_hashes, field_values
 from execution.articles.ports.search import SOCIAL
-from execution.articles.ports.site_parts import part_kind
+from execution.articles.ports.site_parts import TERM_KINDS, part_kind
 from execution.articles.publishing.params import ATTACH_TAGS, FIND_POST, REF, PublishParams
 from execution.articles.publishing.planning.edit_plan import PlanWhole, check_base, frozen_edit, plan_as_whole
 from execution.articles.publishing.planning.edit_summary import describe_change, label_of, read_of, value_pairs
@@ -180,8 +180,9 @@ def as_left_by_edit(conn: Connection, original: SagaState, params: PublishParams
     receipt = receipt_of(original, PUBLISH)
     if "status" in params.named:
         written["status"] = receipt.data["status"]
+    caution = before.caution if before.post_type in TERM_KINDS else ""
     return replace(
-        before, **written, content=content.decode(), url=receipt.reference, version=receipt.version, caution=""
+        before, **written, content=content.decode(), url=receipt.reference, version=receipt.version, caution=caution
     )
 
 
