@@ -132,10 +132,10 @@ async def test_rows(chain, tmp_path):
         CREATE TABLE banner (id integer PRIMARY KEY, title text, body text);
         INSERT INTO banner VALUES (1, 'Old', '{long_text("sales")}');
     """)
-    await wrap(chain, "shop", "--database", db.path)
+    await wrap(chain, "store", "--database", db.path)
 
     def sql(name, statement):
-        return step(name, "shop.sql", f'{{ title = "A change", statements = [{{ sql = "{statement}", rows = 1 }}] }}')
+        return step(name, "store.sql", f'{{ title = "A change", statements = [{{ sql = "{statement}", rows = 1 }}] }}')
 
     await chain.restart(
         sql("log", "INSERT INTO log VALUES ('${article.title}')"),
