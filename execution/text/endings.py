@@ -25,7 +25,7 @@ ENDINGS: Final = {
     ),
     "cancelled": EndingWords("cancelled", "it was cancelled"),
     "superseded": EndingWords("replaced", "a later version was proposed in its place"),
-    "withdrawn": EndingWords("withdrawn", "an administrator requested its withdrawal"),
+    "withdrawn": EndingWords("withdrawn", "its withdrawal was requested"),
     "withdrawn_by_agent": EndingWords("withdrawn", "the agent withdrew it"),
     "revoked": EndingWords("revoked", "its authorization was revoked"),
     "abandoned": EndingWords("", "an administrator abandoned it"),
