@@ -31,11 +31,11 @@ from execution.core.unit_of_work import Authorization, CommitUnit, UnitOfWork
 from execution.core.windows import FreezeWindows
 from execution.engine.hooks import Guard, Hooks
 from execution.engine.observer import step_context, step_receipts
+from execution.engine.opened_digests import OpenedDigests
 from execution.engine.performer import Performer
 from execution.engine.quiescence_timer import QuiescenceTimer
 from execution.engine.scheduling.slow_systems import LookupTimes
 from execution.engine.scheduling.throttle import Throttle
-from execution.engine.stale_reads.opened_digests import OpenedDigests
 from execution.policy.people import Approvers
 from execution.policy.restrictions import RestrictionCache
 from execution.policy.size_limits import SizeLimit
