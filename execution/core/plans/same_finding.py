@@ -100,13 +100,13 @@ def _is_as_shown(shown: PreviewData, found: PreviewData) -> bool:
     """Whether a second question would show the diff and the warning that the plan's page had."""
     if shown.is_unseen or shown.diff is None or found.diff is None or shown.state_digest is None:
         return False
-    if found.warning not in (None, shown.warning) or _loses_undo(shown, found) or not _has_kept_fields(shown, found):
+    has_new_warning = (found.warning or "") not in (shown.warning or "")  # the page may have had one more
+    if has_new_warning or _loses_undo(shown, found) or not _has_kept_fields(shown, found):
         return False
     if shown.state_digest == found.state_digest:  # the plan's diff may end with a note on the earlier calls
         return f"{shown.diff}\n".startswith(f"{found.diff}\n")
-    # A diff can be cut, so the copy of what is deleted must be the same too.
-    is_same_copy = shown.packed_deleted_copy == found.packed_deleted_copy
-    return shown.kept_digests is not None and shown.diff == found.diff and is_same_copy
+    is_cut = "\n… " in shown.diff
+    return shown.kept_digests is not None and shown.diff == found.diff and not is_cut
 
 
 def _has_kept_fields(shown: PreviewData, found: PreviewData) -> bool:

@@ -41,7 +41,7 @@ def test_a_warning_that_was_signed_without_its_kind_still_matches(fields):
     assert is_same_result(signed, real)
 
 
-DELETION = {"remit_state": "a", "remit_diff": "-x", "remit_warning": "Lost.", "remit_kept": "k", "remit_deleted": "c"}
+DELETION = {"remit_state": "a", "remit_diff": "-x", "remit_warning": "Lost.", "remit_kept": "k"}
 
 
 @pytest.mark.parametrize(
@@ -52,12 +52,19 @@ DELETION = {"remit_state": "a", "remit_diff": "-x", "remit_warning": "Lost.", "r
         ({"remit_diff": "-y"}, False),
         ({"remit_warning": "More is lost."}, False),
         ({"remit_state": "b", "remit_diff": "-x\n-y"}, False),
-        ({"remit_state": "b", "remit_deleted": "d"}, False),
         ({"remit_state": "b", "remit_kept": "other"}, False),
     ],
 )
 @pytest.mark.parametrize("is_high_risk", [False, True])
 def test_a_deletion_after_other_calls_is_covered_while_it_is_as_shown(found, is_covered, is_high_risk):
-    signed = Receipt(resource_id="", data={**DELETION, "remit_follows": True})
+    signed = Receipt(
+        resource_id="", data={**DELETION, "remit_follows": True, "remit_warning": "Lost. Positions may shift."}
+    )
     real = Receipt(resource_id="", data=DELETION | found)
     assert covers_turn(signed, real, is_high_risk=is_high_risk) is is_covered
+
+
+def test_an_equal_diff_that_is_cut_does_not_cover_another_state():
+    cut = DELETION | {"remit_diff": "-x\n… 900 characters of this diff are not shown"}
+    signed = Receipt(resource_id="", data=cut | {"remit_follows": True})
+    assert not covers_turn(signed, Receipt(resource_id="", data=cut | {"remit_state": "b"}), is_high_risk=False)

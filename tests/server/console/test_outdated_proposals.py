@@ -54,6 +54,7 @@ async def test_an_edit_of_a_changed_post_is_not_offered(room):
     assert path not in [form.action for form in forms(page)]
     for shown in (page, await olivia.get("/")):
         assert "The post has changed since this was proposed" in text(shown)
+    assert f'name="approve-{edit["command_id"]}"' not in shown.text
 
     await site.approve(edit, ends="COMPENSATED")
     ended = text(await olivia.get(f"/commands/{edit['command_id']}"))
