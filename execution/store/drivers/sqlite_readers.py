@@ -76,7 +76,7 @@ class _Reader(aiosqlite.Connection):
         await self.close()
 
     async def _on_thread(self, function: Callable[[], T]) -> T:
-        result: T = await self._execute(copy_context().run, function)  # type: ignore[no-untyped-call]
+        result: T = await self._execute(copy_context().run, function)  # type: ignore[no-untyped-call]  # it is untyped
         return result
 
     def _open_on_thread(self) -> sqlite3.Connection:
