@@ -8,17 +8,27 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Sequence
 from itertools import combinations
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
-from adapters.database.rows.catalog import ForeignKey
+from adapters.database.rows.catalog import ForeignKey, Table
 from adapters.database.rows.changes import Row, RowChange, known
-
-if TYPE_CHECKING:
-    from adapters.database.review.relatives import Relatives
 
 _AGREEING_ROWS_MIN: Final = 3
 _EXAMINED_MAX: Final = 200
 Path = tuple[ForeignKey, ...]
+
+
+class Parents(Protocol):
+    """The rows that have been read. See `Relatives`."""
+
+    def keys(self, table: Table) -> Sequence[ForeignKey]:
+        """Return a table's references."""
+
+    def parent(self, key: ForeignKey, row: Row) -> tuple[Table, Row] | None:
+        """Return the row that a key refers to."""
+
+    def row(self, change: RowChange) -> Row:
+        """Return the whole row of a change."""
 
 
 class Crossing(NamedTuple):
@@ -27,14 +37,14 @@ class Crossing(NamedTuple):
     first: Path
     second: Path
 
-    def is_unusual(self, relatives: Relatives, sample: Sequence[Row]) -> bool:
+    def is_unusual(self, relatives: Parents, sample: Sequence[Row]) -> bool:
         """Whether both ways end at the same row for all of these other rows."""
         ends = [(_end(relatives, self.first, row), _end(relatives, self.second, row)) for row in sample]
         agreements = [first == second for first, second in ends if first and second]
         return len(agreements) >= _AGREEING_ROWS_MIN and all(agreements)
 
 
-def crossings(relatives: Relatives, changes: Sequence[RowChange]) -> list[Crossing]:
+def crossings(relatives: Parents, changes: Sequence[RowChange]) -> list[Crossing]:
     """Return those that the changes to one table would leave, in which a written reference has a part."""
     found: dict[Crossing, None] = {}
     for change in changes[:_EXAMINED_MAX]:
@@ -52,19 +62,19 @@ def crossings(relatives: Relatives, changes: Sequence[RowChange]) -> list[Crossi
     return list(found)
 
 
-def _paths(relatives: Relatives, change: RowChange, row: Row) -> Iterator[Path]:
+def _paths(relatives: Parents, change: RowChange, row: Row) -> Iterator[Path]:
     for key in relatives.keys(change.table):
         yield (key,)
         if parent := relatives.parent(key, row):
-            yield from ((key, further) for further in relatives.keys(parent.table))
+            yield from ((key, further) for further in relatives.keys(parent[0]))
 
 
 def _target(path: Path) -> Hashable:
     return path[-1].parent, path[-1].parent_columns
 
 
-def _end(relatives: Relatives, path: Path, row: Row) -> tuple[str, ...] | None:
+def _end(relatives: Parents, path: Path, row: Row) -> tuple[str, ...] | None:
     if len(path) > 1:
         parent = relatives.parent(path[0], row)
-        row = parent.row if parent else {}
+        row = parent[1] if parent else {}
     return known(map(row.get, path[-1].columns))

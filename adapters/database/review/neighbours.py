@@ -32,7 +32,7 @@ async def read_namesakes(source: RowSource, change: RowChange) -> list[Row]:
     values = known(map(row.get, names))
     if not (key and names and values) or max(map(len, values)) > _VALUE_CHARS_MAX:
         return []
-    searched = f"SELECT {column_list(dict.fromkeys((*key, *names)))} FROM {table.sql} LIMIT {_SEARCHED_ROWS_MAX}"
+    searched = f"SELECT {column_list(list(dict.fromkeys((*key, *names))))} FROM {table.sql} LIMIT {_SEARCHED_ROWS_MAX}"
     is_alike = source.dialect.among([table.columns[name] for name in names], [values])
     keys = f"SELECT {column_list(key)} FROM ({searched}) AS s WHERE {is_alike} LIMIT {_NAMESAKES_MAX + 1}"
     same_key = " AND ".join(f"t.{quoted(name)} = v.{quoted(name)}" for name in key)

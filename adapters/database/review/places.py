@@ -12,7 +12,7 @@ from adapters.database.review.naming import PROBABLY, Naming, records_author
 from adapters.database.review.relatives import Relative, Relatives
 from adapters.database.review.statuses import status_of
 from adapters.database.rows.catalog import ForeignKey, Table
-from adapters.database.rows.changes import Row
+from adapters.database.rows.changes import Row, Value
 from adapters.database.rows.display import row_name
 from remit import plural
 
@@ -90,7 +90,7 @@ class Places:
         self, table: Table, path: tuple[ForeignKey, ...], rows: Sequence[Row], weights: Sequence[int]
     ) -> _Ancestors | None:
         key = path[-1]
-        counts = Counter[tuple[object, ...]]()
+        counts = Counter[tuple[Value, ...]]()
         examples = {}
         for row, weight in zip(rows, weights, strict=True):
             values = tuple(map(row.get, key.columns))

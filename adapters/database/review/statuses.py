@@ -12,7 +12,7 @@ from adapters.database.review.naming import Naming
 from adapters.database.review.relatives import Relatives
 from adapters.database.review.telling_columns import Kind, is_default, is_routine, kind_of, readable_columns, text_of
 from adapters.database.rows.catalog import Table
-from adapters.database.rows.changes import Row
+from adapters.database.rows.changes import Row, Value
 from adapters.database.rows.timestamps import words
 
 _RARE_SHARE: Final = 0.25
@@ -100,7 +100,7 @@ def _splits(relatives: Relatives, table: Table, rows: Sequence[Row]) -> Iterator
             yield split
 
 
-def _of_time(name: str, stored: Counter[object]) -> Split:
+def _of_time(name: str, stored: Counter[Value]) -> Split:
     counts = Counter[str]()
     for value, count in stored.items():
         is_set = value not in (None, "", "0") and not str(value).startswith("0000-")
