@@ -7,6 +7,7 @@ else (styles, scripts, unknown attributes, dynamic blocks) stays as source, so `
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 from html import unescape
 from typing import Final
 
@@ -60,6 +61,12 @@ _ENTITY: Final = re.compile(r"&(?:#0?(?:3[49]|4[5-7]|58|9[136])|quot|amp(?!;#?\w
 
 def readable_lines(html: str) -> list[str]:
     """Return the lines to show."""
+    return _readable_text(html).split("\n")
+
+
+@lru_cache(maxsize=4)
+def _readable_text(html: str) -> str:
+    """An edit's risks, its size and its diff each read both versions."""
     if '"anchor"' in html:
         from execution.articles.text.reading.saved_blocks import without_repeated_anchors
 
@@ -70,7 +77,7 @@ def readable_lines(html: str) -> list[str]:
         page.add_tag_token(token)
         position = token.end()
     page.add_text(html[position:])
-    return collapse_whitespace("".join(page.parts)).split("\n")
+    return collapse_whitespace("".join(page.parts))
 
 
 def _decode_entities(text: str) -> str:
