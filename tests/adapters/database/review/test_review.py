@@ -197,7 +197,11 @@ async def test_every_row_can_be_reached_on_a_phone_until_it_is_erased(lite, tmp_
         rise = await agent.propose(TOOL, arguments(RISE))
         assert " ".join(RISE_SUMMARY) in await window.first_screen(rise)
         assert await window.accessibility_faults() == []
-        assert "1,500 rows edited. This list cannot show them all." in await page("/")
+        assert "price +10% (1,497), 0.01 (3)" in await page("/")
+        await window.run("document.querySelector('.peek').open = true")
+        fold = await window.run("return document.querySelector('.peek').innerText")
+        assert "1,500 rows edited. This list cannot show them all." in fold
+        assert await window.run(SIDEWAYS) == 0
         terminal = await desk.asks("approve", rise["command_id"], "--show", "--full", as_json=False)
         assert all(text in terminal.stdout for text in ("product 1234 (Lamp 1234)", "rises by 10%"))
 
