@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -32,6 +33,7 @@ from adapters.database.statement.clauses import Malformed, OnConflict
 from adapters.database.statement.text import Fragment, tokenize
 from remit import ErrorCode, Rejected
 
+_ROWS_PER_TURN: Final = 200
 _EXCLUDED: Final = "excluded."
 _RENAMED: Final = re.compile(r'excluded\."excluded\.((?:[^"]|"")+)"')
 _AFTER_SELECT_LIST: Final = ("from", "where", "group", "order", "limit")
@@ -107,7 +109,11 @@ class InsertDerivation(Derivation):
             rows = [cells]
         else:
             has_unknown_source = self.passes_on_unknowns(self.statement.ctes)
-            rows = [self._value_cells(row, defaults, has_unknown_source) for row in self._rows]
+            rows = []
+            for number, row in enumerate(self._rows, start=1):
+                rows.append(self._value_cells(row, defaults, has_unknown_source))
+                if number % _ROWS_PER_TURN == 0:
+                    await asyncio.sleep(0)  # lets the worker's other tasks run
             queries = list(map(self.query, self._values_bodies(rows)))
 
         def consume(result: Sequence[Any]) -> None:

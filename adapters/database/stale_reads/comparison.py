@@ -13,10 +13,11 @@ the value counts as changed, because a new read then settles it by step 1.
 
 from __future__ import annotations
 
+import asyncio
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, Final
 
 from adapters.database.reads.results import CUT
 from adapters.database.stale_reads import spelling
@@ -26,6 +27,9 @@ from adapters.database.stale_reads.readings import Reading
 from adapters.database.stale_reads.session_reads import SessionReads
 from adapters.database.stale_reads.written import NO_ROW, CheckedValue, WrittenRow
 from remit import ReplacedValue
+
+_VALUES_PER_TURN: Final = 100
+"""Judging seldom waits for anything, so it lets the worker's other tasks run after this many values."""
 
 
 @dataclass
@@ -81,8 +85,10 @@ class TableComparison:
     async def run(self) -> Outcome:
         """Return what the session's reads say."""
         await self._gather()
-        for checked, evidence in self._evidence.items():
+        for number, (checked, evidence) in enumerate(self._evidence.items(), start=1):
             await self._judge(checked, evidence)
+            if number % _VALUES_PER_TURN == 0:
+                await asyncio.sleep(0)
         refused = {checked.row for checked in self._outcome.changed}
         for written, reading in self._newest.items():
             if written not in refused and (columns := await self._departure(written, reading)):

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
+import json
 import re
 from collections.abc import AsyncIterator, Collection, Sequence
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
 from typing import Final
 
 from adapters.database.reads.diagnostics import shown_name
@@ -17,11 +20,22 @@ from adapters.database.stale_reads.written import WrittenRow, WrittenTable
 from remit import AgentRead, ReadHistory, Rejected
 
 _WORD: Final = re.compile(r"\w+")
+_REMEMBERED_CHARS_MAX: Final = 500
 _QUOTE: Final = re.compile(r"['\"$]")
 _IDENTIFIER: Final = re.compile(r"(?<![\w.])[^\W\d][\w.]*")
 _LAST_LIMIT: Final = re.compile(r"\blimit\s++\d++[\s;]*+$", re.I)
 _LITERAL: Final = re.compile(r"""(\\"[^"]*"|`[^`]*`)|'[^'\\]*'|(?<![\w.])\d+\b""")
 """In the JSON text of a query. The group is a quoted name, which must be kept."""
+
+
+def _literals_in(arguments_json: str) -> str:
+    """Return the query without the parts that are certainly no literals. What follows the first quote all stays."""
+    sql = _LAST_LIMIT.sub("", str(json.loads(arguments_json).get("sql", "")))
+    unquoted, *rest = _QUOTE.split(sql, maxsplit=1)
+    return " ".join([_IDENTIFIER.sub("", unquoted), *rest])
+
+
+_remembered_literals_in: Final = lru_cache(maxsize=8192)(_literals_in)
 
 
 @dataclass
@@ -42,6 +56,7 @@ class SessionReads:
         async for read in self.history.reads():
             if not self._may_name_row(read):
                 continue
+            await asyncio.sleep(0)  # parsing a page of reads would otherwise hold up the worker's other tasks
             reading = self._reading(read)
             if reading and reading.outline is None:  # only its views tell which labels can have a key
                 await self._add_reaches([reading])
@@ -54,11 +69,9 @@ class SessionReads:
         may_be_named_in = self.table.may_be_named_in
         if may_be_named_in(read.searchable_result.partition('"rows"')[2]):
             return True
-        if not may_be_named_in(read.arguments_json):
-            return False
-        sql = _LAST_LIMIT.sub("", str(read.arguments.get("sql", "")))
-        unquoted, *rest = _QUOTE.split(sql, maxsplit=1)
-        return may_be_named_in(" ".join([_IDENTIFIER.sub("", unquoted), *rest]))
+        arguments = read.arguments_json
+        literals_in = _remembered_literals_in if len(arguments) <= _REMEMBERED_CHARS_MAX else _literals_in
+        return may_be_named_in(arguments) and may_be_named_in(literals_in(arguments))
 
     async def newest_of_each_query(self) -> list[Reading]:
         """Return the last read of each query that uses the table, newest first, apart from lookups of other rows.

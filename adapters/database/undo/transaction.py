@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, Final
@@ -94,7 +95,7 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
     _remember_secrets(source.dialect, changes)
     relatives = await page_relatives(call.client, catalog, changes)
     parts = [Part(as_stored(source.dialect, each.changes.values())) for each in reversal.cascades]
-    listed = list_changes(parts, relatives, is_proposal=False)
+    listed = await asyncio.to_thread(list_changes, parts, relatives, is_proposal=False)
     unrestored = scope.unrestored_note(source.dialect, ((each.table, REVERSE[each.action]) for each in changes))
     notes = tuple(display.trigger_notes(scope.others, is_undo=True))
     notes += tuple(report.undo_notes(source.dialect, report.in_other_rows(effects, changes)))
@@ -122,7 +123,7 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
         ),
         is_provisional=reversal.is_provisional,
         memo=UNDO_GUARD.memo(scope),
-        footprint=undo_footprint(changes),
+        footprint=await asyncio.to_thread(undo_footprint, changes),
     )
 
 

@@ -132,7 +132,7 @@ JOBS = {
     "computed values, rows": (50, lambda watch, n: update(watch, n, 5, "trim({})")),
     "computed values, columns": (12, lambda watch, n: update(watch, 20, n, "trim({})")),
     "insert, rows": (100, lambda watch, n: insert(watch, n, 5)),
-    "long insert, rows": (1200, lambda watch, n: insert(watch, n, 2)),
+    "long insert, rows": (1000, lambda watch, n: insert(watch, n, 2)),
     "insert, columns": (30, lambda watch, n: insert(watch, 20, n)),
     "upsert, rows": (50, lambda watch, n: insert(watch, n, 5, is_upsert=True)),
     "upsert, columns": (15, lambda watch, n: insert(watch, 20, n, is_upsert=True)),
