@@ -100,6 +100,8 @@ async def relatives_in(source: RowSource, changes: Sequence[RowChange]) -> Relat
     extras = [_complete_rows(source, table, group, found) for table, group in own.items()]
     extras += [_add_probable_keys(source, table, found) for table in own]
     extras += [_add_namesakes(source, group[0], found) for group in own.values() if len(group) == 1]
+    samples: dict[Table, list[Row]] = {}
+    extras += [_add_sample(source, group, samples) for group in own.values()]
     reads = both(source.session, labels_in(source, changes), together(source.session, extras, is_isolated=True))
     found.labels, _ = await reads
     found.parents = {reference: Relative(*each) for reference, each in found.labels.parents.items()}
@@ -111,9 +113,10 @@ async def relatives_in(source: RowSource, changes: Sequence[RowChange]) -> Relat
     parents = await _read_parents(source, rows, inserted, found)
     await together(source.session, [_add_probable_keys(source, table, found) for table in parents], is_isolated=True)
     tables = dict.fromkeys(key.parent for table in (*own, *parents) for key in found.keys(table))
-    counts = together(source.session, [_add_if_one_row(source, name, found) for name in tables], is_isolated=True)
-    await both(source.session, _read_parents(source, parents, inserted, found), counts)
-    await together(source.session, [_add_crossings(source, group, found) for group in own.values()], is_isolated=True)
+    extras = [_add_if_one_row(source, name, found) for name in tables]
+    extras += [_add_crossings(source, own[table], sample, found) for table, sample in samples.items()]
+    comparisons = together(source.session, extras, is_isolated=True)
+    await both(source.session, _read_parents(source, parents, inserted, found), comparisons)
     return found
 
 
@@ -126,11 +129,20 @@ async def _add_if_one_row(source: RowSource, name: Name, found: Relatives) -> No
         found.tables_of_one_row.add(name)
 
 
-async def _add_crossings(source: RowSource, changes: Sequence[RowChange], found: Relatives) -> None:
+async def _add_sample(source: RowSource, changes: Sequence[RowChange], samples: dict[Table, list[Row]]) -> None:
+    """Only a written reference beside another can lead into another parent."""
+    table = changes[0].table
+    keys = usable_keys(table)
+    columns = dict.fromkeys(name for key in keys for name in key.columns)
+    if len(keys) > 1 and any(each.after and not columns.keys().isdisjoint(each.written) for each in changes):
+        samples[table] = await read_sample(source, table, list(columns))
+
+
+async def _add_crossings(
+    source: RowSource, changes: Sequence[RowChange], sample: Sequence[Row], found: Relatives
+) -> None:
     table = changes[0].table
     if candidates := crossings(found, changes):
-        columns = dict.fromkeys(name for each in candidates for path in each for name in path[0].columns)
-        sample = await read_sample(source, table, list(columns))
         await _read_parents(source, {table: sample}, {}, found)
         found.crossings[table] = [each for each in candidates if each.is_unusual(found, sample)]
 

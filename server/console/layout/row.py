@@ -29,7 +29,7 @@ _FLAG_CHARS_MAX: Final = 56
 _OPENING_CHARS_MAX: Final = 1_000
 _SUBJECTS_MAX: Final = 3
 _LAID_OUT_CALLS_MAX: Final = 8
-_SENTENCE_END: Final = re.compile(r"\.(\s|$)")
+_SENTENCE_END: Final = re.compile(r"\.(\s|$)|(?<= rows) of \S+: |(?<= row) of \S+: ")
 
 
 class Flag(NamedTuple):

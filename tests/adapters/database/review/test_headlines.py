@@ -80,6 +80,17 @@ async def test_ordinary_changes_have_no_flag(any_db):
         assert (await headline(writer, statement)).flag == "", statement
 
 
+async def test_the_comparisons_with_other_rows_share_the_round_trips_of_the_parents(pg, sent):
+    writer = Writer(pg, TICKETS)
+    counts = []
+    for assignment in ("seat = 'warm'", "ticket_id = 2", "ticket_id = 3"):
+        sent.clear()
+        found = await headline(writer, f"UPDATE guest SET {assignment} WHERE id = 1")
+        counts.append(len(sent))
+    assert found.flag == "ticket of another event"
+    assert counts[2] <= counts[1]
+
+
 async def test_a_set_has_its_rule_once_and_counts_each_row_once(any_db):
     writer = Writer(any_db, TICKETS)
     found = await headline(writer, ("UPDATE ticket SET price = price * 105 / 100", 4))
