@@ -45,7 +45,6 @@ class Kind(IntEnum):
 
 
 @lru_cache(maxsize=256)
-@lru_cache(maxsize=256)
 def readable_columns(table: Table) -> tuple[str, ...]:
     """Return the columns that a context may quote. Whether a setting's value is a secret depends on its name."""
     unreviewed = {name for name, column in table.columns.items() if column.is_unreviewed or column.is_masked}
