@@ -7,7 +7,7 @@ redacts the token and revokes it. The search runs in linear time and matches any
 
 from __future__ import annotations
 
-import base64
+import binascii
 import json
 import re
 from collections.abc import Iterator, Mapping
@@ -20,6 +20,7 @@ HEADER_CHARS_MIN: Final = 22  # {"typ":"at+jwt"}
 _TOKEN_TYPES: Final = frozenset({"at+jwt", "application/at+jwt"})
 _CANDIDATE: Final = re.compile(rf"(?<![\w-])[\w-]{{{HEADER_CHARS_MIN},}}+(?=(\.[\w-]++\.[\w-]*+))", re.ASCII)
 """A segment that is long enough for a header. The group is the two segments after it."""
+_STANDARD_ALPHABET: Final = bytes.maketrans(b"-_", b"+/")
 _BRACE: Final = ord("{")
 
 
@@ -81,17 +82,18 @@ def _find_token_header_in_base64(segment: str) -> int | None:
     limit bounds the work.
     """
     longest = min(len(segment), HEADER_CHARS_MAX)
-    for remainder in (0, 2, 3):
-        start = len(segment) - longest + (longest - remainder) % 4
-        raw = base64.urlsafe_b64decode(segment[start:] + "=" * (-remainder % 4))
-        if (at := _find_token_header_in_bytes(raw)) is not None:
-            return start + at // 3 * 4
+    encoded = segment[-longest:].encode().translate(_STANDARD_ALPHABET)
+    for remainder, padding in ((0, b""), (2, b"=="), (3, b"=")):
+        skipped = (longest - remainder) % 4
+        raw = binascii.a2b_base64(encoded[skipped:] + padding)
+        if raw.rstrip().endswith(b"}") and (at := _find_token_header_in_bytes(raw)) is not None:
+            return len(segment) - longest + skipped + at // 3 * 4
     return None
 
 
 def _find_token_header_in_bytes(raw: bytes) -> int | None:
     """Find the first three-byte boundary from which the rest of `raw` is an access token header."""
-    if not raw.rstrip().endswith(b"}") or (b"at+jwt" not in raw.lower() and b"\\" not in raw):
+    if b"at+jwt" not in raw.lower() and b"\\" not in raw:
         return None
     starts = (at for at in range(0, len(raw), 3) if at == 0 or raw[at] == _BRACE)
     return next((at for at in starts if _is_access_token_header(raw[at:])), None)
