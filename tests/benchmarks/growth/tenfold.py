@@ -14,6 +14,7 @@ from pathlib import Path
 from tests.benchmarks.baselines import print_ratio
 from tests.benchmarks.growth import database_jobs, history_jobs, text_jobs
 from tests.benchmarks.growth.stopwatch import stopwatch
+from tests.support.stale_reads import forget_reads
 
 GROWTH_MAX = 15
 COMPUTED_MAX = 2
@@ -65,6 +66,7 @@ def _selected(jobs):
 
 async def seconds_of(watch, job, *arguments):
     """Objects of earlier jobs are kept from the garbage collector, whose full runs would land on any stage."""
+    forget_reads(watch.desk)  # or a write would also be compared with the reads of all earlier jobs
     gc.collect()
     gc.freeze()
     await asyncio.sleep(0.03)  # so that the collection does not count as held
