@@ -84,7 +84,12 @@ class Contexts:
             (cascades if change.cause else groups)[_event(change)].append(change)
         self._groups = {event: _Group(relatives, group) for event, group in groups.items()}
         self._cascades = {event: _Group(relatives, group) for event, group in cascades.items()}
+        self._relatives = relatives
         self._is_sample = is_sample
+
+    def of_some(self, changes: Sequence[RowChange]) -> Contexts:
+        """Return the context of only these of the call's changes."""
+        return Contexts(self._relatives, changes, is_sample=self._is_sample)
 
     def added_to(self, entry: Change, change: RowChange) -> Change:
         """Return a row's entry with its context. A row that only a cascade reaches has none."""

@@ -14,7 +14,7 @@ from adapters.database.review.headlines import headline
 from adapters.database.review.labels import Labels
 from adapters.database.review.patterns import Patterns
 from adapters.database.review.relatives import Relatives
-from adapters.database.review.repeated_edits import edits_by_row, net_changes
+from adapters.database.review.repeated_edits import edits_by_row, first_edits, net_changes
 from adapters.database.rows.catalog import Table
 from adapters.database.rows.changes import RowChange, pick
 from adapters.database.rows.display import ACTIONS, joined
@@ -82,8 +82,14 @@ def list_changes(
         summary=(*_sentences(findings), *_omissions(entries)),
         all_changes=tuple(entry for group in groups for entry in entries.of_all(group)) if is_listed else (),
         repeats=sum(len(edits) - 1 for edits in repeated),
-        highlights=entries.contexts.highlights() if entries.contexts else (),
+        highlights=_highlights(parts, entries.contexts, has_repeats=bool(repeated)),
     )
+
+
+def _highlights(parts: Sequence[Part], contexts: Contexts | None, *, has_repeats: bool) -> tuple[str, ...]:
+    if contexts and has_repeats:
+        return contexts.of_some(first_edits([part.changes for part in parts])).highlights()
+    return contexts.highlights() if contexts else ()
 
 
 def _headlines(parts: Sequence[Part], patterns: Sequence[Patterns], relatives: Relatives) -> dict[Hashable, Headline]:

@@ -37,17 +37,26 @@ def _identity(table: Table, row: Row) -> Hashable:
 
 
 def net_changes(changes: Iterable[RowChange], repeated: Sequence[Sequence[RowChange]]) -> list[RowChange]:
-    """Join a row's consecutive updates of the same columns into one, from its first values to its last."""
+    """Join a row's updates of the same columns into one, from its values before the first to those after the last."""
     joined: dict[int, RowChange | None] = {}
-    for first, *others in repeated:
-        start = first
-        net = first
-        for change in others:
-            if set(change.written) == set(net.written) and not (change.cause or net.cause):
-                net = net.with_rows(net.before, change.after)
-                joined[id(start)] = net
+    for edits in repeated:
+        firsts: dict[frozenset[str], RowChange] = {}
+        for change in edits:
+            written = frozenset(change.written)
+            first = firsts.get(written)
+            if change.cause:
+                continue
+            firsts[written] = first or change
+            if first is not None:
+                joined[id(first)] = first.with_rows(first.before, change.after)
                 joined[id(change)] = None
-            else:
-                start = change
-                net = change
     return [kept for change in changes if (kept := joined.get(id(change), change)) is not None]
+
+
+def first_edits(statements: Sequence[Sequence[RowChange]]) -> list[RowChange]:
+    """Return the changes without those that assign the same columns of a row again."""
+    again = set()
+    for edits in edits_by_row(statements):
+        firsts = {(change.written, bool(change.cause)): change for change in reversed(edits)}
+        again |= set(map(id, edits)) - set(map(id, firsts.values()))
+    return [change for changes in statements for change in changes if id(change) not in again]

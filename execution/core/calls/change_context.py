@@ -122,7 +122,11 @@ def _fields_in_several_groups(
     keys = {shape: {change.key for change in group if change.key} for shape, group in groups.items()}
     for shape, other in permutations(list(groups)[:_COMPARED_GROUPS_MAX], 2):
         if not keys[shape].isdisjoint(keys[other]):
-            yield shape, _fields(groups[shape][0]).keys() & _fields(groups[other][0]).keys()
+            own = set(_fields(groups[shape][0]))
+            shared = own.intersection(_fields(groups[other][0]))
+            # An edit between two of this group hides that those have the same object.
+            has_repeats = len(keys[shape]) < len(groups[shape])
+            yield shape, own if shared and has_repeats else shared
 
 
 def _table(change: Change) -> str:

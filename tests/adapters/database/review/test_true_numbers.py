@@ -14,7 +14,7 @@ from execution.views.results.change_lists import count_changes
 from tests.adapters.database.writing import Writer
 from tests.support.sampling import sampled
 
-SEEDS = sampled(range(30), full=range(500))
+SEEDS = sampled([*range(30, 60), 228, 270], full=range(500))
 SCHEMA = """
     CREATE TABLE account (
         id integer PRIMARY KEY, currency varchar(3), credit integer, points integer, discount integer
