@@ -18,6 +18,7 @@ _CONTEXT_CHARS: Final = 14
 _COMPARED_CHARS_MAX: Final = 600
 _PASSAGES_MAX: Final = 5
 _BLOCK_END: Final = re.compile(r"\n|(?<=</p>)|(?<=</li>)")
+_STORED_PICTURE: Final = re.compile(r"artifact://[\w/]+")
 _FIELD_NAME: Final = re.compile(r'([^\s:"]{1,60}): ')
 
 
@@ -119,7 +120,7 @@ def _words_of_passages(passages: Sequence[_Passage], *, is_html: bool = False) -
 
 def _as_text(lines: Sequence[str], *, is_html: bool) -> str:
     source = "\n".join(lines).replace(f"\n{CONTINUED}", "").removeprefix(CONTINUED)
-    texts = readable_lines(source) if is_html else [source]
+    texts = readable_lines(_STORED_PICTURE.sub("new picture", source)) if is_html else [source]
     return " ".join(" ".join(texts).split())
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from html import unescape
 from itertools import accumulate, zip_longest
 from typing import Any, Final, NamedTuple
 
@@ -18,7 +19,6 @@ from server.console.layout.subjects import CASCADES, Subject, argument_values, m
 from server.operations.approvals.call_screen import CustomApprovalScreen
 from server.operations.approvals.call_summary import CallSummary
 from server.operations.approvals.fields import field_label
-from server.operations.approvals.html_text import readable_lines
 from server.operations.approvals.request import RequestScreen
 from server.operations.approvals.summaries.plan_summary import PlanSummary
 
@@ -29,6 +29,7 @@ _FLAG_CHARS_MAX: Final = 56
 _OPENING_CHARS_MAX: Final = 1_000
 _SUBJECTS_MAX: Final = 3
 _LAID_OUT_CALLS_MAX: Final = 8
+_TAG: Final = re.compile(r"<[^>]*>?")
 _SENTENCE_END: Final = re.compile(r"\.(\s|$)|(?<= rows) of \S+: |(?<= row) of \S+: ")
 
 
@@ -119,7 +120,7 @@ def row_of_article(shown: RequestScreen, risks: Sequence[Risk]) -> Row:
         if shown.proposed:
             values += words_of_html(shown.live.content, shown.proposed)
     if not values:
-        opening = card.description or " ".join(readable_lines(shown.proposed[:_OPENING_CHARS_MAX]))
+        opening = card.description or " ".join(unescape(_TAG.sub(" ", shown.proposed[:_OPENING_CHARS_MAX])).split())
         values = [RowValue(plain=cut_text(opening, 2 * _WIDE_CHARS_MAX))] if opening else []
     facts = [("in", ", ".join(card.categories))] if card.categories else []
     return Row(flag=_warning(risks), facts=facts, values=values)
@@ -179,8 +180,8 @@ def _with_totals(row: Row, sentences: Sequence[str]) -> Row:
 
 def _warning(risks: Iterable[Risk]) -> Flag | None:
     """The rows that foreign keys reach are no flag, because the second line has them."""
-    warnings = (risk for risk in risks if risk.kind.gravity.is_warning and not risk.text.lower().startswith(CASCADES))
-    worst = min(warnings, key=lambda risk: risk.kind.gravity, default=None)
+    warnings = (risk for risk in risks if risk.gravity.is_warning and not risk.text.lower().startswith(CASCADES))
+    worst = min(warnings, key=lambda risk: risk.gravity, default=None)
     if worst is None:
         return None
     is_general = worst.heading in ("", WARNING_HEADING, LOSS_HEADING)
