@@ -19,6 +19,7 @@ from adapters.database.preview.estimates import estimate_values
 from adapters.database.preview.explicit_ids import ExplicitIds
 from adapters.database.preview.findings import Findings
 from adapters.database.preview.masked_values import Unmasked, unmask
+from adapters.database.preview.near_misses import near_misses
 from adapters.database.preview.nullable_keys import nullable_keys
 from adapters.database.preview.overwritten_columns import overwrite_notes
 from adapters.database.preview.pinning import Pinning
@@ -205,8 +206,9 @@ async def _names(source: RowSource, effects: Sequence[Effect], for_approver: boo
     rows = _shown_rows(effects)
     if not for_approver:
         return await labels_in(source, rows), None
-    relatives, estimates = await both(source.session, relatives_in(source, rows), estimate_values(source, effects))
-    return relatives.labels, replace(relatives, estimates=estimates)
+    evaluations = both(source.session, estimate_values(source, effects), near_misses(source, effects))
+    relatives, (estimates, misses) = await both(source.session, relatives_in(source, rows), evaluations)
+    return relatives.labels, replace(relatives, estimates=estimates, near_misses=misses)
 
 
 def _shown_rows(effects: Sequence[Effect]) -> list[RowChange]:

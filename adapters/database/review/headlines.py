@@ -32,6 +32,7 @@ from remit import Headline
 _NAMES_MAX: Final = 3
 _PARENTS_MAX: Final = 2
 _NOTES_MAX: Final = 5
+_MISSES_MAX: Final = 2
 _LISTED_NAMES_MAX: Final = 8
 _RULE_ROWS_MIN: Final = 3
 _DAY_CHARS: Final = 10
@@ -87,6 +88,8 @@ class _Rows:
         others = [each for each in self._kept if each is not flagged and each not in statuses]
         if self._is_sample and (facts or others):
             facts.insert(0, ("in a sample:", ""))
+        if misses := self._relatives.near_misses.get(self._table):
+            facts.insert(0, ("leaves out", ", ".join(misses[:_MISSES_MAX])))
         return Headline(
             noun=self._table.label,
             name=name,

@@ -54,6 +54,7 @@ class Relatives:
         namesakes: For a table with one changed row, the result of `read_namesakes`.
         tables_of_one_row: The parents' tables that have a single row.
         crossings: The written references that lead into another parent, unlike those of the table's other rows.
+        near_misses: The rows that a statement's condition only just leaves out.
     """
 
     labels: Labels
@@ -64,6 +65,7 @@ class Relatives:
     namesakes: dict[Table, list[Row]] = field(default_factory=dict)
     tables_of_one_row: set[Name] = field(default_factory=set)
     crossings: dict[Table, list[Crossing]] = field(default_factory=dict)
+    near_misses: dict[Table, list[str]] = field(default_factory=dict)
 
     def keys(self, table: Table) -> list[ForeignKey]:
         """Return the declared and the probable keys that the reader can follow, in the order of their columns."""

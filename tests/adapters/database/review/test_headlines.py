@@ -32,6 +32,25 @@ INSERT INTO guest VALUES (1, 1, 1, 1, 'Ann', 'open', NULL, NULL), (2, 1, 1, 2, '
     (3, 1, 2, 1, 'Cleo', 'paid', NULL, NULL), (4, 1, 2, 2, 'Dev', 'open', NULL, NULL),
     (5, 1, 2, 1, 'Eva', 'open', NULL, NULL), (6, 3, 3, 2, 'Finn', 'open', NULL, '2026-12-01');
 """
+LIBRARY = """
+CREATE TABLE branches (branchcode varchar(3) PRIMARY KEY, branchname varchar(40));
+CREATE TABLE kinds (code varchar(3) PRIMARY KEY, description varchar(40));
+CREATE TABLE patrons (id integer PRIMARY KEY, surname varchar(40), forename varchar(40), joined date);
+CREATE TABLE works (id integer PRIMARY KEY, title varchar(40), medium varchar(10));
+CREATE TABLE loans (
+    id integer PRIMARY KEY, patron_id integer, work_id integer, branchcode varchar(3), due timestamp NULL, fee integer,
+    note varchar(40), FOREIGN KEY (patron_id) REFERENCES patrons (id) ON DELETE SET NULL,
+    FOREIGN KEY (work_id) REFERENCES works (id), FOREIGN KEY (branchcode) REFERENCES branches (branchcode)
+);
+INSERT INTO branches VALUES ('NOR', 'Northgate'), ('NFD', 'Northfield');
+INSERT INTO kinds VALUES ('BK', 'Book');
+INSERT INTO patrons VALUES (1, 'Lee', 'Ann', '2020-01-01'), (2, 'Roy', 'Ben', '2021-01-01'), (3, 'Fox', 'Cy', NULL);
+INSERT INTO works VALUES (1, 'Dune', 'book'), (2, 'Dune', 'DVD'), (3, 'Emma', 'book');
+INSERT INTO loans VALUES (1, 1, 1, 'NOR', '2027-06-20 18:00:00', 1, NULL),
+    (2, 1, 1, 'NOR', '2027-06-21 18:00:00', 2, NULL),
+    (3, 1, 3, 'NOR', '2027-06-23 18:00:00', 3, NULL), (4, 1, 3, 'NOR', NULL, 4, NULL),
+    (5, 2, 3, 'NFD', NULL, 35, NULL), (6, 1, 3, 'NFD', '2027-06-23 18:00:00', 6, NULL);
+"""
 
 
 async def listed(writer, *statements):
@@ -106,3 +125,25 @@ async def test_a_headline_is_masked_and_stays_out_of_the_list_that_agents_get(an
     assert "Jazz" not in stored
     assert ["in", "***"] in with_context(changes, stored).changes[0].headline.facts
     assert "headline" not in changes.to_json()
+
+
+async def test_a_set_counts_the_rows_that_its_condition_only_just_leaves_out(any_db):
+    writer = Writer(any_db, LIBRARY)
+    update = "UPDATE loans SET note = 'x' WHERE "
+    for (condition, rows), expected in {
+        ("branchcode = 'NOR' AND due BETWEEN '2027-06-16' AND '2027-06-23'", 2): (
+            "1 with due later on 2027-06-23, 1 with due null"
+        ),
+        ("(loans.due >= '2027-06-01' AND due < '2027-07-01')", 4): "2 with due null",
+        ("fee < 3 AND work_id IN (SELECT w.id FROM works AS w WHERE w.medium LIKE 'b%')", 2): "1 with fee 3",
+        ("due IS NOT NULL AND due < '2027-07-01'", 4): None,
+        ("due < '2027-07-01' OR due IS NULL", 6): None,
+        ("fee < 3 OR fee = 3", 3): None,
+        ("fee <= 3", 3): None,
+        ("id < 3", 2): None,
+        ("fee < 2", 1): None,
+    }.items():
+        assert dict((await headline(writer, (update + condition, rows))).facts).get("leaves out") == expected, condition
+    completed = await headline(writer, (update + "due < '2027-07-01'", 4), (update + "due IS NULL", 2))
+    assert "leaves out" not in dict(completed.facts)
+    assert "leaves out" not in str((await listed(writer, (update + "fee < 3", 2))).to_json())
