@@ -7,10 +7,12 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final
 
+from adapters.database.review.labels import is_person
 from adapters.database.review.relatives import Relative, Relatives
 from adapters.database.review.telling_columns import (
     Kind,
     identifier_columns,
+    is_routine,
     kind_of,
     ranked,
     readable_columns,
@@ -23,6 +25,8 @@ from adapters.database.rows.timestamps import words
 
 PROBABLY: Final = " (probably)"
 _OWNERS_MAX: Final = 2
+_DISTINCTIONS_MAX: Final = 2
+_DISTINCTION_CHARS_MAX: Final = 30
 _AUTHORSHIP: Final = re.compile(r".* by( id)?|(creat|updat|modif|edit)\w+( user)?( id)?")
 
 
@@ -94,6 +98,30 @@ class Naming:
         ]
         doubt = "probably " if self._relatives.is_probable(table, key) else ""
         return f"{doubt}{text} · {'; '.join(owners)}" if owners else doubt + text
+
+    def distinctions(self, parent: Relative) -> list[str]:
+        """Return the values that tell a parent from its namesakes, such as `medium DVD`.
+
+        Things with different owners, such as the sizes of two products, are expected to share names. People are not.
+        """
+        table, row = parent
+        others = next((rows for each, rows in self._relatives.parent_namesakes if each == parent), [])
+        owners = self.owner_keys(table)
+        if not is_person(table):
+            owning = [name for key in owners for name in key.columns]
+            others = [each for each in others if all(each.get(name) == row.get(name) for name in owning)]
+        if not others:
+            return []
+        differing = [
+            name for name in readable_columns(table) if all(each.get(name) != row.get(name) for each in others)
+        ]
+        found = [self.parent_text(key, row, is_short=True) for key in owners if key.columns[0] in differing]
+        taken = {*table.key, *(name for key in self.keys(table) for name in key.columns)}
+        texts = {name: text_of(self._dialect, table, name, row.get(name)) for name in differing if name not in taken}
+        names = sorted(ranked(table, texts), key=lambda name: len(texts[name]) > _DISTINCTION_CHARS_MAX)
+        names = [name for name in names if not is_routine(table, name, texts[name])] or names
+        found += [f"{name} {texts[name]}" for name in names]
+        return list(filter(None, found))[:_DISTINCTIONS_MAX] or [row_name(self._dialect, table, row)]
 
     def reference_name(self, table: Table, key: ForeignKey) -> str:
         """Return `organization` for `organization_id`, and `organization (probably)` if it has no foreign key."""

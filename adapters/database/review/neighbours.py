@@ -25,10 +25,17 @@ _VALUE_CHARS_MAX: Final = 300
 
 async def read_namesakes(source: RowSource, change: RowChange) -> list[Row]:
     """Return some other rows with this row's name. For a new row without a name, return rows with its values."""
-    table = change.table
-    row = change.before or change.row
+    return await _read_alike(source, change.table, change.before or change.row, _compared_columns(change))
+
+
+async def read_parent_namesakes(source: RowSource, table: Table, row: Row) -> list[Row]:
+    """Like `read_namesakes` for a row to which a change refers."""
+    names = name_columns(table, row)
+    return await _read_alike(source, table, row, names) if set(names) <= set(readable_columns(table)) else []
+
+
+async def _read_alike(source: RowSource, table: Table, row: Row, names: list[str]) -> list[Row]:
     key = table.visible_key
-    names = _compared_columns(change)
     values = known(map(row.get, names))
     if not (key and names and values) or max(map(len, values)) > _VALUE_CHARS_MAX:
         return []

@@ -148,12 +148,13 @@ def _plural(name: str) -> str:
 
 
 def describe(relatives: Relatives, parent: Relative, *, is_brief: bool = False) -> str:
-    """Return a parent's name, followed by its state. People often share a name, so theirs has its second part."""
+    """Return a parent's name, its state, and what tells it from namesakes. A person's name has its second part."""
     name = _name(relatives, parent)
     if is_person(parent.table):
         name = relatives.labels.own_label(*parent) or name
     status = "" if is_brief else status_of(relatives, *parent)
-    return f"{name} ({status})" if status else name
+    details = ", ".join(filter(None, [status, *Naming(relatives).distinctions(parent)]))
+    return f"{name} ({details})" if details else name
 
 
 def _name(relatives: Relatives, parent: Relative) -> str:

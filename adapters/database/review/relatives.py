@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
@@ -12,7 +12,7 @@ from adapters.database.connection.client import Database
 from adapters.database.connection.rounds import both, together
 from adapters.database.review.crossings import Crossing, crossings
 from adapters.database.review.labels import Labels, labels_in, usable_keys
-from adapters.database.review.neighbours import has_one_row, read_namesakes, read_sample
+from adapters.database.review.neighbours import has_one_row, read_namesakes, read_parent_namesakes, read_sample
 from adapters.database.review.probable_keys import probable_keys
 from adapters.database.rows.catalog import Catalog, ForeignKey, Name, Table
 from adapters.database.rows.changes import Row, RowChange, by_table, known, pick
@@ -52,6 +52,7 @@ class Relatives:
         whole_rows: By table and key, the rows of a sample that was read with only some columns.
         estimates: What the values that depend on the clock would be at the preview, by `estimate_key`.
         namesakes: For a table with one changed row, the result of `read_namesakes`.
+        parent_namesakes: The parents to which a table's rows are all made to refer, each with its namesakes.
         tables_of_one_row: The parents' tables that have a single row.
         crossings: The written references that lead into another parent, unlike those of the table's other rows.
         near_misses: The rows that a statement's condition only just leaves out.
@@ -63,6 +64,7 @@ class Relatives:
     whole_rows: dict[tuple[Table, _Values | None], Row] = field(default_factory=dict)
     estimates: Estimates = field(default_factory=dict)
     namesakes: dict[Table, list[Row]] = field(default_factory=dict)
+    parent_namesakes: list[tuple[Relative, list[Row]]] = field(default_factory=list)
     tables_of_one_row: set[Name] = field(default_factory=set)
     crossings: dict[Table, list[Crossing]] = field(default_factory=dict)
     near_misses: dict[Table, list[str]] = field(default_factory=dict)
@@ -117,6 +119,7 @@ async def relatives_in(source: RowSource, changes: Sequence[RowChange]) -> Relat
     tables = dict.fromkeys(key.parent for table in (*own, *parents) for key in found.keys(table))
     extras = [_add_if_one_row(source, name, found) for name in tables]
     extras += [_add_crossings(source, own[table], sample, found) for table, sample in samples.items()]
+    extras += [_add_parent_namesakes(source, each, found) for group in own.values() for each in _assigned(group, found)]
     comparisons = together(source.session, extras, is_isolated=True)
     await both(source.session, _read_parents(source, parents, inserted, found), comparisons)
     return found
@@ -124,6 +127,20 @@ async def relatives_in(source: RowSource, changes: Sequence[RowChange]) -> Relat
 
 async def _add_namesakes(source: RowSource, change: RowChange, found: Relatives) -> None:
     found.namesakes[change.table] = await read_namesakes(source, change)
+
+
+def _assigned(changes: Sequence[RowChange], found: Relatives) -> Iterator[Relative]:
+    """Yield the parents that these changes give to all of their rows."""
+    first = changes[0]
+    for key in found.keys(first.table) if first.after else ():
+        parent = None if set(key.columns).isdisjoint(first.written) else found.parent(key, first.row)
+        if parent and all(found.parent(key, each.row) is parent for each in changes):
+            yield parent
+
+
+async def _add_parent_namesakes(source: RowSource, parent: Relative, found: Relatives) -> None:
+    if namesakes := await read_parent_namesakes(source, *parent):
+        found.parent_namesakes.append((parent, namesakes))
 
 
 async def _add_if_one_row(source: RowSource, name: Name, found: Relatives) -> None:

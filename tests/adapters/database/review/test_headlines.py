@@ -147,3 +147,12 @@ async def test_a_set_counts_the_rows_that_its_condition_only_just_leaves_out(any
     completed = await headline(writer, (update + "due < '2027-07-01'", 4), (update + "due IS NULL", 2))
     assert "leaves out" not in dict(completed.facts)
     assert "leaves out" not in str((await listed(writer, (update + "fee < 3", 2))).to_json())
+
+
+async def test_a_written_reference_is_told_from_its_namesakes(any_db):
+    writer = Writer(any_db, LIBRARY)
+    new = await headline(writer, "INSERT INTO loans (id, work_id, fee) VALUES (9, 2, 1)")
+    assert ("work", "Dune (medium DVD)") in new.facts
+    moved = await headline(writer, ("UPDATE loans SET work_id = 2 WHERE work_id = 3", 4))
+    assert moved.fields == (("work_id", "Emma", "Dune (medium DVD)"),)
+    assert ("work", "Emma") in (await headline(writer, "INSERT INTO loans (id, work_id, fee) VALUES (9, 3, 1)")).facts
