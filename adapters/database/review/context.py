@@ -378,6 +378,7 @@ class _Group:
             minor |= set(columns).intersection(readable_columns(table)).difference(self._telling_columns, table.key)
         if self._action == "insert":  # a row that belongs to nothing may be a mistake
             minor -= set([key.columns[0] for key in self._keys if not records_author(key)][:_NAMED_PARENTS_MAX])
+            minor -= set(self._relatives.unusual_nulls.get(table, ()))
         return () if minor.issuperset(fields) else tuple(name for name in fields if name in minor)
 
     @property

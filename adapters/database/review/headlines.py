@@ -33,6 +33,7 @@ _NAMES_MAX: Final = 3
 _PARENTS_MAX: Final = 2
 _NOTES_MAX: Final = 5
 _MISSES_MAX: Final = 2
+_NULLS_MAX: Final = 2
 _LISTED_NAMES_MAX: Final = 8
 _RULE_ROWS_MIN: Final = 3
 _DAY_CHARS: Final = 10
@@ -95,7 +96,7 @@ class _Rows:
             name=name,
             flag=flag,
             facts=tuple(self._with_namesakes(facts)),
-            fields=tuple(self._fields()),
+            fields=(*self._unusual_nulls(), *self._fields()),
             named_fields=(*named, *self._columns_in(name)),
             notes=tuple(self._notes(others)[:_NOTES_MAX]),
         )
@@ -155,6 +156,10 @@ class _Rows:
             rule = groups[0][0]
             is_constant = rule is not None and rule.kind == "value"
             yield name, self._old_values(name) if is_constant else "", ", ".join(texts)
+
+    def _unusual_nulls(self) -> list[tuple[str, str, str]]:
+        names = self._relatives.unusual_nulls.get(self._table, ()) if self._action == "insert" else ()
+        return [(name, "", "null") for name in names[:_NULLS_MAX]]
 
     def _rule_text(self, name: str, rule: Rule | None, group: Group) -> str:
         example = group.examples[0]

@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -21,6 +22,8 @@ _SEARCHED_ROWS_MAX: Final = 10_000
 _NAMESAKES_MAX: Final = 5
 _SAMPLE_ROWS_MAX: Final = 100
 _VALUE_CHARS_MAX: Final = 300
+_USUAL_SHARE: Final = 0.9
+_USUAL_ROWS_MIN: Final = 5
 
 
 async def read_namesakes(source: RowSource, change: RowChange) -> list[Row]:
@@ -75,4 +78,21 @@ async def read_sample(source: RowSource, table: Table, columns: list[str]) -> li
     query = f"SELECT {', '.join(source.select_list(table, columns))} FROM {table.sql} LIMIT {_SAMPLE_ROWS_MAX}"
     with suppress(Rejected):
         return [source.decode(columns, each) for each in (await ask(source.session, query)).rows]
+    return []
+
+
+async def read_unusual_nulls(source: RowSource, changes: Sequence[RowChange]) -> list[str]:
+    """Return the columns that all of these new rows leave null, and that nearly all rows of a sample fill."""
+    table = changes[0].table
+    names = [name for name in readable_columns(table) if all(each.row.get(name, "") is None for each in changes)]
+    if not names:
+        return []
+    counts = ", ".join(f"count({quoted(name)})" for name in names)
+    query = (
+        f"SELECT count(*), {counts} FROM (SELECT {column_list(names)} FROM {table.sql} LIMIT {_SAMPLE_ROWS_MAX}) AS s"
+    )
+    with suppress(Rejected):
+        total, *filled = map(int, (await ask(source.session, query)).rows[0])
+        needed = max(total * _USUAL_SHARE, _USUAL_ROWS_MIN)
+        return [name for name, count in zip(names, filled, strict=True) if count >= needed]
     return []

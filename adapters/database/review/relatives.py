@@ -12,7 +12,13 @@ from adapters.database.connection.client import Database
 from adapters.database.connection.rounds import both, together
 from adapters.database.review.crossings import Crossing, crossings
 from adapters.database.review.labels import Labels, labels_in, usable_keys
-from adapters.database.review.neighbours import has_one_row, read_namesakes, read_parent_namesakes, read_sample
+from adapters.database.review.neighbours import (
+    has_one_row,
+    read_namesakes,
+    read_parent_namesakes,
+    read_sample,
+    read_unusual_nulls,
+)
 from adapters.database.review.probable_keys import probable_keys
 from adapters.database.rows.catalog import Catalog, ForeignKey, Name, Table
 from adapters.database.rows.changes import Row, RowChange, by_table, known, pick
@@ -55,6 +61,7 @@ class Relatives:
         parent_namesakes: The parents to which a table's rows are all made to refer, each with its namesakes.
         tables_of_one_row: The parents' tables that have a single row.
         crossings: The written references that lead into another parent, unlike those of the table's other rows.
+        unusual_nulls: For a table with new rows, the result of `read_unusual_nulls`.
         near_misses: The rows that a statement's condition only just leaves out.
     """
 
@@ -67,6 +74,7 @@ class Relatives:
     parent_namesakes: list[tuple[Relative, list[Row]]] = field(default_factory=list)
     tables_of_one_row: set[Name] = field(default_factory=set)
     crossings: dict[Table, list[Crossing]] = field(default_factory=dict)
+    unusual_nulls: dict[Table, list[str]] = field(default_factory=dict)
     near_misses: dict[Table, list[str]] = field(default_factory=dict)
 
     def keys(self, table: Table) -> list[ForeignKey]:
@@ -106,6 +114,7 @@ async def relatives_in(source: RowSource, changes: Sequence[RowChange]) -> Relat
     extras += [_add_namesakes(source, group[0], found) for group in own.values() if len(group) == 1]
     samples: dict[Table, list[Row]] = {}
     extras += [_add_sample(source, group, samples) for group in own.values()]
+    extras += [_add_unusual_nulls(source, group, found) for group in own.values()]
     reads = both(source.session, labels_in(source, changes), together(source.session, extras, is_isolated=True))
     found.labels, _ = await reads
     found.parents = {reference: Relative(*each) for reference, each in found.labels.parents.items()}
@@ -127,6 +136,11 @@ async def relatives_in(source: RowSource, changes: Sequence[RowChange]) -> Relat
 
 async def _add_namesakes(source: RowSource, change: RowChange, found: Relatives) -> None:
     found.namesakes[change.table] = await read_namesakes(source, change)
+
+
+async def _add_unusual_nulls(source: RowSource, changes: Sequence[RowChange], found: Relatives) -> None:
+    if new := [each for each in changes if each.action == "insert"]:
+        found.unusual_nulls[new[0].table] = await read_unusual_nulls(source, new)
 
 
 def _assigned(changes: Sequence[RowChange], found: Relatives) -> Iterator[Relative]:

@@ -35,6 +35,8 @@ _NAMED_MAX: Final = 3
 _FACTS_MAX: Final = 3
 _NAME_CHARS_MAX: Final = 60
 _DIFFS_MAX: Final = 3
+_LACKING: Final = ("", "null")
+"""A headline's field that a new object lacks. It comes first, because the title will not mention it."""
 _COUNTED_ROWS: Final = re.compile(r"([\d,]+) rows? of ([^\s,;]+)")
 _LABEL: Final = re.compile(r"(\(new\)|[^\s(]+)(?: \((.*?)\)(?= of |$))?")
 """The key and the label in a row's name, such as `41 (Ann Lee)`."""
@@ -225,7 +227,7 @@ def _field_values(objects: Sequence[ObjectDiff], first: signed.Change, headline:
     if first.action is ChangeAction.DELETE and (first.headline or len(objects) > 1):
         return
     given = {name: (old, new) for name, old, new in headline.fields}
-    for name in fields:
+    for name in sorted(fields, key=lambda name: given.get(name) != _LACKING or first.action is not ChangeAction.CREATE):
         if name in first.minor_fields or (first.action is ChangeAction.CREATE and name in headline.named_fields):
             continue
         if name in given:

@@ -156,3 +156,11 @@ async def test_a_written_reference_is_told_from_its_namesakes(any_db):
     moved = await headline(writer, ("UPDATE loans SET work_id = 2 WHERE work_id = 3", 4))
     assert moved.fields == (("work_id", "Emma", "Dune (medium DVD)"),)
     assert ("work", "Emma") in (await headline(writer, "INSERT INTO loans (id, work_id, fee) VALUES (9, 3, 1)")).facts
+
+
+async def test_a_new_row_shows_the_null_in_a_column_that_other_rows_fill(any_db):
+    insert = "INSERT INTO loans (id, patron_id, work_id, branchcode) VALUES (9, 3, 3, 'NOR')"
+    (entry,) = (await listed(Writer(any_db, LIBRARY), insert)).changes
+    assert [name for name, _, new in entry.headline.fields if new == "null"] == ["fee"]
+    assert {"fee", "due", "note"}.intersection(entry.minor_fields) == {"due", "note"}
+    assert not entry.headline.flag
