@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from typing import Any, Final
 
-from adapters.database.review.labels import has_masked_label, label_columns
+from adapters.database.review.labels import has_masked_label, page_label_columns
 from adapters.database.review.naming import PROBABLY, Naming, records_author
 from adapters.database.review.relatives import Relatives, estimate_key
 from adapters.database.review.telling_columns import (
@@ -243,7 +243,7 @@ class _Group:
 
     def _is_in_name(self, facet: _Facet, row: Row) -> bool:
         label = self._naming.label(self._table, row) if self._table.visible_key else ""
-        is_name = facet.kind is Kind.IDENTIFIER or facet.name in label_columns(self._table)
+        is_name = facet.kind is Kind.IDENTIFIER or facet.name in page_label_columns(self._table)
         return is_name and bool(text := facet.text(row)) and f" {text} " in f" {label} ".replace(", ", " , ")
 
     @cached_property

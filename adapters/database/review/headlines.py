@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 from typing import Final
 
-from adapters.database.review.labels import has_masked_label, name_columns
+from adapters.database.review.labels import has_masked_label, name_columns, personal_name_columns
 from adapters.database.review.naming import Naming, records_author
 from adapters.database.review.patterns import Group, Patterns
 from adapters.database.review.places import Places, describe
@@ -81,7 +81,7 @@ class _Rows:
         statuses = [each for each in self._kept if each.role <= Role.SWITCH and each is not flagged][:1]
         skipped = [*self._written, *(each.column for each in self._splits)]
         name = self._name()
-        count = _PARENTS_MAX + (not self._relatives.labels.own_label(self._table, self._rows[0]))
+        count = _PARENTS_MAX + (not self._relatives.labels.page_label(self._table, self._rows[0]))
         places, named = Places(self._relatives, self._table, self._rows, skipped).facts(
             count, has_counts=not self._is_sample
         )
@@ -309,7 +309,7 @@ class _OneRow(_Rows):
             return []
         if self._siblings:
             names = [name for name in self._columns if all(each.get(name) != row.get(name) for each in self._siblings)]
-        elif not self._relatives.labels.own_label(self._table, row):
+        elif not self._relatives.labels.page_label(self._table, row):
             names = [name for name, kind in self._columns.items() if kind is Kind.DATE]
         else:
             names = []
@@ -329,7 +329,8 @@ class _OneRow(_Rows):
                 table, row = parent
                 names = [name for name in readable_columns(table) if name not in table.key]
                 texts = {name: text_of(self._relatives.labels.dialect, table, name, row.get(name)) for name in names}
-                alike = [name for name in ranked(table, texts) if kind_of(table, name, texts[name]) in kinds]
+                wanted = kinds - {Kind.DATE} if personal_name_columns(table) else kinds  # such as a date of birth
+                alike = [name for name in ranked(table, texts) if kind_of(table, name, texts[name]) in wanted]
                 role = self._naming.reference_name(self._table, key)
                 found += [
                     (f"{role}'s {name}", texts[name]) for name in alike if not is_routine(table, name, texts[name])

@@ -14,7 +14,7 @@ from adapters.database.connection.rounds import together
 from adapters.database.rows.catalog import Catalog, ForeignKey, Table
 from adapters.database.rows.changes import Row, RowChange, Value, by_table, known
 from adapters.database.rows.dialect import Dialect
-from adapters.database.rows.display import row_name, row_names, shown_column_safely
+from adapters.database.rows.display import row_name, row_names, shown_column_safely, shown_safely
 from adapters.database.rows.source import RowSource
 from remit import Rejected
 
@@ -24,6 +24,9 @@ _PARTS_MAX: Final = 2
 _OWNERS_MAX: Final = 2
 _PERSONAL: Final = ("firstname", "lastname", "fullname", "displayname", "username", "login", "email", "emailaddress")
 _NAMES: Final = (*_PERSONAL[:4], "name", "title", "subject", "label", *_PERSONAL[4:])
+_GIVEN_NAME: Final = "(first|given|fore|christian|f)names?|name(first|given)"
+_FAMILY_NAME: Final = "(last|family|sur|l)names?|name(last|family)"
+_ID_NAME: Final = re.compile(r".(_id|_ID|Id|ID)$")
 _Reference = tuple[ForeignKey, tuple[str, ...]]
 
 
@@ -74,10 +77,46 @@ def _separator(*columns: str) -> str:
     return " " if list(map(_plain, columns)) == ["firstname", "lastname"] else ", "
 
 
+@lru_cache(maxsize=256)
+def page_label_columns(table: Table) -> tuple[str, ...]:
+    """Like `label_columns` with more spellings. Those cannot be added there, because signed texts depend on it."""
+    signed = label_columns(table)
+    if table.name_columns:
+        return signed
+    if personal := personal_name_columns(table):
+        return tuple(dict.fromkeys((*personal, *signed)))
+    if any(_plain(name) not in _PERSONAL[4:] for name in signed):
+        return signed
+    own = _spelled(table, "name|title|label") or _spelled(table, _FAMILY_NAME)
+    refers = table.references or any(_ID_NAME.search(name) for name in table.columns if name not in table.key)
+    if not (own or signed or refers):  # elsewhere than in a lookup table, a description is a remark
+        own = _spelled(table, "description|descr?")
+    return (*own[:1], *signed)
+
+
+@lru_cache(maxsize=256)
+def personal_name_columns(table: Table) -> tuple[str, ...]:
+    """Return the columns of a given and a family name, if the table has both."""
+    family = _spelled(table, _FAMILY_NAME)
+    given = _spelled(table, _GIVEN_NAME) or _spelled(table, "name")
+    return (given[0], family[0]) if given and family else ()
+
+
+def _spelled(table: Table, pattern: str) -> list[str]:
+    """Return the columns with such a name, which may follow the noun of the table or its key, as in `branchname`."""
+    plural = _plain(table.name)
+    nouns = {plural, plural.removesuffix("s"), plural.removesuffix("es"), re.sub("ies$", "y", plural)}
+    if len(table.key) == 1 and not any(key.columns == table.key for key in table.references):
+        nouns.add(re.sub("(id|code|no|number|key)$", "", _plain(table.key[0])))
+    spelling = re.compile(f"({'|'.join(map(re.escape, nouns))})?({pattern})")
+    readable = (name for name in table.visible if name not in table.key and not table.columns[name].is_unreviewed)
+    return [name for name in readable if spelling.fullmatch(_plain(name))]
+
+
 def name_columns(table: Table, row: Row) -> list[str]:
-    """Return the column that has a row's name, or those of a first and a last name."""
-    names = [name for name in label_columns(table) if isinstance(row.get(name), str)][:_PARTS_MAX]
-    return names if _separator(*names) == " " else names[:1]
+    """Return the column that has a row's name on a page, or those of a given and a family name."""
+    names = [name for name in page_label_columns(table) if isinstance(row.get(name), str)][:_PARTS_MAX]
+    return names if tuple(names) == personal_name_columns(table) else names[:1]
 
 
 def _labelled(name: str, label: str) -> str:
@@ -135,10 +174,19 @@ class Labels:
             self._owner_labels[content] = self._labels(table, [row])[0]
         return self._owner_labels[content]
 
+    def page_label(self, table: Table, row: Row) -> str:
+        """Like `own_label`, for the texts that are not signed."""
+        columns = page_label_columns(table)
+        if columns == label_columns(table):
+            return self.own_label(table, row)
+        names = [name for name in columns if isinstance(row.get(name), str)][:_PARTS_MAX]
+        texts = (str(shown_safely(self.dialect, table, name, row[name], _CHARS_MAX)) for name in names)
+        return (" " if tuple(names) == personal_name_columns(table) else ", ").join(filter(None, texts))
+
     def short_label(self, table: Table, row: Row) -> str:
-        """Like `own_label`, without a second part such as an email address. A first and a last name stay together."""
+        """Like `page_label`, without a second part such as an email address. A first and a last name stay together."""
         names = name_columns(table, row)
-        return self.own_label(table, {name: row[name] for name in names}) or self.own_label(table, row)
+        return self.page_label(table, {name: row[name] for name in names}) or self.page_label(table, row)
 
     def _labels(self, table: Table, rows: Sequence[Row]) -> list[str]:
         """Each label has the first of the row's label columns that have a value."""

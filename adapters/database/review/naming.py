@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final
 
-from adapters.database.review.labels import is_person
+from adapters.database.review.labels import is_person, personal_name_columns
 from adapters.database.review.relatives import Relative, Relatives
 from adapters.database.review.telling_columns import (
     Kind,
@@ -78,7 +78,7 @@ class Naming:
         parent = self._relatives.parent(key, row)
         if parent is None:
             return ""
-        label = self._relatives.labels.own_label(*parent)
+        label = self._relatives.labels.page_label(*parent)
         if not label:
             return self._title(*parent, is_dated=True)
         if is_short:
@@ -107,7 +107,7 @@ class Naming:
         table, row = parent
         others = next((rows for each, rows in self._relatives.parent_namesakes if each == parent), [])
         owners = self.owner_keys(table)
-        if not is_person(table):
+        if not (is_person(table) or personal_name_columns(table)):
             owning = [name for key in owners for name in key.columns]
             others = [each for each in others if all(each.get(name) == row.get(name) for name in owning)]
         if not others:
@@ -133,7 +133,7 @@ class Naming:
         if not table.visible_key:  # its name has its first values
             return name
         label = self.label(table, row)
-        if is_dated and not self._relatives.labels.own_label(table, row):
+        if is_dated and not self._relatives.labels.page_label(table, row):
             label = ", ".join(filter(None, [label, self._date(Relative(table, row))]))
         return f"{name} ({label})" if label else name
 

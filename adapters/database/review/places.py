@@ -72,7 +72,7 @@ class Places:
             if parents is None:
                 continue
             near.append(parents)
-            is_named = all(self._relatives.labels.own_label(*each) for each in parents.rows[:1] if each)
+            is_named = all(self._relatives.labels.page_label(*each) for each in parents.rows[:1] if each)
             for owner in self._naming.owner_keys(parents.table):
                 rows = [each.row if each else {} for each in parents.rows]
                 owners = self._ancestors(parents.table, (key, owner), rows, parents.counts)
@@ -151,7 +151,7 @@ def describe(relatives: Relatives, parent: Relative, *, is_brief: bool = False) 
     """Return a parent's name, its state, and what tells it from namesakes. A person's name has its second part."""
     name = _name(relatives, parent)
     if is_person(parent.table):
-        name = relatives.labels.own_label(*parent) or name
+        name = relatives.labels.page_label(*parent) or name
     status = "" if is_brief else status_of(relatives, *parent)
     details = ", ".join(filter(None, [status, *Naming(relatives).distinctions(parent)]))
     return f"{name} ({details})" if details else name

@@ -10,7 +10,7 @@ from functools import lru_cache
 from itertools import zip_longest
 from typing import Final
 
-from adapters.database.review.labels import label_columns
+from adapters.database.review.labels import page_label_columns
 from adapters.database.rows.catalog import Column, Table
 from adapters.database.rows.changes import Masked, Row, Unknown, Value
 from adapters.database.rows.dialect import Dialect
@@ -97,7 +97,7 @@ def kind_of(table: Table, name: str, text: str) -> Kind:
     named = words(name)
     if is_date(text):
         return Kind.BOOKKEEPING if records_modification(column) else Kind.DATE
-    if name in label_columns(table) or name in identifier_columns(table):
+    if name in page_label_columns(table) or name in identifier_columns(table):
         return Kind.IDENTIFIER
     if _REFERENCE.fullmatch(named):
         return Kind.REFERENCE

@@ -164,3 +164,16 @@ async def test_a_new_row_shows_the_null_in_a_column_that_other_rows_fill(any_db)
     assert [name for name, _, new in entry.headline.fields if new == "null"] == ["fee"]
     assert {"fee", "due", "note"}.intersection(entry.minor_fields) == {"due", "note"}
     assert not entry.headline.flag
+
+
+async def test_people_and_lookup_rows_have_their_names_only_outside_the_signed_text(any_db):
+    writer = Writer(any_db, LIBRARY)
+    for statement, names in {
+        "UPDATE patrons SET joined = NULL WHERE id = 1": ("Ann Lee", "patrons 1"),
+        "UPDATE branches SET branchname = 'North' WHERE branchcode = 'NOR'": ("Northgate", "branches NOR"),
+        "DELETE FROM kinds WHERE code = 'BK'": ("Book", "kinds BK"),
+    }.items():
+        (entry,) = (await listed(writer, statement)).changes
+        assert (entry.headline.name, entry.name) == names
+    new = await headline(writer, "INSERT INTO loans (id, patron_id, due) VALUES (9, 1, '2027-07-01 18:00:00')")
+    assert (new.facts, new.notes) == ((("patron", "Ann Lee"),), ())
