@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
@@ -24,7 +26,7 @@ from adapters.database.review.telling_columns import (
     text_of,
 )
 from adapters.database.rows.catalog import ForeignKey
-from adapters.database.rows.changes import Row, RowChange, Value
+from adapters.database.rows.changes import Row, RowChange, Value, by_table, known
 from adapters.database.rows.display import row_name
 from adapters.database.rows.timestamps import words
 from remit import Headline
@@ -37,13 +39,53 @@ _NULLS_MAX: Final = 2
 _LISTED_NAMES_MAX: Final = 8
 _RULE_ROWS_MIN: Final = 3
 _DAY_CHARS: Final = 10
+_REACHED_MAX: Final = 2
+_AMOUNTS: Final = (
+    re.compile(r"outstanding|balance|due|owed|unpaid|remaining", re.IGNORECASE),
+    re.compile(r"amount|total|price|cost|fee(?![a-z])|cents|quantity|qty", re.IGNORECASE),
+)
+"""What is still open says more than what was charged."""
 _Fact = tuple[str, str]
 
 
-def headline(relatives: Relatives, changes: Sequence[RowChange], patterns: Patterns, *, is_sample: bool) -> Headline:
+def headline(
+    relatives: Relatives,
+    changes: Sequence[RowChange],
+    patterns: Patterns,
+    reached: Sequence[RowChange],
+    *,
+    is_sample: bool,
+) -> Headline:
     """`patterns` are those of the same rows. If `changes` is a sample, they may be those of all rows."""
     rows = _OneRow if len(changes) == 1 and not is_sample else _Rows
-    return rows(relatives, changes, patterns, is_sample=is_sample).headline()
+    made = rows(relatives, changes, patterns, is_sample=is_sample).headline()
+    if is_sample:
+        return made
+    few = [each for group in by_table(reached).values() if len(group) <= _REACHED_MAX for each in group]
+    notes = list(dict.fromkeys(note for each in few if (note := _reached_note(relatives, each, changes))))
+    return replace(made, notes=(*notes[:_REACHED_MAX], *made.notes))
+
+
+def _reached_note(relatives: Relatives, change: RowChange, deleted: Sequence[RowChange]) -> _Fact | None:
+    """Say which row a foreign key deletes or unlinks, if it has an amount or a name, and whose it is among several."""
+    table, row = change.table, change.before or {}
+    naming = Naming(relatives)
+    taken = {*table.key, *(name for key in table.references for name in key.columns)}
+    texts = {name: text_of(relatives.labels.dialect, table, name, row.get(name)) for name in readable_columns(table)}
+    numbers = [name for name in texts if name not in taken and kind_of(table, name, texts[name]) is Kind.NUMBER]
+    amounts = [f"{name} {texts[name]}" for pattern in _AMOUNTS for name in numbers if pattern.search(name)]
+    text = amounts[0] if amounts else relatives.labels.short_label(table, row)
+    if not text:
+        return None
+    owners = (
+        naming.label(each.table, each.row)
+        for key in table.references
+        for each in (deleted if len(deleted) > 1 else ())
+        if key.parent == (each.table.schema, each.table.name)
+        and known(map(row.get, key.columns)) == _values(each.row, key.parent_columns)
+    )
+    owner = next(owners, "")
+    return f"{table.label}:", f"{text} ({owner})" if owner else text
 
 
 def _values(row: Row, names: Sequence[str]) -> tuple[Value, ...]:

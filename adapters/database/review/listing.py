@@ -112,9 +112,18 @@ def _headlines(parts: Sequence[Part], patterns: Sequence[Patterns], relatives: R
         kind = change_kind(each.all.examples[0]) if each.all.examples else None
         if group := groups.get(kind):
             event = group[0].table, group[0].action
-            made = headline(relatives, group, each, is_sample=has_no_count or unlisted[event] > 0)
+            reached = _reached(parts, group[0])
+            made = headline(relatives, group, each, reached, is_sample=has_no_count or unlisted[event] > 0)
             found[kind] = replace(made, count=0 if has_no_count else len(rows[event]) + unlisted[event])
     return found
+
+
+def _reached(parts: Sequence[Part], change: RowChange) -> list[RowChange]:
+    """Return the rows that foreign keys change because of the deletions from this row's table."""
+    if change.action != "delete":
+        return []
+    own = (part for part in parts if any(not each.cause and each.table is change.table for each in part.changes[:1]))
+    return [each for part in own for each in part.changes if each.cause]
 
 
 def _without_secrets(

@@ -177,3 +177,12 @@ async def test_people_and_lookup_rows_have_their_names_only_outside_the_signed_t
         assert (entry.headline.name, entry.name) == names
     new = await headline(writer, "INSERT INTO loans (id, patron_id, due) VALUES (9, 1, '2027-07-01 18:00:00')")
     assert (new.facts, new.notes) == ((("patron", "Ann Lee"),), ())
+
+
+async def test_a_deletion_says_which_few_rows_its_foreign_keys_reach(any_db):
+    writer = Writer(any_db, LIBRARY)
+    assert (await headline(writer, ("DELETE FROM patrons WHERE id >= 2", 2))).notes[0] == (
+        "loans:",
+        "fee 35 (Ben Roy)",
+    )
+    assert "loans:" not in dict((await headline(writer, "DELETE FROM patrons WHERE id = 1")).notes), "they are many"
