@@ -25,7 +25,7 @@ async def test_six_rows_fit_a_laptop_and_five_a_phone_and_the_keys_work(tmp_path
         with contextlib.closing(sqlite3.connect(tmp_path / "shop.db")) as database, database:
             database.execute("UPDATE customer SET name = ?", [LONG_NAME])
         async with home.agent() as agent:
-            command_ids = [await home.propose(agent, KINDS[number % 4], number + 1, number + 1) for number in range(8)]
+            command_ids = [await home.propose(agent, KINDS[number % 4], number + 1, number + 1) for number in range(20)]
         async with browsing(home.desk, window, "--operator", "olivia") as url:
             for width, height, count in ((390, 844, 5), (1280, 800, 6)):
                 await window.resize(width, height)
