@@ -47,4 +47,4 @@ def sign_assertion(key: ClientKey, *, client_id: str, issuer: str, assertion_id:
         "jti": assertion_id,
     }
     algorithm = "EdDSA" if isinstance(key, Ed25519PrivateKey) else "ES256"
-    return jwt.encode(claims, key, algorithm=algorithm)
+    return jwt.encode(claims, jwt.Key.load(key, algorithm), algorithm=algorithm)

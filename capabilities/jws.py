@@ -52,7 +52,7 @@ class AuthenticatedPayload:
 
 def authenticate(raw: str, keys: KeyLookup) -> AuthenticatedPayload:
     """Check everything about a token but its claims. Raises CredentialError; the work is bounded by the length cap."""
-    from jwt import PyJWTError
+    from jwt import Key, PyJWTError
 
     header_segment, payload_segment, signature_segment = split_token(raw)
     algorithm, kid = _token_header(parse_header(header_segment, _HEADER_MEMBERS))
@@ -65,7 +65,7 @@ def authenticate(raw: str, keys: KeyLookup) -> AuthenticatedPayload:
     if not is_canonical_signature(algorithm, with_low_s(signature) if algorithm is Algorithm.ES256 else signature):
         raise CredentialError(CredentialCode.BAD_SIGNATURE)
     try:
-        _decoder().decode(raw, key.public, algorithms=[key.algorithm.value])
+        _decoder().decode(raw, Key.load(key.public, key.algorithm.value), algorithms=[key.algorithm.value])
     except PyJWTError:
         raise CredentialError(CredentialCode.BAD_SIGNATURE) from None
     return AuthenticatedPayload(kid=kid, payload=payload)

@@ -115,7 +115,8 @@ class DeclaredTokens:
             if isinstance(claims.get("iss"), int):  # an app's ID is often configured as a number
                 claims["iss"] = str(claims["iss"])
             headers = {"kid": render_text(table.key_id, self._scope)} if table.key_id else None
-            return jwt.encode(claims, render_text(table.key, self._scope), table.algorithm, headers)
+            key = jwt.Key.load(render_text(table.key, self._scope), table.algorithm)
+            return jwt.encode(claims, key, table.algorithm, headers)
         except (BadValue, jwt.PyJWTError, ValueError, TypeError):
             # The library's message can quote the key. Replacing the secret ends the wait.
             message = f"The secret in token.jwt is not a private key for {table.algorithm}, or a claim has no value."

@@ -42,7 +42,7 @@ class Program:
         form = {
             "grant_type": "client_credentials",
             "client_assertion_type": ASSERTION_TYPE,
-            "client_assertion": jwt.encode(claims, key or self.key, "EdDSA"),
+            "client_assertion": jwt.encode(claims, jwt.Key.load(key or self.key, "EdDSA"), "EdDSA"),
             "resource": GATEWAY,
         }
         told = await self.http.post("/token", data=form)

@@ -116,7 +116,7 @@ def test_the_gateway_sends_a_bot_without_a_valid_token_to_the_token_endpoint(hom
     claims = jwt.decode(token, options={"verify_signature": False})
     claims |= {name: claims[name] - 3_600 for name in ("iat", "nbf", "exp")}
     key = (home.desk.home / load_config(home.desk.home).settings.issuer.key_file).read_text()
-    expired = jwt.encode(claims, key, "EdDSA", jwt.get_unverified_header(token))
+    expired = jwt.encode(claims, jwt.Key.load(key, "EdDSA"), "EdDSA", jwt.get_unverified_header(token))
     responses = [
         call(home.http, each, "query_command_status") for each in (expired, home.bot["client_secret"], "a.!.c")
     ]

@@ -65,7 +65,8 @@ class Program:
         claims |= {"jti": str(uuid.uuid4()), **changes}
         claims = {name: value for name, value in claims.items() if value is not None}
         signer = key or self.key
-        return jwt.encode(claims, signer, "EdDSA" if isinstance(signer, Ed25519PrivateKey) else "ES256", dict(header))
+        algorithm = "EdDSA" if isinstance(signer, Ed25519PrivateKey) else "ES256"
+        return jwt.encode(claims, jwt.Key.load(signer, algorithm), algorithm, dict(header))
 
     def form(self, **changes: str | None) -> dict[str, str]:
         fields: dict[str, str | None] = {

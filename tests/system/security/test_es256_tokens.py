@@ -27,9 +27,8 @@ def spellings(request, desk, tmp_path):
     assert desk.remit("token", "issue", "--agent", "writer", "--uses", "1", "--out", str(tmp_path / "token")).code == 0
     claims = json.loads(base64url.decode((tmp_path / "token").read_text().split(".")[1]))
     write_key_set(next(desk.home.rglob("*jwks*.json")), KeySet.of([EC_KEY.verification_key()]))
-    signed, _, encoded = jwt.encode(claims, EC_KEY.private, "ES256", {"kid": EC_KEY.kid, "typ": "at+jwt"}).rpartition(
-        "."
-    )
+    key = jwt.Key.load(EC_KEY.private, "ES256")
+    signed, _, encoded = jwt.encode(claims, key, "ES256", {"kid": EC_KEY.kid, "typ": "at+jwt"}).rpartition(".")
     signature = base64url.decode(encoded)
     s = int.from_bytes(signature[32:])
     values = sorted((s, P256_ORDER - s), reverse=request.param == "high S first")

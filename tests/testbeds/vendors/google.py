@@ -92,7 +92,7 @@ class Google(Vendor):
         try:
             claims = jwt.decode(
                 form.get("assertion", ""),
-                _private_key(0).public_key(),
+                jwt.Key.load(_private_key(0).public_key(), "RS256"),
                 ["RS256"],
                 audience=f"{self.url}/token",
                 issuer=ACCOUNT,

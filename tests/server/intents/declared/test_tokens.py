@@ -147,7 +147,7 @@ async def test_a_github_app_signs_in_with_its_key_file(api, tmp_path):
     async with session(configured_home(tmp_path, text, pem.decode())) as s:
         assert (await s.run("propose_thing", ref="a"))["state"] == "SUCCESS"
     login, write = (each.headers["authorization"].removeprefix("Bearer ") for each in api.requests)
-    claims = jwt.decode(login, key.public_key(), ["RS256"])
+    claims = jwt.decode(login, jwt.Key.load(key.public_key(), "RS256"), ["RS256"])
     assert (claims["iss"], claims["exp"] - claims["iat"], write) == ("42", 600, FETCHED)
 
 
