@@ -1,5 +1,6 @@
 """Sphinx settings for the manual. Build it with `make docs`."""
 
+import importlib
 import json
 import tomllib
 from collections.abc import Iterator
@@ -27,6 +28,10 @@ autodoc_member_order = "bysource"
 napoleon_use_ivar = True
 python_maximum_signature_line_length = 100
 toc_object_entries_show_parents = "hide"
+
+
+# Documenting a pydantic model adds annotations to BaseModel, after which pydantic refuses to build some new models.
+importlib.import_module("remit.testing")
 
 
 def _link_changelog(app: Sphinx, page: str, source: list[str]) -> None:

@@ -1,6 +1,7 @@
 """Fixtures that start real services, and the tie between tests and the manifest of required behaviours."""
 
 import gc
+import importlib
 import os
 import uuid
 from collections.abc import Iterator
@@ -50,6 +51,8 @@ sampling.set_full_variables()
 ports.use_for_new_homes()
 result_schemas.validate_everywhere()
 starter.install()
+# Workers import this on first use. If a test had then replaced `lapse_reason`, it would keep the replacement for good.
+importlib.import_module("execution.articles.added_steps.runner")
 caches.install()
 gc.set_threshold(*GC_THRESHOLDS)
 SHARED_SERVICES = ("wordpress", "github_emulator")

@@ -34,9 +34,7 @@ SECTIONS: Final = {
         "why": CommandIndexEntry("history.status", "Explain a command's state and what to do next."),
         "watch": CommandIndexEntry("history.watch", "Follow a command until it ends or needs a person."),
         "journal": CommandIndexEntry("history.status", "Show a command's event history."),
-        "history": CommandIndexEntry(
-            "history.history", "Find who changed a row, a file or another object, or sum up a period."
-        ),
+        "history": CommandIndexEntry("history.history", "Find who changed a row or a file, or sum up a period."),
         "reads": CommandIndexEntry("history.reads", "List what agents have read from your systems."),
         "approvals": CommandIndexEntry("history.approvals", "List or export who approved or rejected what."),
         "acts": CommandIndexEntry("history.acts", "List people's actions and check their signatures."),

@@ -197,7 +197,7 @@ def test_the_undo_of_a_revoked_agents_work_loses_no_edit_and_repeats_nothing():
 
 
 def test_a_change_in_batches_is_counted_exactly_however_it_is_stopped():
-    report = run_all_schedules(sampled(12, full=25), world=BatchWorld.name, intents=WORLDS)
+    report = run_all_schedules(sampled(25, full=50), world=BatchWorld.name, intents=WORLDS)
     assert report.failed == []
     laws = (Invariant.NO_DUPLICATE, Invariant.STOPS_HOLD, Invariant.UNWOUND_IS_TRUE, Invariant.UNDO_KEEPS_CHANGES)
     assert min(report.kills, *(report.checked[each] for each in laws)) > 0

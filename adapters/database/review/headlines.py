@@ -115,6 +115,7 @@ class _Rows:
         self._action = changes[0].action
         self._written = changes[0].written if self._action == "update" else ()
         self._rows = list(map(relatives.row, changes))
+        self._new_rows = [change.row for change in changes]
         self._splits = [] if self._action == "insert" else splits(relatives, self._table, self._rows)
         self._kept = [each for each in self._splits if each.column not in self._written and not each.is_plain]
 
@@ -207,6 +208,9 @@ class _Rows:
         example = group.examples[0]
         if rule is not None and rule.kind == "value" and (text := self._value(name, example.row)):
             return text
+        if self._key_of(name) and rule is not None and rule.kind in ("amount", "percent"):  # IDs are no quantities
+            names = list(dict.fromkeys(self._value(name, row) for row in self._new_rows))
+            return ", ".join(names) if all(names) and len(names) <= _NAMES_MAX else "various"
         text = describe_rule(rule, name, group, self._relatives.labels)
         for start, sign in (("rises by ", "+"), ("falls by ", "−"), ("becomes ", "")):
             if text.startswith(start):
@@ -285,7 +289,7 @@ class _Rows:
         for name, column in self._patterns.assigned.items():
             if len(column.groups()) > 1 and len(self._rows) <= _RULE_ROWS_MIN:  # each row's values are shown
                 continue
-            for rule, group in column.groups().items():
+            for rule, group in () if self._key_of(name) else column.groups().items():
                 if rule and rule.kind in ("percent", "amount") and name in readable_columns(self._table):
                     sides = (group.examples[0].before or {}, group.examples[0].row)
                     return [("e.g.", " → ".join(self._text(name, side) for side in sides))]

@@ -61,8 +61,9 @@ function id_list($ids) {
  * Return where this request leads because it is for a former archive, or ''.
  *
  * Not all of them are a 404. WordPress finds a category under any parent, and serves a feed for a term that is gone.
+ * $entries gets what is stored for each location that was looked up.
  */
-function former_archive_target($uri) {
+function former_archive_target($uri, &$entries) {
     global $wp_rewrite;
     if (!is_404() && !is_category() && !is_tag()) {
         return '';
@@ -77,6 +78,7 @@ function former_archive_target($uri) {
     }
     foreach ($locations as $index => $location) {
         $entry = stored_redirect($location);
+        $entries[$location] = $entry;
         $target = empty($entry['archive']) ? '' : destination($entry);
         if ($target !== '' && isset($entry['term'])) {
             $parts = $index > 0 && preg_match($suffix, $uri, $found) ? $found : [];

@@ -147,16 +147,20 @@ function loops($source, $target) {
     return true;
 }
 
-function not_found_target($source) {
-    $target = redirect_target($source);
+/** $entries has the stored redirects that this request has already read, because scanners cause many 404s. */
+function not_found_target($source, $entries) {
+    $occupant = last_occupant($source);
+    $entry = array_key_exists($source, $entries) ? $entries[$source] : stored_redirect($source);
+    $target = destination($entry) ?: read_text($occupant, REDIRECT_TARGET);
     // Two simultaneous writes can form a loop that neither of them saw.
-    return $target === '' || loops($source, $target) ? moved_to($source) : $target;
+    return $target === '' || loops($source, $target) ? present_url($occupant, $source) : $target;
 }
 
 // This runs before WordPress guesses a similar URL. Browsers do not cache the redirect, so that it can be undone.
 add_action('template_redirect', function () {
     $uri = wp_unslash($_SERVER['REQUEST_URI'] ?? '');
-    $target = former_archive_target($uri) ?: (is_404() ? not_found_target(location($uri)) : '');
+    $entries = [];
+    $target = former_archive_target($uri, $entries) ?: (is_404() ? not_found_target(location($uri), $entries) : '');
     if (isset($_GET['remit_at']) && ($target !== '' || is_404())) {
         header('X-Remit-Can-Redirect: 1'); // a 404 from the web server, or WordPress's redirect of a live page, lacks it
     }

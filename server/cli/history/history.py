@@ -44,7 +44,7 @@ def search_history(
     ] = None,
     person: Annotated[str | None, typer.Option(help="Only this person or agent.")] = None,
 ) -> None:
-    """Find who changed a row, a file or another object, or sum up a period.
+    """Find who changed a row or a file, or sum up a period.
 
     With a name: its changes, newest first, with the agent, the person behind it, the approver and the undo.
     With --since instead: what each agent changed, what failed or was undone, and what still waits.

@@ -222,8 +222,10 @@ def _values(entries: Sequence[signed.Change], headline: Headline, change: Change
 def _field_values(objects: Sequence[ObjectDiff], first: signed.Change, headline: Headline) -> Iterator[RowValue]:
     """A field that the headline does not sum up has the values of the first few objects."""
     model = next((each for each in objects if each.listed is first), objects[0])
-    fields = model.fields or {}
-    alike = [each.fields for each in objects if each.fields and each.fields.keys() == fields.keys()]
+    # A row that already has one of its new values lacks that field. Rows with their own headline have their own line.
+    others = (each for each in objects if each is model or not each.listed.headline)
+    alike = [each.fields for each in others if each.fields and each.fields.keys() >= (model.fields or {}).keys()]
+    fields = dict.fromkeys(name for each in (model.fields or {}, *alike) for name in each)
     if first.action is ChangeAction.DELETE and (first.headline or len(objects) > 1):
         return
     given = {name: (old, new) for name, old, new in headline.fields}
@@ -233,7 +235,7 @@ def _field_values(objects: Sequence[ObjectDiff], first: signed.Change, headline:
         if name in given:
             yield from changed_value(name, *given[name]) if len(objects) == 1 else [RowValue(name, *given[name])]
             continue
-        cells = list(dict.fromkeys(each[name] for each in alike))
+        cells = list(dict.fromkeys(each[name] for each in alike if name in each))
         if len(cells) == 1:
             yield from _cell_values(name, cells[0], first.value_notes)
         elif first.action is ChangeAction.CHANGE:

@@ -47,6 +47,16 @@ def assert_in_order(text, *parts):
     assert positions == sorted(positions), text
 
 
+async def test_a_field_that_changes_only_in_a_later_row_is_shown(desk, tmp_path):
+    with contextlib.closing(sqlite3.connect(tmp_path / "shop.db")) as database, database:
+        database.execute("UPDATE delivery SET state = 5 + id WHERE id <= 2")
+    async with connected(desk) as agent:
+        waiting = await agent.propose(
+            "shop_sql", sql("UPDATE delivery SET state = 6, customer_id = 2 WHERE id <= 2", 2)
+        )
+    assert "state 7 → 6" in await row_of(desk, waiting)
+
+
 async def test_one_row_and_its_undo(desk):
     async with connected(desk) as agent:
         waiting = await agent.propose("shop_sql", sql(COMPLETE, title="Complete 8 January"), reason="Ann asked")

@@ -304,7 +304,8 @@ async def test_an_edit_holds_the_step_of_a_run_and_the_next_run_replaces_it(chai
     await chain.submit_ruling(run, "continue")
     view = await chain.until(run, lambda view: view.done or view.state == "AWAITING_APPROVAL")
     step = {"command_id": view.waiting_step}
-    assert "--step news" in await risks(chain, step)
+    assert "with Run a step on the article" in await risks(chain, step)
+    assert "--step news" in " ".join((await chain.screens(step))[1].split())
     await finish(chain, await new_run(chain, step))
     assert (await chain.until(step, lambda view: view.done)).ending == "cancelled"
     assert ["costs 999." in body["html"] for _, body in chain.social.posted] == [True]

@@ -158,6 +158,11 @@ async def test_a_written_reference_is_told_from_its_namesakes(any_db):
     assert ("work", "Emma") in (await headline(writer, "INSERT INTO loans (id, work_id, fee) VALUES (9, 3, 1)")).facts
 
 
+async def test_references_that_move_by_one_amount_are_named(any_db):
+    moved = await headline(Writer(any_db, TICKETS), ("UPDATE guest SET ticket_id = ticket_id + 1 WHERE id <= 5", 5))
+    assert moved.fields == (("ticket_id", "", "Basic, Day"),)
+
+
 async def test_a_new_row_shows_the_null_in_a_column_that_other_rows_fill(any_db):
     insert = "INSERT INTO loans (id, patron_id, work_id, branchcode) VALUES (9, 3, 3, 'NOR')"
     (entry,) = (await listed(Writer(any_db, LIBRARY), insert)).changes

@@ -92,7 +92,7 @@ def test_a_rotation_keeps_the_comments_however_the_file_was_saved(desk, encoding
     text = desk.settings.read_text().replace(f'"keys/{key}.pem"', f"'keys/{key}.pem'  # mine")
     desk.settings.write_text(text, encoding=encoding, newline="\r\n")
     kid = desk.remit("keys", "rotate").document["kid"]
-    assert desk.settings.read_bytes() == text.replace(f"'keys/{key}.pem'", f'"keys/{kid}.pem"').encode()
+    assert desk.settings.read_bytes() == text.replace(f"'keys/{key}.pem'", f"'keys/{kid}.pem'").encode()
 
 
 @pytest.mark.parametrize("step", ["jwks.json", "rotations.jsonl", "remit.toml"])

@@ -59,7 +59,7 @@ async def test_a_late_approval_names_the_command_that_unblocks_it(world, office,
     page = await olivia.get(place)
     assert fix in text(page)
     await olivia.submit(page, place, slug="how-to-brew-coffee")
-    assert f"until you run `{fix}`" in text(await olivia.get("/"))
+    assert f"until you run <code>{fix}</code>" in (await olivia.get("/")).text
     await world.turn(command_id)
     assert world.reality().live == []
     assert (await office.asks(*fix.split()[1:])).code == 0
