@@ -47,13 +47,14 @@ def add_phone(
     creates a passkey. Keep `remit up` running. With --json it asks nothing, and `remit people confirm` completes it.
     """
     from server.configuration.loader import load_config
+    from server.configuration.phones import phone_list
 
     config, output = load_config(home), Output(as_json)
     who, section = _person(config, name, distinct_values(system), is_new=approve)
     if ntfy is not None:
         _check_ntfy_server(ntfy)
     public_url = _console_address(config, url, ask=not as_json)
-    if ntfy is None and not as_json and f"phone-{who}" not in config.settings.notify:
+    if ntfy is None and not as_json and phone_list(who) not in config.settings.alerts.notify:
         question = f"Send alerts to the ntfy app? They pass through {NTFY_URL}, without titles or details."
         ntfy = NTFY_URL if typer.confirm(question, default=True) else None
     topic_url = _configure(config, who, public_url, ntfy)
@@ -127,12 +128,15 @@ def _console_address(config: Config, given: str | None, *, ask: bool) -> str:
 
 def _configure(config: Config, who: str, public_url: str, ntfy: str | None) -> str | None:
     """Edit remit.toml. Return the URL of the phone's ntfy topic, if it has one."""
+    from server.configuration.phones import phone_list
     from server.configuration.secret_files import save_secret
     from server.machine import new_secret
     from server.operations.people.operator_config import edit_config
 
-    name, file = f"phone-{who}", f"secrets/phone-{who}.url"
-    known = config.webhook_url(name).value if name in config.settings.notify else None
+    name = phone_list(who)
+    file = f"secrets/{name}.url"
+    # A list that gets no alerts may be that of a removed person of this name, who still knows its topic.
+    known = config.webhook_url(name).value if name in config.settings.alerts.notify else None
     is_new = ntfy is not None and not (known or "").startswith(f"{ntfy.rstrip('/')}/")
     topic_url = f"{(ntfy or '').rstrip('/')}/remit-{new_secret()}" if is_new else known
 

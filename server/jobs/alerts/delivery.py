@@ -20,6 +20,7 @@ from execution.ports import Clock, IdGenerator, MailMessage, Ports, WebhookEvent
 from execution.ports.alerts import Alert
 from execution.text.timestamps import format_timestamp
 from server.configuration.loader import Config
+from server.configuration.phones import is_phone_of_removed_person
 from server.jobs.alerts.wording import worded_for_readers
 from server.machine import SystemClock
 from server.permissions.terminal import everyone_uses_terminal
@@ -81,6 +82,8 @@ class AlertSender:
 
     async def _send_and_log_failure(self, name: str, alert: Alert, alert_id: str) -> bool:
         """Send once and log a failure. Return False if the alert should be sent again."""
+        if is_phone_of_removed_person(self.config.home, name):
+            return True
         result = await self._send_alert_once(name, alert, alert_id)
         if code := _error_code(result):
             log.warning("the alert to list %s failed: %s. Run `remit notify test %s`", name, code, name)

@@ -33,6 +33,7 @@ from server.configuration.loader import (
     load_settings_as_written,
     parse_settings,
 )
+from server.configuration.phones import phone_list
 from server.configuration.removed_people import without_removed
 from server.configuration.roles import OperatorRole
 from server.configuration.settings import Settings
@@ -132,6 +133,8 @@ def remove_operator(home: Path, name: str, *, dry_run: bool = False, by: str = "
             if operators_with_role(settings, role) == (name,):
                 raise CommandFailed("operator_needed", f"{name} is the only operator with the {role} role.", fix)
         del document["operator"][name]
+        if phone_list(name) in settings.alerts.notify:
+            document["alerts"]["notify"] = [each for each in settings.alerts.notify if each != phone_list(name)]
 
     try:
         if dry_run and is_writable(home):

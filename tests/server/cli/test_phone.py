@@ -18,6 +18,7 @@ from adapters.notify import webhook
 from adapters.notify.desktop import DesktopNotifier
 from execution.core.quiescence import Bounds
 from execution.ports import WebhookEvent
+from execution.ports.alerts import Alert
 from execution.store.batches.outage_log import OutageLog
 from execution.store.errors import StoreUnavailable
 from execution.store.maintenance import diagnostics
@@ -27,6 +28,7 @@ from server.cli.run import up_notices
 from server.configuration.loader import load_config
 from server.console.app import console_app
 from server.intents.ports import build_adapters
+from server.jobs.access_watch import AccessWatch
 from server.jobs.alerts import digest
 from server.jobs.alerts.delivery import AlertSender
 from tests.adapters.raw_server import answering, reply, serving
@@ -244,6 +246,50 @@ async def test_one_command_adds_a_colleague_who_approves_on_her_phone(office):
     ann = tomllib.loads(office.settings.read_text())["operator"]["ann"]
     assert (ann["roles"], ann["systems"]) == (["approve"], ["blog"])
     assert [each["origin"] for each in ann["passkeys"]] == [origin]
+
+
+async def add_ann(office, ntfy_url):
+    origin = "https://remit.example.org"
+    added = await office.asks("people", "add-phone", "ann", "--approve", "--url", origin, "--ntfy", ntfy_url)
+    async with open_installation(load_config(office.home)) as at:
+        phone = passkeys.Device(console_app(at), address=origin)
+        await phone.joins(added.document["url"])
+    assert (await office.asks("people", "confirm", "ann", phone.code)).code == 0
+    return added.document["ntfy_url"]
+
+
+@pytest.mark.parametrize("has_old_settings", [False, True])
+async def test_a_running_worker_sends_no_alert_to_the_phone_of_a_removed_person(office, has_old_settings):
+    configure(office, "[console]\nenabled = true")
+    alert = Alert(kind="test", summary="test message", lines=())
+    async with serving(answering(reply(200, b"{}"))) as ntfy:
+        await add_ann(office, ntfy.url)
+        old_settings = office.settings.read_text()
+        async with open_installation(load_config(office.home)) as at, aclosing(build_adapters(at)) as outside:
+            sender = AlertSender(ports=outside.ports, ids=at.ids, config=at.config, names=("phone-ann",))
+            await sender.alert(alert)
+            assert len(ntfy.requests) == 1
+            assert (await office.asks("people", "remove", "ann")).code == 0
+            assert load_config(office.home).settings.alerts.notify == ()
+            if has_old_settings:
+                office.settings.write_text(old_settings)
+            await AccessWatch(at).check()
+            await sender.alert(alert)
+    assert len(ntfy.requests) == 1
+
+
+async def test_the_next_person_of_that_name_gets_a_new_topic(office):
+    configure(office, "[console]\nenabled = true")
+    async with serving(answering(reply(200, b"{}"))) as ntfy:
+        first_topic = await add_ann(office, ntfy.url)
+        assert (await office.asks("people", "remove", "ann")).code == 0
+        second_topic = await add_ann(office, ntfy.url)
+        async with open_installation(load_config(office.home)) as at, aclosing(build_adapters(at)) as outside:
+            sender = AlertSender(ports=outside.ports, ids=at.ids, config=at.config, names=("phone-ann",))
+            await sender.alert(Alert(kind="test", summary="test message", lines=()))
+    (request,) = ntfy.requests
+    assert second_topic != first_topic
+    assert second_topic.endswith(json.loads(request.partition(b"\r\n\r\n")[2])["topic"])
 
 
 async def test_an_address_that_tailscale_does_not_publish_is_not_used(office, program, monkeypatch):
