@@ -51,7 +51,7 @@ def after_start(config: Config, up_command: str) -> list[str]:
     clients = connected_clients(config)
     steps = []
     if bots:
-        steps.append(f"Next, run your pipeline. You approve the proposals of {', '.join(bots)} in the console.")
+        steps.append(f"Next, run your pipeline. Proposals of {', '.join(bots)} that need you appear in the console.")
     if clients:
         opening = "For a chat" if bots else "Next"
         steps.append(

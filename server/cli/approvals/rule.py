@@ -31,8 +31,8 @@ _SHORT_RULE_HINT: Final = (
     "\nIt applies to new proposals under `remit up`, or whose token was issued with --allow-rules."
 )
 _LONG_RULE_HINT: Final = (
-    "\nIt applies to new proposals whose token was issued with --allow-rules, as by `remit up --allow-rules`. "
-    "Without that option, `remit up` accepts only rules with --agent and --for 1h or less."
+    "\nIt applies to new proposals of a bot that was added with --allow-rules, or whose token was issued with it. "
+    "For the agent of `remit up`, run `remit up --allow-rules`, or sign a rule with --agent and --for 1h or less."
 )
 _TEAM_RULE_HINT: Final = (
     "\nBy default, only rules with --agent and --for 1h or less apply to people's agents. "
