@@ -129,12 +129,15 @@ class Entries:
         before: dict[str, Any] | None = None
         after: dict[str, Any] | None = None
         whole = None
+        plain_values = {}
         if change.before is not None and change.after is not None:
             table = change.table
             names = tuple(each for each in table.visible if each in change.written or not table.visible_key)
             whole = (self._values(table, change.before, names), self._values(table, change.after, names))
             found = self._differences(table, change.before, change.after, *whole, has_labels=context is None)
             before, after = self._cut(found.before), self._cut(found.after)
+            if context is None:
+                plain_values = self._plain_values(change, *whole)
             whole = _without_unknown(whole, change.after)
             if found.removed:
                 cautions.append(f"removes the JSON {plural('key', len(found.removed))} {joined(found.removed)}")
@@ -159,7 +162,15 @@ class Entries:
             irreversible=irreversible,
             whole=whole,
             context=context or {},
+            plain_values=plain_values,
         )
+
+    def _plain_values(self, change: RowChange, old: dict[str, Any], new: dict[str, Any]) -> dict[str, tuple[Any, Any]]:
+        """Return the values of the assigned foreign keys that get a label."""
+        rows = (change.before or {}, change.row)
+        assigned = (name for name in old if name in change.written)
+        labelled = (name for name in assigned if any(self.labels.of_value(change.table, name, row) for row in rows))
+        return {name: (old[name], new[name]) for name in labelled}
 
     def _values(self, table: Table, row: Row, names: tuple[str, ...]) -> dict[str, Any]:
         return {name: shown(self.labels.dialect, table, name, row[name], sys.maxsize) for name in names}

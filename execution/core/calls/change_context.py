@@ -13,7 +13,15 @@ from dataclasses import asdict, replace
 from itertools import permutations
 from typing import Any, Final
 
-from execution.core.calls.changes import CONTEXT_ATTRIBUTES, Change, ChangeAction, ChangeList, Headline
+from execution.core.calls.changes import (
+    CONTEXT_ATTRIBUTES,
+    Change,
+    ChangeAction,
+    ChangeList,
+    DecimalText,
+    Headline,
+    field_json,
+)
 from execution.core.calls.list_summary import Item, is_irregularity, is_total, recognizable, summarize_items
 
 _HIGHLIGHTS_MAX: Final = 10
@@ -41,6 +49,8 @@ def context_json(changes: ChangeList, listed_max: int, mask: Callable[[str], str
             entry["headline"] = {
                 name: _all_masked(value, mask) for name, value in asdict(change.headline).items() if value
             }
+        if plain_values := _plain_values(change, mask):
+            entry["plain_values"] = plain_values
         entries.append(entry)
     if not (highlights or any(entries)):
         return None
@@ -56,6 +66,16 @@ def _entry(change: Change, mask: Callable[[str], str]) -> dict[str, Any]:
         "opaque_fields": list(map(mask, change.opaque_fields)),
     }
     return {name: value for name, value in entry.items() if value}
+
+
+def _plain_values(change: Change, mask: Callable[[str], str]) -> dict[str, list[str]]:
+    """Each value is stored as JSON, in which a number keeps its digits. A field with a secret is left out."""
+    found = {}
+    for name, values in change.plain_values.items():
+        stored = list(map(field_json, values))
+        if all(mask(text) == text for text in (name, *stored, *map(str, values))):
+            found[name] = stored
+    return found
 
 
 def _masked(texts: Mapping[str, str], mask: Callable[[str], str]) -> dict[str, str]:
@@ -84,9 +104,18 @@ def with_context(listed: ChangeList, text: str | None) -> ChangeList:
         }
         if "headline" in values:
             values["headline"] = Headline(**values["headline"])
+        if "plain_values" in values:
+            values["plain_values"] = _parsed_values(values["plain_values"])
         if values:
             changes[index] = replace(changes[index], **values)
     return replace(listed, changes=tuple(changes), highlights=tuple(document["highlights"]))
+
+
+def _parsed_values(stored: Mapping[str, Sequence[str]]) -> dict[str, list[Any]]:
+    try:
+        return {name: [json.loads(each, parse_float=DecimalText) for each in pair] for name, pair in stored.items()}
+    except ValueError:  # a mask that was applied to the whole result has replaced a number
+        return {}
 
 
 def _summaries(changes: ChangeList) -> Iterator[str]:

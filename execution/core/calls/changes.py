@@ -12,7 +12,15 @@ from typing import Any, Final
 from execution.core.events import canonical
 
 ChangeValue = str | Mapping[str, Any] | None
-CONTEXT_ATTRIBUTES: Final = ("full_name", "context", "value_notes", "minor_fields", "opaque_fields", "headline")
+CONTEXT_ATTRIBUTES: Final = (
+    "full_name",
+    "context",
+    "value_notes",
+    "minor_fields",
+    "opaque_fields",
+    "headline",
+    "plain_values",
+)
 """The attributes of a `Change` that only approvers get. They are stored apart from the list, and never compared."""
 _NUMBER: Final = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?(e[+-]?[0-9]+)?")
 
@@ -95,6 +103,7 @@ class Change:
         minor_fields: The fields that a page may fold, such as nulls and `updated_at`.
         opaque_fields: The fields that are never totalled or quoted above a list, such as references to other objects.
         headline: Remit's own connectors give it to one of the objects to which the same thing happens.
+        plain_values: For exports, the old and the new value of each field that a row shows with a label.
     """
 
     kind: str
@@ -114,6 +123,7 @@ class Change:
     minor_fields: tuple[str, ...] = field(default=(), compare=False, repr=False)
     opaque_fields: tuple[str, ...] = field(default=(), compare=False, repr=False)
     headline: Headline | None = field(default=None, compare=False, repr=False)
+    plain_values: Mapping[str, Sequence[Any]] = field(default_factory=dict, compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -33,7 +33,7 @@ def value_entries(written: Entry, objects: Sequence[ChangedObject]) -> Iterator[
 
 
 def _with_values(found: ChangedObject) -> Change:
-    """A small change stores a row's values only in its signed diff, each as `NAME: JSON`."""
+    """A small change stores a row's values in its signed diff, each as `NAME: JSON`, where some have a label."""
     if found.change.kind != "row" or not found.diff:
         return found.change
     sides: dict[str, dict[str, Any]] = {"-": {}, "+": {}}
@@ -43,4 +43,8 @@ def _with_values(found: ChangedObject) -> Change:
             sides[line[0]][name] = json.loads(value, parse_float=DecimalText)
         except ValueError:
             return found.change
+    for name, values in found.change.plain_values.items():
+        for side, plain in zip(sides.values(), values, strict=True):
+            if name in side:
+                side[name] = plain
     return replace(found.change, before=sides["-"], after=sides["+"])

@@ -62,6 +62,28 @@ async def test_a_row_has_its_possible_reads_its_proposals_and_its_changes(team):
     assert 'person is named "anne"' in (await export(team, "--person", "anne"))[1]
 
 
+async def test_a_foreign_key_is_exported_without_the_label_that_its_page_shows(team):
+    with contextlib.closing(sqlite3.connect(team.desk.home.parent / "shop.db")) as db:
+        db.executescript("""
+            CREATE TABLE zone (code TEXT PRIMARY KEY, name TEXT);
+            CREATE TABLE parcel (id INTEGER PRIMARY KEY, owner INTEGER REFERENCES customer, zone TEXT REFERENCES zone,
+                note TEXT);
+            INSERT INTO zone VALUES ('n (1)', 'North');
+            INSERT INTO parcel VALUES (1, 1, NULL, '1 (a)');
+        """)
+    ann = await team.agent("nightly")
+    sql = "UPDATE parcel SET owner = 2, zone = 'n (1)', note = '2 (b)' WHERE id = 1"
+    status = await ann.propose("shop_sql", {"statements": [{"sql": sql, "rows": 1}], "title": "Hand over"})
+    assert "n (1) (North)" in (await team.run("approve", status["command_id"], "--show", as_json=False)).stdout
+    await approved(team, ann, status)
+    rows, _ = await export(team, "parcel", "1")
+    assert columns([row for row in rows if row["event"] == "changed"], "field", "before", "after") == [
+        ("owner", "1", "2"),
+        ("zone", "NULL", "n (1)"),
+        ("note", "1 (a)", "2 (b)"),
+    ]
+
+
 async def test_a_refused_call_has_its_code_and_does_not_match_the_tables_that_it_may_change(team):
     with contextlib.closing(sqlite3.connect(team.desk.home.parent / "shop.db")) as db:
         db.execute("CREATE TABLE invoice (id INTEGER PRIMARY KEY)")
