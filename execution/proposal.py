@@ -416,6 +416,8 @@ class CallView:
     """For an intent's call that lists no changes, what the intent's author says that it does."""
     replaces_nothing: bool = False
     """Its intent has described it without a diff, as that of a message does."""
+    packed_changes: tuple[str, ...] = field(default=(), repr=False)
+    """The compressed lists that also have the objects which `changes` only counts."""
 
     @property
     def is_undone_on_request(self) -> bool:

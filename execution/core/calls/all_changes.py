@@ -99,11 +99,21 @@ def unpack_keys(results: Iterable[Mapping[str, Any]]) -> set[str]:
     return {key for _action, _kind, _name, key, *_values in _packed_rows(results)}
 
 
+def unpack_names(packed: str) -> list[tuple[str, str, str]]:
+    """Return the action, the kind, and the key or else the name of each change in a result of `pack`."""
+    return [(action, kind, key or name) for action, kind, name, key, *_values in _rows_of(packed)]
+
+
+def _rows_of(packed: str) -> list[list[Any]]:
+    rows: list[list[Any]] = json.loads(zlib.decompress(base64.b64decode(packed)))
+    return rows
+
+
 def _packed_rows(results: Iterable[Mapping[str, Any]]) -> list[list[Any]]:
     rows: list[list[Any]] = []
     for data in results:
         if packed := PreviewData.of(data).packed_changes:
-            rows += json.loads(zlib.decompress(base64.b64decode(packed)))
+            rows += _rows_of(packed)
     return rows
 
 

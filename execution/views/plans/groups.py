@@ -211,6 +211,7 @@ def _with_preview(call: CallView, preview: Preview) -> CallView:
         replaces_nothing=signed.changes == UNKNOWN and any(_describes_effect(each.data) for each in receipts.values()),
         may_ask_again=any(each.is_unseen for each in checked.values()),
         changes=signed.changes,
+        packed_changes=tuple(each.packed_changes for each in checked.values() if each.packed_changes),
     )
 
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import replace
-from typing import Final
+from itertools import chain
+from typing import Final, NamedTuple
 
-from execution.core.calls.changes import ChangeAction, ChangeList
+from execution.core.calls.changes import Change, ChangeAction, ChangeList
 from execution.core.calls.shown_values import is_on_request
 from execution.core.calls.signed_changes import PLAIN_KIND, UNKNOWN
 from execution.core.plans.groups import Reversibility
@@ -21,6 +21,18 @@ PAST: Final = {
     ChangeAction.CREATE: "created",
 }
 """In the order of a sum."""
+_UNPACKED_MAX: Final = 20_000
+"""Each status of a waiting plan has its sum, so this bounds the changes that are unpacked for it."""
+
+
+class Repeats(NamedTuple):
+    """The kind and the key of an object for each call that edits it again. With `may_be_more`, a sum is a maximum."""
+
+    objects: Sequence[tuple[str, str]] = ()
+    may_be_more: bool = False
+
+
+_NO_REPEATS: Final = Repeats()
 
 
 def changes_of(call: CallView) -> ChangeList:
@@ -28,19 +40,22 @@ def changes_of(call: CallView) -> ChangeList:
     return call.changes or UNKNOWN
 
 
-def count_changes(lists: Sequence[ChangeList]) -> str:
+def count_changes(lists: Sequence[ChangeList], repeats: Repeats = _NO_REPEATS) -> str:
     """Return, for example, `8 moved, 1 edited, 2 created.` The kind is named if there is only one."""
     changes = [change for each in lists for change in each.changes]
     counts: Counter[ChangeAction] = Counter()
     for change in changes:
         counts[change.action] += change.count
-    counts[ChangeAction.CHANGE] -= sum(each.repeats for each in lists)
+    counts[ChangeAction.CHANGE] -= sum(each.repeats for each in lists) + len(repeats.objects)
     kinds = {change.kind for change in changes if change.action in PAST}
     kind = kinds.pop() if len(kinds) == 1 and PLAIN_KIND not in kinds else ""
     parts: list[str] = []
     for action in (action for action in PAST if counts[action]):
         noun = f" {plural(kind, counts[action])}" if kind and not parts else ""
-        parts.append(f"{counts[action]:,}{noun} {PAST[action]}")
+        part = f"{counts[action]:,}{noun} {PAST[action]}"
+        if action is ChangeAction.CHANGE and repeats.may_be_more:
+            part = f"up to {part}" if parts else f"Up to {part}"
+        parts.append(part)
     if unknown := counts[ChangeAction.UNKNOWN]:
         parts.append(f"{unknown:,} {plural('call', unknown)} of unknown effect")
     is_partial = any(not each.is_complete and each != UNKNOWN for each in lists)
@@ -53,28 +68,74 @@ def count_plan_changes(calls: Sequence[CallView]) -> str:
     """Count a plan's changes, and then name its other calls: `1 row edited. Refund a payment (2 times).`"""
     actions = Counter(call.action for call in calls if call.action)
     named = [f"{action} ({count:,} times)." if count > 1 else f"{action}." for action, count in actions.items()]
-    lists = _without_repeated_edits([call for call in calls if not call.action])
+    counted = [call for call in calls if not call.action]
+    lists = list(map(changes_of, counted))
     if named and all(each.is_complete and not each.changes for each in lists):
         return " ".join(named)
-    return " ".join([count_changes(lists), *named])
+    return " ".join([count_changes(lists, repeated_edits(counted)), *named])
 
 
-def _without_repeated_edits(calls: Sequence[CallView]) -> list[ChangeList]:
-    """Return the lists of the calls, in which an object that several of them edit counts once."""
+def repeated_edits(calls: Sequence[CallView]) -> Repeats:
+    """Find the objects that several of the calls edit. A call's own repeats are in its list."""
+    groups = _edited_groups(calls)
+    shared = {group for group, count in Counter(chain.from_iterable(groups)).items() if count > 1}
+    room = _UNPACKED_MAX
     edited: set[tuple[str, ...]] = set()
-    lists = []
-    for call in calls:
+    again: list[tuple[str, str]] = []
+    may_be_more = False
+    for call, own_groups in zip(calls, groups, strict=True):
         listed = changes_of(call)
-        system = (call.intent.partition(".")[0], call.site)
+        named = [each for each in listed.changes if each.name and each.count == 1]
+        names: Sequence[tuple[str, str, str]] = [(each.action, each.kind, each.key or each.name) for each in named]
+        if shared & own_groups and _has_unlisted_edits(listed):
+            unpacked = _all_names(call) if listed.all_count <= room else []
+            room -= listed.all_count
+            may_be_more = may_be_more or not unpacked
+            names = unpacked or names
         edits: set[tuple[str, ...]] = set()
         others: set[tuple[str, ...]] = set()
-        for change in listed.changes:
-            if change.name and change.count == 1:
-                names = edits if change.action is ChangeAction.CHANGE else others
-                names.add((*system, change.kind, change.key or change.name))
-        lists.append(replace(listed, repeats=listed.repeats + len(edits & edited)))
-        edited = (edited | edits) - others  # after a move or a deletion, the name can be another object's
-    return lists
+        for action, kind, name in names:
+            found = edits if action == ChangeAction.CHANGE else others
+            found.add((*_system_of(call), kind, name))
+        again += [(each[-2], each[-1]) for each in edits & edited]
+        edited |= edits
+        edited -= others  # after a move or a deletion, the name can be another object's
+    return Repeats(again, may_be_more)
+
+
+def _system_of(call: CallView) -> tuple[str, str]:
+    return call.intent.partition(".")[0], call.site
+
+
+def _edits(listed: ChangeList) -> list[Change]:
+    return [change for change in listed.changes if change.action is ChangeAction.CHANGE]
+
+
+def _edited_groups(calls: Sequence[CallView]) -> list[set[tuple[str, ...]]]:
+    """Return the tables, or the kinds of other objects, that each call edits. A row's name starts with its table's."""
+    edits = [_edits(changes_of(call)) for call in calls]
+    knows_tables = all(change.name for change in chain.from_iterable(edits) if change.kind == "row")
+
+    def group(call: CallView, change: Change) -> tuple[str, ...]:
+        table = change.name.partition(" ")[0].removesuffix(":") if change.kind == "row" and knows_tables else ""
+        return *_system_of(call), change.kind, table
+
+    return [{group(call, change) for change in own} for call, own in zip(calls, edits, strict=True)]
+
+
+def _has_unlisted_edits(listed: ChangeList) -> bool:
+    """An entry such as `1 more row` counts one object, and has no key."""
+    return any(change.count > 1 or (listed.all_count and not change.key) for change in _edits(listed))
+
+
+def _all_names(call: CallView) -> list[tuple[str, str, str]]:
+    """Return nothing if the call has no list of all its changes, or if that may give two rows the same name."""
+    from execution.core.calls.all_changes import unpack_names  # most plans have no such list
+
+    names = [each for packed in call.packed_changes for each in unpack_names(packed)]
+    # A row without a key is named by a few of its columns, in parentheses like a key of several columns.
+    is_ambiguous = any(action == ChangeAction.CHANGE and name.endswith(")") for action, _, name in names)
+    return [] if is_ambiguous else names
 
 
 def is_undo(calls: Sequence[CallView]) -> bool:

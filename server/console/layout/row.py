@@ -15,7 +15,7 @@ from execution.proposal import CallView
 from execution.views.results.change_lists import changes_of
 from server.console.layout.change import Change, change_of
 from server.console.layout.changed_words import RowValue, changed_value, cut_text, words_of_html
-from server.console.layout.subjects import CASCADES, Subject, argument_values, merged, subjects_of
+from server.console.layout.subjects import CASCADES, Subject, argument_values, merged_over_calls, subjects_of
 from server.operations.approvals.call_screen import CustomApprovalScreen
 from server.operations.approvals.call_summary import CallSummary
 from server.operations.approvals.fields import field_label
@@ -92,9 +92,9 @@ def row_of_plan(calls: Sequence[CallView], summary: PlanSummary) -> Row:
         listed = changes_of(call)
         is_laid_out = index < _LAID_OUT_CALLS_MAX
         change = change_of({} if call.diff else call.arguments, [call.diff], listed) if is_laid_out else None
-        subjects += subjects_of(listed, change, call.title)
+        subjects.append((call, subjects_of(listed, change, call.title)))
     flag = _warning(risk for call in calls for risk in call.risks) or _irregularity(summary.comparisons)
-    row = _row(merged(subjects), flag)
+    row = _row(merged_over_calls(subjects), flag)
     if unread := max(len(calls) - _LAID_OUT_CALLS_MAX, 0):
         row = replace(row, values=[*row.values, *[RowValue()] * unread])
     said = ("Deletes ", CASCADES.capitalize())

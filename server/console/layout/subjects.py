@@ -10,7 +10,9 @@ from typing import Final
 from execution.core.calls import changes as signed
 from execution.core.calls.changes import ChangeAction, ChangeList, Headline
 from execution.core.calls.signed_changes import PLAIN_KIND
+from execution.proposal import CallView
 from execution.text.plurals import plural
+from execution.views.results.change_lists import Repeats, repeated_edits
 from server.console.layout.change import Change, Diff
 from server.console.layout.changed_words import (
     VALUE_CHARS_MAX,
@@ -31,6 +33,7 @@ _VERBS: Final = {
     ChangeAction.CHANGE: "Edit",
     ChangeAction.CREATE: "Create",
 }
+_EDIT: Final = _VERBS[ChangeAction.CHANGE]
 _NAMED_MAX: Final = 3
 _FACTS_MAX: Final = 3
 _NAME_CHARS_MAX: Final = 60
@@ -61,6 +64,8 @@ class Subject:
     notes: Sequence[Sequence[str]] = ()
     parents: Sequence[RowValue] = ()
     """The references of a new row that are among its `facts`, and so not among its `values`."""
+    is_maximum: bool = False
+    """Some objects may be in `count` several times."""
 
     @property
     def kind(self) -> str:
@@ -74,7 +79,8 @@ class Subject:
             return self.names[0]
         if self.count == 1 and self.noun.endswith("s"):  # the name of a table
             return f"1 row of {self.noun}"
-        return f"{self.count:,} {self.noun if self.noun.endswith('s') else plural(self.noun, self.count)}"
+        name = f"{self.count:,} {self.noun if self.noun.endswith('s') else plural(self.noun, self.count)}"
+        return f"up to {name}" if self.is_maximum else name
 
     @property
     def examples(self) -> str:
@@ -105,6 +111,22 @@ def merged(subjects: Sequence[Subject], *, is_counted: bool = False) -> list[Sub
         groups.setdefault((each.verb, each.noun), []).append(each)
     joined = [_joined(group, is_counted=is_counted) for group in groups.values()]
     return sorted(joined, key=lambda each: each.verb != _VERBS[ChangeAction.DELETE])
+
+
+def merged_over_calls(calls: Sequence[tuple[CallView, Sequence[Subject]]]) -> list[Subject]:
+    """Join the subjects of a plan's calls. An object that several of them edit counts once."""
+    joined = []
+    for subject in merged([each for _, own in calls for each in own]):
+        editors = [call for call, own in calls if any((each.verb, each.noun) == (_EDIT, subject.noun) for each in own)]
+        is_shared = subject.verb == _EDIT and subject.count > 1 and len(editors) > 1
+        joined.append(_without_repeats(subject, repeated_edits(editors)) if is_shared else subject)
+    return joined
+
+
+def _without_repeats(subject: Subject, repeats: Repeats) -> Subject:
+    table = f"{subject.noun} "
+    again = sum(kind == subject.noun or (kind == "row" and key.startswith(table)) for kind, key in repeats.objects)
+    return replace(subject, count=subject.count - again, is_maximum=repeats.may_be_more)
 
 
 def _joined(group: Sequence[Subject], *, is_counted: bool) -> Subject:

@@ -55,6 +55,7 @@ class PlanApprovalScreen(CustomApprovalScreen):
         calls = [asdict(call) for call in self.group.calls]
         for call in calls:
             del call["risks"]  # the document lists them once, for the whole plan
+            del call["packed_changes"]
         own = {"calls": calls, "point_of_no_return": self.group.pivot, "sum": plan_sum(self.group.calls)}
         return CustomApprovalScreen.document(self) | own
 

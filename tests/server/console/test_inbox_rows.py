@@ -57,6 +57,21 @@ async def test_a_field_that_changes_only_in_a_later_row_is_shown(desk, tmp_path)
     assert "state 7 → 6" in await row_of(desk, waiting)
 
 
+@pytest.mark.parametrize(("key", "count"), [("id", "150"), ("id, shelf", r"[Uu]p to (1[5-9]\d|200)")])
+async def test_a_plan_counts_a_row_once_although_its_calls_list_only_some(desk, tmp_path, key, count):
+    with contextlib.closing(sqlite3.connect(tmp_path / "shop.db")) as database, database:
+        database.execute(f"CREATE TABLE crate (id int, shelf int, a int, b int, PRIMARY KEY ({key}))")
+        database.executemany("INSERT INTO crate VALUES (?, 1, 0, 0)", [(number,) for number in range(1, 151)])
+    assert (await desk.asks("wrap", "shop", "--yes")).code == 0
+    statements = ("UPDATE crate SET a = 1 WHERE id <= 100", "UPDATE crate SET b = 1 WHERE id > 50")
+    async with connected(desk) as agent:
+        waiting = await agent.plan(*(call("shop_sql", **sql(each, 100)) for each in statements))
+    row, fold = await parts_of(desk, waiting)
+    assert re.search(f"Edit {count} crates", row), row
+    for said in (fold, waiting["say_to_user"], await terminal_of(desk, waiting)):
+        assert re.search(f"{count} rows edited", said), said
+
+
 async def test_one_row_and_its_undo(desk):
     async with connected(desk) as agent:
         waiting = await agent.propose("shop_sql", sql(COMPLETE, title="Complete 8 January"), reason="Ann asked")

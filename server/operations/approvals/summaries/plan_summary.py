@@ -10,15 +10,24 @@ import re
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from itertools import groupby
 from typing import Final
 
 from capabilities.details import GrantAction
-from execution.core.calls.call_risks import counted
+from execution.core.calls.call_risks import counted, unit_of
 from execution.core.calls.changes import Change, ChangeAction
 from execution.core.calls.list_summary import is_irregularity
 from execution.proposal import CallView
+from execution.text.plurals import count_of
 from execution.text.titles import shorten_title
-from execution.views.results.change_lists import PAST, changes_of, count_plan_changes, describe_reversibility, is_undo
+from execution.views.results.change_lists import (
+    PAST,
+    changes_of,
+    count_plan_changes,
+    describe_reversibility,
+    is_undo,
+    repeated_edits,
+)
 from server.operations.approvals.html_text import readable_lines
 from server.operations.approvals.summaries.list_highlights import compare_calls
 from server.operations.approvals.summaries.plan_highlights import Highlight, plan_highlights
@@ -118,7 +127,7 @@ def _summary_line(members: Sequence[tuple[CallView, Change]], folder: str) -> Su
         elif not (call.diff or call.undoes or first.name):  # only its arguments say what it does
             detail = argument_detail(call.arguments)
     else:
-        text = _several_changes(call, changes, folder)
+        text = _several_changes(call, changes, folder, _count_objects(members))
         names = [_short_name(change) or each.title for each, change in members if change.count == 1]
         more = sum(change.count for change in changes) - len(names[:NAMED_MAX])
         detail = ", ".join(names[:NAMED_MAX]) + (f" and {more:,} more" if more and names else "")
@@ -129,6 +138,21 @@ def _summary_line(members: Sequence[tuple[CallView, Change]], folder: str) -> Su
     return SummaryLine(
         action=first.action, text=text, detail=detail, position=call.position, is_named=bool(call.action)
     )
+
+
+def _count_objects(members: Sequence[tuple[CallView, Change]]) -> str:
+    """Return e.g. `3 rows`. An object that is edited several times counts once."""
+    changes = [change for _, change in members]
+    if len(members) == 1 or changes[0].action is not ChangeAction.CHANGE:
+        return counted(changes)
+    calls = []
+    for _, own in groupby(members, lambda member: member[0].position):
+        (call, *_), listed = zip(*own, strict=True)
+        calls.append(replace(call, changes=replace(changes_of(call), changes=listed)))
+    repeats = repeated_edits(calls)
+    repeat_count = len(repeats.objects) + sum(changes_of(call).repeats for call in calls)
+    text = count_of(sum(change.count for change in changes) - repeat_count, unit_of(changes))
+    return f"up to {text}" if repeats.may_be_more else text
 
 
 def _example(call: CallView, change: Change) -> str:
@@ -153,18 +177,18 @@ def _single_change(call: CallView, change: Change, folder: str) -> str:
     return f"{name} {PAST[change.action]}{target}"
 
 
-def _several_changes(call: CallView, changes: Sequence[Change], folder: str) -> str:
+def _several_changes(call: CallView, changes: Sequence[Change], folder: str, objects: str) -> str:
     first = changes[0]
     if first.action is ChangeAction.UNKNOWN:
         return f"{len(changes):,} calls of {call.tool.removeprefix('propose_')}"
     source, target = (_place(name, folder) for name in (first.name, first.destination))
     if first.action is not ChangeAction.MOVE:
         verb = "reverted" if call.undoes and first.action is ChangeAction.CHANGE else PAST[first.action]
-        return f"{counted(changes)} {verb}" + (f" in {source}" if source else "")
+        return f"{objects} {verb}" + (f" in {source}" if source else "")
     back = " back" if call.undoes else ""
     if source == target:
-        return f"{counted(changes)} renamed{back}" + (f" in {source}" if source else "")
-    return f"{counted(changes)} moved{back} from {source} to {target}"
+        return f"{objects} renamed{back}" + (f" in {source}" if source else "")
+    return f"{objects} moved{back} from {source} to {target}"
 
 
 def _short_name(change: Change) -> str:

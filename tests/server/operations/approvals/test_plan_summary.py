@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from execution.core.calls.all_changes import pack
 from execution.core.calls.call_risks import SignedCall, call_risks
 from execution.core.calls.changes import Change, ChangeAction, ChangeList
 from execution.core.calls.check_fields import DIFF_FIELD, PreviewData
@@ -105,6 +106,39 @@ def test_values_that_can_be_put_back_are_no_risk_of_a_plan():
     summary = summarize_plan(plan(*[EDITS[0] | {"undo": "final", "undo_note": ON_REQUEST}] * 2))
     assert summary.highlights == []
     assert "on request" in summary.reversibility
+
+
+def edited_rows(table, numbers, *, is_packed=True):
+    """A call that shows its first row, and counts the others."""
+    every = [Change(kind="row", name=f"{table} {n}", key=f"{table} {n}", action=ChangeAction.CHANGE) for n in numbers]
+    rest = replace(every[0], name=f"{table}: {len(every) - 1} more rows", key="", count=len(every) - 1)
+    listed = ChangeList((every[0], rest), all_count=len(every) * is_packed)
+    return {"changes": listed, "packed_changes": (pack(every, str),) * is_packed}
+
+
+@pytest.mark.parametrize(
+    ("calls", "count"),
+    [
+        ([("item", range(100)), ("item", range(50, 150))], "150"),
+        ([("item", range(100)), ("item", range(100, 200))], "200"),
+        ([("item", (1, 2)), ("item", (3, 4)), ("item", (5, 2))], "5"),
+        ([("item", range(n, n + 100)) for n in range(10)], "109"),
+        ([("item", range(12_000))] * 2, "up to 23,999"),
+    ],
+)
+def test_rows_that_several_calls_edit_count_once(calls, count):
+    summary = summarize_plan(plan(*(edited_rows(*each) for each in calls)))
+    assert summary.counts == f"{count.capitalize()} rows edited."
+    if len(calls) == 10:
+        assert [line.text for line in summary.lines] == [f"{count} rows edited"]
+
+
+def test_without_all_rows_the_sum_is_a_maximum_if_the_calls_share_a_table():
+    def counts(*tables):
+        calls = (edited_rows(table, range(n, n + 100), is_packed=False) for n, table in enumerate(tables))
+        return summarize_plan(plan(*calls)).counts
+
+    assert (counts("item", "item"), counts("item", "shelf")) == ("Up to 200 rows edited.", "200 rows edited.")
 
 
 def test_the_sum_counts_unknown_calls_and_admits_an_incomplete_list():
