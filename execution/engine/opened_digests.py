@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Final
+from functools import partial
+from typing import TYPE_CHECKING, Final
 
 from execution.core.stale_reads.digests import ResultDigests
 from execution.ports.journal import JournalCipher
-from execution.store.reads.agent_reads import KeptRead
+from execution.store.reads.agent_reads import KeptRead, reads_without_digests
+
+if TYPE_CHECKING:
+    from execution.store.writer import Store
 
 _KEPT_CHARS_MAX: Final = 2_000_000
 """Of the packed digests, which take about twenty times as much memory once opened."""
@@ -33,3 +37,12 @@ class OpenedDigests:
             self._opened[read.command_id, packed] = digests
             self._chars += len(packed)
         return digests
+
+    async def drop_deleted(self, store: Store) -> None:
+        """Forget the digests that the journal no longer has. Any process may have erased them."""
+        if not self._opened:
+            return
+        command_ids = [command_id for command_id, _ in self._opened]
+        deleted = await store.read(partial(reads_without_digests, command_ids=command_ids))
+        self._opened = {key: digests for key, digests in self._opened.items() if key[0] not in deleted}
+        self._chars = sum(len(packed) for _, packed in self._opened)

@@ -99,6 +99,7 @@ class ReadRunner:
         expired = await store.read(partial(digests.expired_digest_ids, now_ms=now_ms))
         if not (contents or rows or expired):
             self._purged_until_ms = kept_since_ms
+            await self._env.opened_digests.drop_deleted(store)
             return False
         summaries = await store.read(partial(reads.summaries_of, command_ids=contents, since_ms=kept_since_ms))
         new = await self._digests_of(contents, now_ms)

@@ -11,6 +11,7 @@ from execution.store.schema import READS
 from execution.store.sql.statements import CompiledQuery
 
 PAGE_READS: Final = 128
+_IDS_AT_ONCE: Final = 500
 _R: Final = READS.c
 _SESSION: Final = func.coalesce(_R.session, literal_column("''"))
 _OWN: Final = (_R.tenant == bindparam("tenant_"), _R.principal == bindparam("principal_"))
@@ -98,6 +99,15 @@ def named_reads(conn: Connection, reader: Reader, command_ids: Sequence[str]) ->
     named = _KEPT.where(*_OWN, _HAS_CONTENT, _R.command_id.in_(command_ids), _R.created_at_ms >= reader.since_ms)
     newest_first = named.order_by(_R.created_at_ms.desc(), _R.command_id.desc())
     return [KeptRead(*row) for row in conn.execute(newest_first, _parameters(reader))]
+
+
+def reads_without_digests(conn: Connection, command_ids: Sequence[str]) -> set[str]:
+    """Return those of the reads that have no digests, or no longer exist."""
+    found = set(command_ids)
+    for first in range(0, len(command_ids), _IDS_AT_ONCE):
+        is_asked = _R.command_id.in_(command_ids[first : first + _IDS_AT_ONCE])
+        found.difference_update(conn.scalars(select(_R.command_id).where(is_asked, _R.digests.is_not(None))))
+    return found
 
 
 def has_read(conn: Connection, reader: Reader, system: str | None) -> bool:

@@ -1,9 +1,16 @@
 """After an hour only the digests of a read are left, and they go on guarding writes."""
 
+import contextlib
 import json
 
 import pytest
 
+from execution.bus.memory import MemoryBus
+from execution.intents.reads.runner import ReadRunner
+from execution.store.reads.agent_reads import KeptRead
+from server.app import open_installation
+from server.configuration.loader import load_config
+from server.intents.ports import worker_systems
 from server.intents.sharing import KEY_FILE
 from tests.support.stale_reads import PRODUCTS, TEXT, files, issues, journal, let_pass, rows, sessions_of
 
@@ -110,3 +117,23 @@ async def test_digests_need_the_workers_key_and_an_erasure_removes_them(desk, li
         for text, left in ((first["command_id"], 1), ("private-word", 0)):
             assert (await desk.asks("reads", "--search", text, "--erase", "--yes")).code == 0
             assert journal(desk, "SELECT count(digests) FROM reads") == [(left,)]
+
+
+async def test_a_worker_forgets_the_digests_that_another_process_has_erased(desk, lite):
+    async with rows(desk, lite) as system:
+        erased, kept = [(await system.read(number))["command_id"] for number in (1, 2)]
+        await let_pass(desk, 1.1)
+    stored = journal(desk, "SELECT command_id, digests FROM reads WHERE digests IS NOT NULL")
+    reads = [KeptRead(command_id, "sql", None, None, 0, "shop", "", "", packed) for command_id, packed in stored]
+    async with open_installation(load_config(desk.home)) as at, contextlib.aclosing(worker_systems(at)) as outside:
+        env = at.worker(outside.ports, MemoryBus()).env
+
+        def opened():
+            return {read.command_id: env.opened_digests.of(read, outside.ports.cipher) for read in reads}
+
+        before = opened()
+        assert (await desk.asks("reads", "--search", erased, "--erase", "--yes")).code == 0
+        runner = ReadRunner(env, outside.ports)
+        while await runner.purge():
+            pass
+        assert {name: each is before[name] for name, each in opened().items()} == {erased: False, kept: True}
