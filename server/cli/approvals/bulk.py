@@ -30,7 +30,7 @@ from server.operations.approvals.by_itself import OUT_OF_DATE, Candidate, Exclus
 from server.operations.approvals.plan_screen import PlanApprovalScreen
 from server.operations.approvals.recheck import is_outdated, recheck_selection, with_note_unless_compared
 from server.operations.approvals.revisions import compare_with_rejected
-from server.operations.approvals.selection import Selection, sequence_key
+from server.operations.approvals.selection import Selection
 
 if TYPE_CHECKING:
     from capabilities.keys import OperatorKey
@@ -140,7 +140,7 @@ async def approve_many(
     """
     waiting = await at.store.read(lambda conn: pending.awaiting_approval(conn, at.tenant, chosen, limit))
     compared = await recheck_selection(at, waiting)
-    items = _hold_after_outdated([await _load_item(at, command_id) for command_id in waiting])
+    items = _hold_after_outdated(at, [await _load_item(at, command_id) for command_id in waiting])
     items = [_with_comparison_note(item, compared) for item in items]
     documents = [item.document() for item in items]
     if key is None or not items:
@@ -199,7 +199,8 @@ async def _approve_in_turn(
         why = item.apart or await _approve_item(selection, item, key)
         progress.unknown = None
         if why is not None:
-            selection.skip(root)
+            if why != OUT_OF_DATE:  # the list has already excluded the calls that may depend on it
+                selection.skip(root)
             progress.refused.append({"content_hash": item.content_hash, "code": why})
             continue
         progress.approved.append(command_id)
@@ -234,16 +235,21 @@ def _excluded(item: BulkApprovalItem, exclusion: Exclusion) -> BulkApprovalItem:
     return replace(item, apart=exclusion.code, why_apart=exclusion.text)
 
 
-def _hold_after_outdated(items: Sequence[BulkApprovalItem]) -> list[BulkApprovalItem]:
-    """Exclude an agent's later calls to the same system, which the failure of the outdated call would have held."""
-    outdated = [item.shown.saga.root for item in items if item.apart == OUT_OF_DATE]
-
-    def follows_one(item: BulkApprovalItem) -> bool:
+def _hold_after_outdated(at: Installation, items: Sequence[BulkApprovalItem]) -> list[BulkApprovalItem]:
+    """Exclude the calls that a selection of the whole list would skip because an earlier one is out of date."""
+    selection = Selection(at)
+    held = set()
+    for item in sorted(items, key=lambda item: proposal_order(item.shown.saga.root)):
         root = item.shown.saga.root
-        earlier = (each for each in outdated if proposal_order(each) < proposal_order(root))
-        return item.apart is None and sequence_key(root) in map(sequence_key, earlier)
-
-    return [_excluded(item, _FOLLOWS_OUTDATED) if follows_one(item) else item for item in items]
+        if item.apart == OUT_OF_DATE:
+            selection.skip_outdated(item.shown)
+        elif selection.follows_skipped(root) or selection.needs_outdated(item.shown):
+            selection.skip(root)
+            held.add(root.command_id)
+    return [
+        _excluded(item, _FOLLOWS_OUTDATED) if item.apart is None and item.shown.approval.root_id in held else item
+        for item in items
+    ]
 
 
 async def _approve_item(selection: Selection, item: BulkApprovalItem, key: OperatorKey) -> str | None:

@@ -37,13 +37,25 @@ async def test_a_selection_skips_a_proposal_that_is_out_of_date(team):
     assert team.names() == ["x", "edited", "z"]
 
 
-async def test_the_command_line_leaves_out_a_proposal_that_is_out_of_date(team):
-    agent = await team.agent("ann.codex")
-    calls = [await agent.propose("shop_sql", rename("x", row)) for row in (1, 2, 3)]
+@pytest.mark.parametrize("place", ["console", "terminal"])
+async def test_only_the_calls_that_may_depend_on_an_outdated_one_are_held(team, place):
+    agent, ben = await team.agent("ann.codex"), await team.console("ben")
+    insertion = {"statements": [{"sql": "INSERT INTO customer VALUES (9, 'new')", "rows": 1}], "title": "Add"}
+    calls = [await agent.propose("shop_sql", each) for each in (rename("x", 2), rename("y", 3), insertion, rename("z"))]
+    selection = await ben.selection(*calls)
     edit_second_row(team)
-    items = (await team.run("approve", "--many", "--show")).document["items"]
-    reasons = {each["command_id"]: each["by_itself"] for each in items}
-    assert [reasons[each["command_id"]] for each in calls] == [None, "out_of_date", "follows_outdated_call"]
+    if place == "console":
+        await ben.post("/queue", selection)
+    else:
+        items = (await team.run("approve", "--many", "--show")).document["items"]
+        reasons = {each["command_id"]: each["by_itself"] for each in items}
+        assert [reasons[each["command_id"]] for each in calls] == ["out_of_date", None, *["follows_outdated_call"] * 2]
+        hashes = [word for each in items for word in ("--hash", each["content_hash"])]
+        await team.desk.asks("approve", "--many", *hashes, "--operator-key", str(team.desk.home / "operators/ben.pem"))
+    approvals = [(await team.at.status.view(each["command_id"])).approval.state for each in calls]
+    assert [state == "PENDING" for state in approvals] == [True, False, True, True]
+    await agent.ended(calls[1])
+    assert team.names() == ["a", "edited", "y"]
 
 
 async def test_a_conflict_within_a_selection_is_announced_and_its_results_are_counted(team):
