@@ -99,7 +99,7 @@ def _abandon_label(case: ReviewCase) -> str:
     if is_about_rollback(case):
         return "Abandon the rollback"
     if has_unknown_outcome(case.saga, case.review):
-        return "Give it up and roll back" if _abandoning_rolls_back(case) else "Leave it"
+        return "Give it up and roll back" if _abandoning_rolls_back(case) else "Give it up without rolling back"
     return "Abandon: keep the other version" if case.review.kind is ReviewKind.CONFLICT else "Abandon"
 
 

@@ -174,7 +174,8 @@ async def test_a_reservation_that_the_pivot_has_confirmed_is_not_gone():
 
 
 @pytest.mark.parametrize(
-    ("pivot", "label"), [(replace(UNCHECKED, lookup=find), "Give it up and roll back"), (UNCHECKED, "Leave it")]
+    ("pivot", "label"),
+    [(replace(UNCHECKED, lookup=find), "Give it up and roll back"), (UNCHECKED, "Give it up without rolling back")],
 )
 async def test_an_answer_that_rolls_back_says_so_in_its_label(pivot, label):
     async with Harness(order(RECORD, pivot), client=[]) as harness:

@@ -25,7 +25,7 @@ async def test_leaving_an_unknown_pivot_sends_nothing_more_and_names_what_stands
         harness.lose_response("entitle")
         command = (await harness.run()).command_id
         answer = answers_of(await open_case(harness, command))[-1]
-        assert (answer.label, answer.gist) == ("Leave it", "")
+        assert (answer.label, answer.gist) == ("Give it up without rolling back", "")
         assert "send nothing more" in answer.would
         assert "not rolled back: RECORD" in answer.would
         harness.clock.skip(3_600)

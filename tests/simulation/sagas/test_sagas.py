@@ -13,7 +13,7 @@ MUST_REACH = {
     "It happened",
     "It did not happen: send it again",
     "It did not happen: roll back",
-    "Leave it",
+    "Give it up without rolling back",
     "Retry",
     "Abandon",
     "Abandon the rollback",
