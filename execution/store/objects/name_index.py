@@ -11,7 +11,7 @@ from collections.abc import Collection, Sequence
 from functools import cache
 from typing import Final, NamedTuple
 
-from sqlalchemy import Connection, bindparam, func, insert, literal_column, or_, select
+from sqlalchemy import BigInteger, Connection, bindparam, func, insert, literal, literal_column, or_, select
 
 from execution.store import schema
 from execution.store.commands import artifacts, attachments
@@ -62,10 +62,16 @@ _LAST_WRITE: Final = select(func.max(_ATTEMPT.fenced_at_ms)).where(_ATTEMPT.root
 _ROOTS: Final = select(C.command_id, C.created_at_ms, C.completed_at_ms, C.version, _LAST_WRITE)
 
 
-def roots_after(conn: Connection, tenant: str, after: PageCursor, limit: int) -> list[RootRow]:
-    """Return the commands that were proposed after this one, oldest first."""
+def roots_after(conn: Connection, tenant: str, after: PageCursor, limit: int, since_ms: int = 0) -> list[RootRow]:
+    """Return the commands that were proposed after this one, oldest first.
+
+    Those that had ended, and sent their last write, before `since_ms` are left out.
+    """
     later = or_(C.created_at_ms > after.created_at_ms, C.command_id > after.command_id)
     wanted = _ROOTS.where(ROOTS, C.tenant == tenant, C.created_at_ms >= after.created_at_ms, later)
+    if since_ms:
+        has_written = literal(since_ms, BigInteger) <= _LAST_WRITE
+        wanted = wanted.where(or_(C.completed_at_ms.is_(None), C.completed_at_ms >= since_ms, has_written))
     return [RootRow(*row) for row in conn.execute(wanted.order_by(C.created_at_ms, C.command_id).limit(limit))]
 
 

@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import partial
+from typing import Final
 
 from execution.core.command import Command
 from execution.core.plans.groups import listed_calls
 from execution.proposal import CommandView
 from execution.store.commands import registry
-from execution.store.objects.name_index import RootRow
+from execution.store.connection import Connection
 from execution.views.history.jobs import kinds_of_plan
 from server.operations.history.audit.commands import outcome_of, roots_in_period
 from server.operations.history.audit.entry import system_name
 from server.operations.history.audit.query import AuditQuery
 from server.operations.history.change_search import person_behind
-from server.operations.history.lookup import find_status
 from server.runtime.installation import Installation
+
+_LOADED_AT_ONCE: Final = 50
+"""A change of thread, or a round trip, costs as much as building a small status, so several share each one."""
 
 
 class Section(StrEnum):
@@ -46,26 +50,32 @@ class Job:
 async def jobs_of_period(at: Installation, query: AuditQuery) -> list[Job]:
     """Return the jobs that ended or were undone in the period, and all earlier ones that still wait, newest first."""
     jobs: dict[str, Job] = {}
-    async for row in roots_in_period(at, query):
-        view = await find_status(at, row.command_id)
-        if view.group_id or (view.step_of and view.has_succeeded):  # its plan or article stands for it
-            continue
-        at_ms = _time_of(row)
-        if view.done and not query.covers(at_ms):
-            continue
-        if view.undoes and view.has_succeeded:  # the change is listed as undone, however old it is
-            view = await find_status(at, view.undoes)
-        root = await at.store.read(partial(registry.find, command_id=view.command_id))
-        if root is None:
-            continue
-        person, _ = await person_behind(at, root)
-        if query.asks_about(person, root.principal):
-            jobs[view.command_id] = _job(root, view, at_ms)
+    command_ids = [row.command_id async for row in roots_in_period(at, query)]
+    for start in range(0, len(command_ids), _LOADED_AT_ONCE):
+        load = partial(_load_jobs, at, query, command_ids[start : start + _LOADED_AT_ONCE])
+        for root, job in await at.store.read(load):
+            if not query.person or query.asks_about((await person_behind(at, root))[0], root.principal):
+                jobs[job.command_id] = job
     return sorted(jobs.values(), key=lambda job: (job.at_ms, job.command_id), reverse=True)
 
 
-def _time_of(row: RootRow) -> int:
-    return row.created_at_ms if row.completed_at_ms is None else row.completed_at_ms
+def _load_jobs(
+    at: Installation, query: AuditQuery, command_ids: Sequence[str], conn: Connection
+) -> list[tuple[Command, Job]]:
+    found = (registry.find(conn, command_id) for command_id in command_ids)
+    roots = [root for root in found if root is not None and root.plan_id is None]  # a plan stands for its calls
+    jobs = []
+    for root, view in zip(roots, at.status.read_listed_views(conn, roots), strict=True):
+        if view.step_of and view.has_succeeded:  # its article stands for it
+            continue
+        at_ms = root.created_at_ms if root.completed_at_ms is None else root.completed_at_ms
+        if view.done and not query.covers(at_ms):
+            continue
+        if not (view.undoes and view.has_succeeded):
+            jobs.append((root, _job(root, view, at_ms)))
+        elif original := registry.find(conn, view.undoes):  # the change is listed as undone, however old it is
+            jobs.append((original, _job(original, at.status.read_listed_view(conn, original), at_ms)))
+    return jobs
 
 
 def _job(root: Command, view: CommandView, at_ms: int) -> Job:

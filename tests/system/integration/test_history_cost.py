@@ -34,6 +34,8 @@ from server.gateway.queries.earlier_edits import earlier_edits
 from server.gateway.tools import IncomingToolCall
 from server.intents.ports import worker_systems
 from server.jobs.journal.saved_values import expire_saved_values
+from server.operations.history.audit.query import AuditQuery
+from server.operations.history.period_summary import jobs_of_period
 from tests.benchmarks.history import history_at
 from tests.server.console.visitor import Visitor
 from tests.support.intents.wallet import shop as shop
@@ -311,6 +313,25 @@ async def test_a_search_without_matches_and_a_start_do_not_grow(steps, tmp_path,
     allowed = 800 if url else 2_000  # reading one row takes SQLite at least four steps
     grown = {name: late - early for name, (early, late) in work.items() if late.total() > early.total() + allowed}
     assert not grown, str(grown)
+
+
+async def test_a_periods_summary_loads_only_its_own_commands_and_many_at_once(steps, tmp_path, monkeypatch):
+    """The commands are a minute apart."""
+    monkeypatch.setattr("server.operations.history.audit.commands._PAGE_COMMANDS", 50)
+    async with large_journal_at(tmp_path) as journal:
+        await journal.grow(600)
+        store = type(journal.at.store)
+        newest_ms = (await journal.at.status.row(journal.original_id)).completed_at_ms
+        work, reads = [], []
+        for count in (20, 200):
+            query = AuditQuery(since_ms=newest_ms - (count - 1) * 60_000, until_ms=newest_ms + 1)
+            steps.clear()
+            with patch.object(store, "read", autospec=True, side_effect=store.read) as read:
+                assert len(await jobs_of_period(journal.at, query)) == count
+            work.append(steps.total())
+            reads.append(read.call_count)
+    assert work[1] < 10 * work[0]
+    assert (reads[0] < 5, reads[1] < 15) == (True, True), reads
 
 
 async def test_expiry_reads_the_journal_once_however_many_batches_it_takes(steps, tmp_path, monkeypatch):

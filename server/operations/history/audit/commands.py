@@ -198,14 +198,12 @@ class CommandEntries:
 async def roots_in_period(at: Installation, query: AuditQuery) -> AsyncIterator[RootRow]:
     """Yield the commands that were unfinished at some time in the period, oldest first."""
     after = PageCursor(created_at_ms=0, command_id="")
-    while rows := await at.store.read(
-        partial(name_index.roots_after, tenant=at.tenant, after=after, limit=_PAGE_COMMANDS)
-    ):
+    page = partial(name_index.roots_after, tenant=at.tenant, limit=_PAGE_COMMANDS, since_ms=query.since_ms)
+    while rows := await at.store.read(partial(page, after=after)):
         for row in rows:
             if row.created_at_ms >= query.until_ms:
                 return
-            if row.completed_at_ms is None or _last_event_ms(row) >= query.since_ms:
-                yield row
+            yield row
         after = PageCursor(created_at_ms=rows[-1].created_at_ms, command_id=rows[-1].command_id)
 
 
@@ -244,10 +242,6 @@ def _reservation(saga: SagaState, view: CommandView) -> str:
     if is_only_accepted(saga) or was_merged(saga):
         return " ".join(notices_of(saga))
     return ""
-
-
-def _last_event_ms(row: RootRow) -> int:
-    return max(row.completed_at_ms or 0, row.written_at_ms or 0)
 
 
 def _relevance_of_objects(objects: Sequence[ChangedObject], name: str) -> _Relevance | None:
