@@ -29,7 +29,6 @@ from sqlalchemy.exc import (
 
 from _remit.error_codes import ErrorCode
 from _remit.progress import timed_request
-from adapters.business_tables import dialects
 from adapters.business_tables.dialects import CONNECT_S, SUPPORTED, begin_write, default_bounds, engine_for
 from adapters.business_tables.errors import advice_for_code, classify_refusal, error_code
 from execution.core.events import canonical
@@ -48,7 +47,6 @@ from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.ports import Severity, Symptom
 
-STATEMENT_S: Final = dialects.STATEMENT_S
 READ_S: Final = 10.0
 THREADS_MAX: Final = 4
 

@@ -16,7 +16,6 @@ import httpx
 from adapters.http.client import BorrowedStream, send
 from adapters.http.responses import NoReply, Reply
 
-HEAD_BYTES_MAX: Final = httpcore.AsyncHTTP11Connection.MAX_INCOMPLETE_EVENT_SIZE
 _ABORT: Final = struct.pack("ii", 1, 0)
 _GRACEFUL: Final = struct.pack("ii", 0, 0)
 _TCP_ESTABLISHED: Final = 1

@@ -57,26 +57,17 @@ class Planner:
         self._planner_locks = WeakValueDictionary[str, asyncio.Lock]()
 
     async def identify(
-        self,
-        proposal: Proposal,
-        proposer: Proposer | str | None = None,
-        *,
-        is_signed: bool = False,
-        tenant: str | None = None,
+        self, proposal: Proposal, proposer: Proposer, *, is_signed: bool = False
     ) -> tuple[CatalogEntry, Proposal]:
         """Return the intent, and the proposal under the ID that the journal knows. Raises IntakeRefused.
 
         An existing object keeps its ID after `erasable` was changed, so that a retry still finds its command.
         A call that `is_signed` as part of a plan never moves to the object of another request.
-        Callers of 0.7.0 and earlier give only a `tenant`, also in place of `proposer`. Request IDs are then ignored.
         """
-        caller = tenant if proposer is None else proposer
-        if caller is None:
-            raise TypeError("identify() needs a proposer or a tenant")
         intent = self.intent_of(proposal)
         if not _may_have_known_id(proposal):
             return intent, proposal
-        read_journal = partial(self.with_known_id, proposal=proposal, caller=caller, is_signed=is_signed)
+        read_journal = partial(self.with_known_id, proposal=proposal, caller=proposer, is_signed=is_signed)
         return intent, await self._store.hot(PrefetchingWork(read_journal))
 
     def intent_of(self, proposal: Proposal) -> CatalogEntry:
@@ -87,17 +78,14 @@ class Planner:
         return intent
 
     def with_known_id(
-        self, conn: Connection, proposal: Proposal, caller: Proposer | str, *, is_signed: bool = False
+        self, conn: Connection, proposal: Proposal, caller: Proposer, *, is_signed: bool = False
     ) -> Proposal:
         """Return the proposal that `identify` does, in a snapshot that is already open."""
         if not _may_have_known_id(proposal):
             return proposal
-        tenant = caller if isinstance(caller, str) else caller.tenant
         known = proposal
-        if proposal.other_id and has_other_id(self.intent_of(proposal), proposal, tenant, conn):
+        if proposal.other_id and has_other_id(self.intent_of(proposal), proposal, caller.tenant, conn):
             known = replace(proposal, object_id=proposal.other_id, other_id="")
-        if isinstance(caller, str):
-            return known
         if is_signed:
             return with_own_object(self._catalog, known, caller)
         return resolve_object(conn, self._catalog, known, caller)

@@ -14,7 +14,6 @@ from typing import Final, Protocol, runtime_checkable
 
 import anyio
 
-from execution.bus import messages as _messages
 from execution.bus.memory import WAITING_MAX, MemoryBus
 from execution.bus.messages import Message, decode_message, encode_message
 from execution.bus.signals import Signals
@@ -29,7 +28,6 @@ REMINDER_S: Final = 300.0
 BUSY_POLL_S: Final = 0.01
 SEND_BATCH: Final = 500
 FLUSH_S: Final = 1.0
-MESSAGE_BYTES_MAX: Final = _messages.MESSAGE_BYTES_MAX
 
 log = logging.getLogger("remit.bus")
 

@@ -117,11 +117,6 @@ def _name_steps(saga: SagaState, names: Iterable[str], separator: str = ", ") ->
     return in_plain_words(listed) if saga.kind.writes_article else listed
 
 
-def say_to_user(saga: SagaState, told: MessageFacts) -> str:
-    """Return `status_message` as text."""
-    return status_message(saga, told).text(presenter_of(saga, told.wording).name())
-
-
 def status_message(saga: SagaState, told: MessageFacts) -> StatusMessage:
     """Describe the command in sentences that are each true on their own."""
     presenter = presenter_of(saga, told.wording, told.now_ms)

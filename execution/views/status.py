@@ -96,7 +96,6 @@ from execution.views.titles import command_title
 from execution.views.wait_reason import BLOCKER_EVENTS, RaisedBlocker, read_blockers, updated_ms, waiting_for
 
 _DIVERGED: Final = frozenset({ReviewKind.DRIFT, ReviewKind.DUPLICATE, ReviewKind.CONFLICT})
-PUBLISHED: Final = "published"
 NOTHING_KNOWN: Final[Mapping[Blocker, RaisedBlocker]] = MappingProxyType({})
 
 
@@ -198,12 +197,8 @@ class StatusReader:
         """Like `view`, in a snapshot that is already open."""
         return self._view_for_command_id(conn, command_id)
 
-    def read_listed_views(self, conn: Connection, roots: Sequence[Command]) -> tuple[CommandView, ...]:
-        """Return the statuses of a list, in a snapshot that is already open."""
-        return self._load_status_views(conn, roots)
-
     def read_listed_view(self, conn: Connection, root: Command) -> CommandView:
-        """Like `read_listed_views` for one command, and without reading ahead."""
+        """Return the status of one command of a list, in a snapshot that is already open."""
         view = self._load_status_view(conn, root.command_id)
         return self._with_worker_absence(conn, [view], [root])[0]
 
@@ -731,7 +726,7 @@ def _recovery_facts(saga: SagaState, summary: SagaSummary, waiting: WaitingFor |
         remaining=summary.remaining,
         unknown=summary.unknown,
         retry_safe=_retry_safety(summary),
-        direction=_recovery_direction(saga, summary),
+        direction=_recovery_direction(saga),
         compensation=_compensation_progress(saga),
         diverged=bool(divergence_times) or any(row.error_code == DIVERGED for row in saga.members),
         checked_at_ms=max(verification_times + divergence_times, default=None),
@@ -764,7 +759,7 @@ def _retry_safety(summary: SagaSummary) -> str:
     return "automatic"
 
 
-def _recovery_direction(saga: SagaState, summary: SagaSummary) -> str:
+def _recovery_direction(saga: SagaState) -> str:
     root = saga.root
     if root.is_terminal:
         return "none"

@@ -23,8 +23,6 @@ from server.jobs.journal.checkpoints import (
 )
 from server.runtime.installation import Installation
 
-GET_FLAGS: Final = platform.GET_FLAGS
-APPEND_ONLY: Final = platform.APPEND_ONLY
 _CHECKED_BYTES: Final = 64 * 1024
 """The end of the file, with about 250 notes."""
 

@@ -18,7 +18,6 @@ from capabilities.keyfile import PRIVATE_MODE, replace_file
 from execution.ports import Clock, Severity, Symptom
 
 NOTE_NAME: Final = "clock.json"
-BOOT_ID: Final = platform.BOOT_ID
 STEP_S: Final = 2.0
 """A difference that a declared clock error of J = 2 s does not cover."""
 SLEW: Final = 0.0005

@@ -14,7 +14,6 @@ from execution.text.sizes import format_size
 from server.configuration.loader import DATABASE_NAME
 from server.jobs.backups.disk import disk_room
 
-MOUNTS: Final = platform.MOUNTS
 SYNCS: Final = 8
 SYNC_BYTES: Final = 4096
 TOO_FAST_S: Final = 15e-6

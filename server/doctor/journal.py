@@ -16,7 +16,7 @@ from execution.store.commands.registry import ByDefinition
 from execution.store.connection import Connection
 from execution.store.errors import StoreError, StoreUnusable
 from execution.store.fleet import periodic_jobs, workers
-from execution.store.fleet.absence import LASTING_MS, WorkerAbsence, find_absence
+from execution.store.fleet.absence import WorkerAbsence, find_absence
 from execution.store.fleet.periodic_jobs import JobRun
 from execution.store.incarnation import has_changed
 from execution.store.maintenance import archives, diagnostics, erased
@@ -37,8 +37,6 @@ from server.setup.installing.upgrade import format_counts
 FRAMES_KEPT_MAX: Final = 2_000
 CLOCK_BACK_S: Final = 2.0
 OVERDUE_S: Final = 60.0
-WORKER_SEEN_S: Final = LASTING_MS / 1000
-"""The time after which a missing worker is a warning."""
 REVIEW_OLD_S: Final = 86_400.0
 APPROVAL_SOON_S: Final = 6 * 3_600.0
 SHUT: Final = frozenset(

@@ -64,7 +64,6 @@ log = logging.getLogger("remit.mcp")
 
 Context = ServerRequestContext[Any, Any]
 Message = mcp_types.JSONRPCMessage
-Listing = Callable[[], Awaitable[Sequence[mcp_types.Tool]]]
 Calling = Callable[[Context, mcp_types.CallToolRequestParams], Awaitable[mcp_types.CallToolResult | Task]]
 
 

@@ -24,7 +24,6 @@ if TYPE_CHECKING:
 Caller = Callable[[], "Capability"]
 """Verifies and returns the caller's token. Raises CredentialError, KeyFileError, or GatewayRefused (`no_token`)."""
 
-AUTHORIZATION = b"authorization"
 SCHEME = "bearer"
 
 log = logging.getLogger("remit.server")

@@ -468,7 +468,6 @@ class GatewayTools:
             return withdrawal_preview(view)
         began_s = self._clock.awake_s()
         view = await self._wait_for_command(view, mark, began_s + request.wait_s, until=lambda latest: latest.done)
-        assert withdrawn.capability is not None, "only programs written for 0.6.0 leave it out"
         await self._check_token_after_wait(withdrawn.capability, view, began_s)
         status = await self._finalize_result(status_result(view), view, call, is_own=True)
         note = withdrawal_note(view)

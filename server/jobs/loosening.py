@@ -60,11 +60,8 @@ class ModeWatch:
             loosening_log.save_modes(conn, known | {server: modes})
 
 
-async def loosening_alerts(at: Installation, now_ms: int | None = None) -> list[Alert]:
-    """Return the alerts for the notices that no worker has sent yet, and record them as sent.
-
-    `now_ms` is ignored. Programs written for 0.5.0 pass it.
-    """
+async def loosening_alerts(at: Installation) -> list[Alert]:
+    """Return the alerts for the notices that no worker has sent yet, and record them as sent."""
     if all(each.is_alerted for each in await at.store.read(loosening_log.load)):
         return []
     notices = await at.store.transact(loosening_log.claim_unalerted, locks=loosening_log.LOCKS)

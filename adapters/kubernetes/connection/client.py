@@ -163,10 +163,6 @@ class KubeClient:
         return Unavailable(condition="unreachable", cause=cause, fix=_CHECK_NETWORK)
 
 
-def connect(settings: Settings) -> KubeClient:
-    return KubeClient(settings)
-
-
 def _http_system(settings: Settings, certificate: str, proxy: str) -> HttpSystem:
     try:
         network = NetworkSettings(proxy=Proxy.parse(proxy), no_proxy=()) if proxy else NetworkSettings()

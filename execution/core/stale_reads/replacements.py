@@ -38,11 +38,6 @@ class AgentRead:
     _digests: ResultDigests | None = dataclass_field(default=None, repr=False, compare=False)
 
     @property
-    def is_erased(self) -> bool:
-        """Whether the result was restored from digests."""
-        return self._digests is not None
-
-    @property
     def searchable_result(self) -> str:
         """`result_json` without the random characters of its texts' placeholders, which could match by chance."""
         return without_text_placeholders(self.result_json) if self.has_placeholders else self.result_json

@@ -183,17 +183,15 @@ def due_roots(
     now_ms: int,
     limit: int,
     definitions: Collection[tuple[str, int]],
-    *,
-    but: Collection[str] = (),
 ) -> tuple[DueSaga, ...]:
     """Return the roots due for the sweep, most overdue first.
 
-    Only this worker's definitions (type, version) are included. `but` lists tenants to exclude.
+    Only this worker's definitions (type, version) are included.
     """
     if not definitions:
         return ()
     values = (value for definition in sorted(definitions) for value in definition)
-    found = _due_roots_query(len(definitions), len(but)).rows(conn, now_ms, *values, *but, limit)
+    found = _due_roots_query(len(definitions)).rows(conn, now_ms, *values, limit)
     return tuple(DueSaga(root_id, tenant) for root_id, tenant in found)
 
 
@@ -217,16 +215,14 @@ def steps_waiting_for_window(conn: Connection, now_ms: int) -> tuple[Command, ..
 
 
 @lru_cache(maxsize=64)
-def _due_roots_query(count: int, tenants: int) -> CompiledQuery:
-    """Build the sweep query for this many definitions and excluded tenants. It is on the hot path."""
+def _due_roots_query(count: int) -> CompiledQuery:
+    """Build the sweep query for this many definitions. It is on the hot path."""
     names = [(f"type_{index}", f"version_{index}") for index in range(count)]
     each = [and_(C.command_type == bindparam(t), C.definition_version == bindparam(v)) for t, v in names]
-    others = [f"tenant_{index}" for index in range(tenants)]
     due = select(C.command_id, C.tenant).where(
         ROOTS, C.next_check_at_ms <= bindparam("now_"), _balanced_or_expression(each)
     )
-    due = due.where(*(C.tenant != bindparam(name) for name in others))
-    flat = [*(name for pair in names for name in pair), *others]
+    flat = [name for pair in names for name in pair]
     return CompiledQuery(due.order_by(C.next_check_at_ms).limit(bindparam("limit_")), "now_", *flat, "limit_")
 
 

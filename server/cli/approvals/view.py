@@ -387,8 +387,7 @@ def render_decision_commands(
     options: Iterable[str],
     *,
     whole: bool,
-    allow_similar: bool = False,
-    allowing: Allowing | None = None,
+    allowing: Allowing,
     run_at: str | None = None,
     is_outdated: bool = False,
 ) -> list[RenderableType]:
@@ -396,7 +395,7 @@ def render_decision_commands(
     approval, source = shown.approval, "the HTML and " if shown.proposed else ""
     options = list(options)
     approve = [f"remit approve {approval.root_id}", f"--hash {approval.content_hash}", *options]
-    approve += approval_flags(allowing or Allowing(similar=allow_similar), run_at=run_at)
+    approve += approval_flags(allowing, run_at=run_at)
     heading = "To approve exactly this:"
     if is_outdated:
         heading, approve = "To preview it again:", [f"remit approve {approval.root_id} --preview-again", *options]

@@ -24,7 +24,6 @@ from server.operations.approvals.stored_wording import says_object_is_absent
 
 MARKED_CHARS_MAX: Final = 20_000
 """How much of one diff is compared word by word. Later lines are marked only as a whole."""
-SUMMARY_CHARS_MAX: Final = 160
 _FEW_OBJECTS: Final = 12
 _SHORT_LINES: Final = 6
 _SHORT_CHARS: Final = 400
@@ -77,11 +76,6 @@ class Change:
     def size(self) -> int:
         """The characters that are shown without unfolding anything."""
         return _size(ArgumentBlock("", rows=self.fields)) + sum(map(_size, self.parts))
-
-    @property
-    def is_one_line(self) -> bool:
-        """Whether a row of a list can show all of it."""
-        return not self.parts and self.size <= SUMMARY_CHARS_MAX
 
     def count(self, kind: str) -> int:
         """Count the added or deleted lines of all diffs."""

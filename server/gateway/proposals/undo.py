@@ -91,7 +91,7 @@ class Withdrawn:
     """The command was the agent's unfinished proposal or plan, and is being stopped. In a dry run, it goes on."""
 
     command_id: str
-    capability: Capability | None = None
+    capability: Capability
 
 
 def withdrawal_preview(view: CommandView) -> Preview:

@@ -30,7 +30,6 @@ from server.runtime.installation import Installation
 UP_EVIDENCE: Final = expiry.UP_EVIDENCE
 RENEWS: Final = authority.RENEWS
 DAY_MS: Final = expiry.DAY_MS
-WARNING_MS: Final = expiry.WARNING_MS
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -25,7 +25,6 @@ from server.runtime.children.fork_server import ForkedProcess, ForkServer, Role
 
 RESTART_S_MAX: Final = 30.0
 STOP_MARGIN_S: Final = 15.0
-LINE_BYTES_MAX: Final = subprocesses.LINE_BYTES_MAX
 POLL_S: Final = 0.05
 _READY: Final = ("listening at", "worker is up")
 

@@ -20,7 +20,6 @@ from server.runtime.children import subprocesses
 
 START_MAX_S: Final = 15.0
 END_MAX_S: Final = 3.0
-POLL_S: Final = subprocesses.POLL_S
 
 log = logging.getLogger("remit.sandbox")
 

@@ -24,7 +24,6 @@ COMMAND_MAX_S: Final = 180.0
 END_MAX_S: Final = 8.0
 """Longer than the 6.5 s that the agent's MCP client may need to stop its gateway, which would otherwise outlive it."""
 POLL_S: Final = subprocesses.POLL_S
-LINE_BYTES_MAX: Final = subprocesses.LINE_BYTES_MAX
 LOG_LINES_SHOWN: Final = 6
 
 

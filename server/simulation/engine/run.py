@@ -46,7 +46,6 @@ class ScheduleResult:
     commits: int
     kills: int
     steps: int
-    ended_at_s: float
     trace: str
     endings: tuple[str, ...]
 
@@ -93,7 +92,6 @@ class Schedule(SimulatedDeployment):
             commits=self.witness.commits,
             kills=self.fleet.kills,
             steps=self.loop.steps,
-            ended_at_s=self.loop.time(),
             trace=self._trace_hash(),
             endings=endings,
         )

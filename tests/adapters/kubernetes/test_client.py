@@ -7,7 +7,7 @@ from contextlib import aclosing, closing, suppress
 
 import pytest
 
-from adapters.kubernetes.connection.client import OutcomeUnknown, connect
+from adapters.kubernetes.connection.client import KubeClient, OutcomeUnknown
 from adapters.kubernetes.settings import Settings
 from execution.intents.model import Rejected, Secret, Unavailable
 from tests.adapters.kubernetes.kubeconfigs import V1, Plugin
@@ -22,15 +22,15 @@ async def whoami(client):
 
 
 def signed_in(cluster, user, **settings):
-    return aclosing(connect(cluster.settings("default", credential=Secret(json.dumps(user)), **settings)))
+    return aclosing(KubeClient(cluster.settings("default", credential=Secret(json.dumps(user)), **settings)))
 
 
 def client_of(url):
-    return aclosing(connect(Settings(server=url, namespaces=("shop",), credential=Secret("canary"))))
+    return aclosing(KubeClient(Settings(server=url, namespaces=("shop",), credential=Secret("canary"))))
 
 
 async def test_rbac_limits_the_account_to_its_namespace(settings, namespace):
-    async with aclosing(connect(settings)) as client:
+    async with aclosing(KubeClient(settings)) as client:
         body = json.dumps({"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "w"}}).encode()
         path = "/apis/example.com/v1/namespaces/{}/widgets"
         assert (await client.request("POST", path.format(namespace), body=body, is_write=True)).status == 201

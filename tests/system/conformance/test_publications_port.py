@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import sqlalchemy as sa
 
-from adapters.business_tables.connection import STATEMENT_S
+from adapters.business_tables.dialects import STATEMENT_S
 from adapters.business_tables.publications import SqlPublications
 from execution.core.outcomes import (
     Absent,

@@ -471,7 +471,6 @@ async def test_sweep_finds_due_root_commands_of_known_definitions(store: Store) 
     late, later = DueSaga("cmd_late", "acme"), DueSaga("cmd_later", "acme")
     assert await store.hot(lambda conn: registry.due_roots(conn, NOW, 9, {("NOOP", 1)})) == (later, late)
     assert await store.hot(lambda conn: registry.due_roots(conn, NOW, 1, {("NOOP", 1)})) == (later,)
-    assert await store.hot(lambda conn: registry.due_roots(conn, NOW, 9, {("NOOP", 1)}, but=["acme", "b"])) == ()
     assert await store.hot(lambda conn: registry.due_roots(conn, NOW, 9, ())) == ()
     assert await store.hot(lambda conn: registry.active_roots_by_definition(conn, but={("NOOP", 1)})) == {
         ("NOOP", 2): ("cmd_new",)

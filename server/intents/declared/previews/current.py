@@ -62,11 +62,9 @@ _BEFORE_EARLIER_CALLS: Final = "… This is the present value. Earlier calls of 
 _Reads = Mapping[str, Declaration]
 
 
-def current_check(
-    declaration: Declaration, current: CurrentValueTable | None = None, reads: _Reads | None = None
-) -> Check | None:
+def current_check(declaration: Declaration, reads: _Reads | None = None) -> Check | None:
     """Return the check. It ends with the first step, which may itself change the value."""
-    current = current or declaration.current
+    current = declaration.current
     if current is None:
         test: Any = partial(preview_watched_objects, declaration) if needs_preview(declaration) else None
     else:

@@ -123,7 +123,6 @@ class IntentSchedule:
             commits=self._commits,
             kills=self._kills,
             steps=loop.steps,
-            ended_at_s=loop.time(),
             trace=hashlib.sha256(repr(endings).encode()).hexdigest(),
             endings=tuple(f"{ending.state} {ending.saga.root.ending}" for ending in endings),
         )
