@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
@@ -19,6 +19,7 @@ from execution.admission.history import load_object_history
 from execution.catalog import Catalog, PreviousVersion
 from execution.core.calls.attachments import SALT, SEALED, full_receipt, unsealed_plan
 from execution.core.calls.check_fields import PreviewData
+from execution.core.calls.findings import texts_to_be_seen
 from execution.core.calls.footprint import previewed_write
 from execution.core.calls.order import outdated_by
 from execution.core.calls.refusals import CONTEXT_SWITCHED
@@ -61,6 +62,7 @@ from execution.store.incarnation import expiry_clock_ms
 DIFFERS: Final = "it differs from what the approver of the plan saw"
 _READ_DIFFERS: Final = "a check has read something else than the approver of the plan saw"
 _NOT_FORESEEN: Final = "its effect depends on earlier calls, and is not what the plan's page could show"
+_UNSHOWN_WARNING: Final = "it has a warning that the plan's page did not show"
 _OWN_CHANGE: Final = "another command has changed the same values since"
 PLAN_STOPPED: Final = "the plan was stopped"
 _DERIVED: Final = ("object_id", "title", "key_label")
@@ -301,8 +303,15 @@ def call_problem(catalog: Catalog, evidence: CallEvidence, saga: SagaState) -> s
             # A diff means that the call would overwrite something else. Other values can depend on earlier calls.
             return _READ_DIFFERS if PreviewData.of(shown.data).diff is None else CHANGED
     unseen = [receipt for gate, receipt in read.items() if gate not in evidence.preview.results]
+    return _unseen_problem(unseen, is_high_risk=is_high_risk)
+
+
+def _unseen_problem(unseen: Sequence[Receipt], *, is_high_risk: bool) -> str | None:
+    """Return why the results of checks that the plan's preview could not run need a person, or None."""
     if unseen and (is_high_risk or any(map(replaces_unseen_object, unseen))):
         return _READ_DIFFERS
+    if any(texts_to_be_seen(PreviewData.of(receipt.data).findings_json) for receipt in unseen):
+        return _UNSHOWN_WARNING
     return None
 
 

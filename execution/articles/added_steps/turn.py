@@ -11,6 +11,7 @@ from execution.articles.added_steps.earlier_writes import EarlierWrites
 from execution.articles.added_steps.outdated.article_state import load_origin
 from execution.core.calls.attachments import full_receipt, opened_receipt, seal_receipt
 from execution.core.calls.check_fields import PreviewData
+from execution.core.calls.findings import texts_to_be_seen
 from execution.core.command import SagaState, StepContext, parse_receipt
 from execution.core.definition import CheckFinding, CheckGate
 from execution.core.outcomes import CannotTell, Receipt
@@ -24,6 +25,7 @@ from execution.text.plurals import list_first
 _NAMED_MAX: Final = 5
 _EDITED: Final = "someone else has changed what it replaces since the article's page was made"
 _NEW_LOSS: Final = "it may cause a loss that the article's page did not show"
+_NEW_WARNING: Final = "it has a warning that the article's page did not show"
 
 
 async def check_at_turn(
@@ -40,6 +42,8 @@ async def check_at_turn(
     origin = await leased.env.store.hot(partial(load_origin, command=leased.saga))
     if origin is not None:
         article, _, step = origin
+        if texts_to_be_seen(data.findings_json) - {text for _, text in step.risks}:
+            data = replace(data, unshown=_NEW_WARNING)
         if step.baselines is not None:
             writes = EarlierWrites(
                 store=leased.env.store, article=article.root, system=root.object_kind, place=root.site

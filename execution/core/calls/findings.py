@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from execution.core.calls.risk_kinds import OF_FINDINGS, OF_PREVIEW_WARNINGS, RiskKind
+from execution.core.calls.risk_kinds import MUST_BE_SEEN, OF_FINDINGS, OF_PREVIEW_WARNINGS, RiskKind
 from execution.core.events import canonical
 
 _KINDS: Final = {kind.value: kind for kind in OF_FINDINGS}
@@ -46,6 +46,11 @@ def findings_from_json(text: str | None) -> list[Finding]:
     except ValueError:  # a mask has cut through the JSON
         return []
     return [Finding(_KINDS[code], text, count) for code, text, count in stored if code in _KINDS]
+
+
+def texts_to_be_seen(findings_json: str | None) -> set[str]:
+    """Return the texts of the stored findings that a person must have read before the write."""
+    return {each.text for each in findings_from_json(findings_json) if each.kind in MUST_BE_SEEN}
 
 
 def warning_without(warning: str, findings: Iterable[Finding]) -> str:

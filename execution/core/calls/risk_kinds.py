@@ -240,6 +240,9 @@ OF_FINDINGS: Final = OF_PREVIEW_WARNINGS | {
 }
 """The kinds that a connector can give to a finding."""
 
+MUST_BE_SEEN: Final = frozenset({RiskKind.UNLISTED_RECIPIENT})
+"""The approval of a plan or an article covers these only if its page showed them, although they lose nothing."""
+
 NOT_IN_STEPS: Final = frozenset({RiskKind.DOUBT, RiskKind.DECLARED_FINAL, RiskKind.UNDECLARED})
 """These follow from the tool and the templates that an operator has chosen, so every article would have them."""
 OF_REPLACED_VALUES: Final = frozenset(

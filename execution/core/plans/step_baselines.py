@@ -1,6 +1,6 @@
 """Compares what the check of an added step finds at its turn with what it found for the article's page.
 
-The step asks again only for a loss that the page did not show, or for an edit that someone else has made since. What
+The step asks again for a loss that the page did not show, or for an edit that someone else has made since. What
 added steps have written is neither, so the articles of a day can be approved together.
 """
 
