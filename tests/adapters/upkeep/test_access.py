@@ -9,10 +9,12 @@ import pytest
 
 from server.configuration.loader import load_config
 from server.configuration.policy import risk_minimum_of
+from server.console.app import console_app
 from tests.adapters.upkeep.commenting import EMAIL, IP, add_comments, replies, statuses, tables
 from tests.adapters.upkeep.site import killed
 from tests.repo.tree import text
-from tests.server.setup.wrapping.conftest import WrapDesk
+from tests.server.console.visitor import Visitor
+from tests.server.setup.wrapping.conftest import _SERVING, WrapDesk
 from tests.support.connectors import call, connected
 from tests.support.wordpress.plugins import with_plugins
 from tests.testbeds.delay_proxy import delay_proxy
@@ -34,6 +36,27 @@ async def test_a_long_queue_takes_one_approval_and_one_undo(site, agent):
     seen.append(undone := await agent.undo(done))
     assert (undone["state"], tables(site)) == ("SUCCESS", before)
     assert not any(address in json.dumps(seen) for address in (EMAIL, IP))
+
+
+async def test_the_approver_sees_the_addresses_that_become_public_and_the_agent_does_not(site, agent):
+    addresses = (EMAIL, IP, "friend@other.example", "name@other.example")
+    comment = {"author": addresses[3], "content": "Write to {} at {}, or to {}.".format(*addresses)}
+    alone, planned, other = add_comments(site, comment, comment, {})
+    seen = [
+        await agent.propose(MODERATE, {"approve": [alone]}),
+        await agent.plan(call(MODERATE, spam=[other]), call(MODERATE, approve=[planned])),
+    ]
+    visitor = Visitor(console_app(_SERVING[agent.desk.home][0]))
+    await visitor.logs_in()
+    for waiting in seen:
+        page = await visitor.get(f"/approvals/{waiting['command_id']}")
+        terminal = await agent.desk.asks("approve", waiting["command_id"], "--show", as_json=False)
+        for screen in (page.text, terminal.stdout):
+            assert [each for each in addresses if each not in screen] == []
+    seen += [await agent.ended(await agent.approve(waiting)) for waiting in seen]
+    seen.append(await agent.read("blog_upkeep_comments", comment_id=alone))
+    assert statuses(site, [alone, planned]) == ["1", "1"]
+    assert [each for each in addresses if each in json.dumps(seen)] == []
 
 
 async def test_no_text_becomes_public_that_the_page_would_cut(site, agent):
