@@ -481,14 +481,19 @@ class _Intents(dict[str, CatalogEntry]):
 
 
 class Catalog:
-    """Definitions by (name, version) and intents by name. Raises UnsafeDefinition when two share name and version."""
+    """Definitions by (name, version) and intents by name. Raises UnsafeDefinition when two share name and version.
+
+    `site_intents` are the grants, apart from publishing, that write to a WordPress site.
+    """
 
     def __init__(
         self,
         intents: Iterable[CatalogEntry],
         servers: Collection[ToolServer] = (),
         deferred: Collection[DeferredIntent] = (),
+        site_intents: Collection[str] = (),
     ) -> None:
+        self._site_intents = site_intents
         self.added_steps = AddedStepSettings()  # they are checked against the intents, so they are set afterwards
         self.servers = {server.grant: server for server in servers}
         listed = (*intents, *(intent for server in servers for intent in server.intents))
@@ -497,6 +502,9 @@ class Catalog:
         self.intents[groups.GROUP_INTENT] = _group_entry(self.intents, deferred)
         self.reads = {(intent.grant, read.name): read for intent in self.intents.values() for read in intent.reads}
         self.reads |= {(server.grant, read.name): read for server in servers for read in server.reads}
+        for (grant, name), read in self.reads.items():
+            if freezes := self.site_freezes(grant):
+                self.reads[grant, name] = replace(read, site_freezes=freezes)
         every = [
             made for intent in (*known.values(), *known.undos.values()) for made in (*intent.older, intent.definition)
         ]
@@ -548,6 +556,10 @@ class Catalog:
             *(server.systems for server in self.servers.values()),
             *(intent.systems for intent in self.deferred.values()),
         )
+
+    def site_freezes(self, grant: str) -> tuple[str, ...]:
+        """Return the scopes that stop a grant's commands and reads because it works on a WordPress site."""
+        return ("freeze:system:wordpress",) if grant in self._site_intents else ()
 
     def policy_hash(self, root: Command) -> str:
         """Hash the part of this process's configuration that affects the command."""

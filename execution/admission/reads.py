@@ -43,7 +43,7 @@ class ReadQuotas:
 
 def read_restriction_scopes(read: ReadRecord, operation: ReadOperation) -> tuple[str, ...]:
     """Return every restriction that would stop the read."""
-    return restriction_scopes(
+    scopes = restriction_scopes(
         tenant=read.tenant,
         site=read.place,
         system=operation.system,
@@ -51,6 +51,7 @@ def read_restriction_scopes(read: ReadRecord, operation: ReadOperation) -> tuple
         principal=read.principal,
         decision_id=read.decision_id,
     )
+    return (*scopes, *operation.site_freezes)
 
 
 def check_authority(

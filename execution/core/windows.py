@@ -80,17 +80,21 @@ class RecurringPeriod:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FreezeWindow:
-    """One freeze window. An empty `site` means all sites, and an empty `system` means the pivot."""
+    """One freeze window. An empty `site` means all sites, and an empty `system` means the pivot.
+
+    `grants` are the intents whose steps count as those of `system`.
+    """
 
     when: OneOffPeriod | RecurringPeriod
     zone: ZoneInfo
     site: str = ""
     system: str = ""
+    grants: frozenset[str] = frozenset()
 
-    def blocks_step(self, site: str, system: str, effect: EffectClass) -> bool:
+    def blocks_step(self, site: str, system: str, effect: EffectClass, grant: str = "") -> bool:
         """Whether this window blocks the step."""
         concerned = effect in HELD if self.system else effect is EffectClass.PIVOT
-        return concerned and self.site in ("", site) and self.system in ("", system)
+        return concerned and self.site in ("", site) and (self.system in ("", system) or grant in self.grants)
 
     def after(self, moment: datetime) -> Span | None:
         """Return the first period that ends after `moment`, extended by the lead time."""
@@ -118,15 +122,18 @@ class FreezeWindows:
 
     def for_step(self, row: Command) -> FreezeWindows:
         """Return the windows that apply to the step."""
-        return self._windows_matching(lambda one: one.blocks_step(row.site, row.target_system, row.effect_class))
+        return self._windows_matching(
+            lambda one: one.blocks_step(row.site, row.target_system, row.effect_class, row.object_kind)
+        )
 
     def before_pivot(self, definition: SagaDefinition[Any], site: str) -> FreezeWindows:
         """Return the windows that apply to the saga's pivot."""
         pivot = definition.pivot
         if pivot is None:
             return NONE
+        grant = definition.name.lower().partition(".")[0]
         return self.for_saga(definition)._windows_matching(
-            lambda one: one.blocks_step(site, pivot.action.system, pivot.effect)
+            lambda one: one.blocks_step(site, pivot.action.system, pivot.effect, grant)
         )
 
     def active_freeze(self, at_ms: int) -> ActiveFreeze | None:

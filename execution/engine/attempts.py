@@ -710,6 +710,8 @@ def _build_fence(leased: LeasedSaga, draft: UnitOfWork, attempt: Attempt, derive
 
     now_ms = max(draft.now_ms, attempt.fenced_at_ms)  # a clock set back must not revive an expired grant
     fence = fence_for(draft.saga, row, leased.definition, attempt, now_ms, policy_hash, spacing_s, authorization)
+    if site_freezes := env.catalog.site_freezes(draft.root.object_kind):
+        fence = replace(fence, scopes=(*fence.scopes, *site_freezes))
     if derived_approval_id and draft.root.role is Role.ROLLBACK:
         fence = replace(fence, finish_only=True)
 

@@ -450,6 +450,7 @@ async def _read_authority(env: WorkerContext, saga: SagaState, now_ms: int) -> t
     root = saga.root
     systems = {row.target_system for row in saga.members if not row.is_terminal}
     scopes = tuple(sorted({scope for system in systems for scope in command_scopes(root, system)}))
+    scopes += env.catalog.site_freezes(root.object_kind)
     policy_hash = env.catalog.policy_hash(root)
     schedule_end_ms = approved_until_ms(saga, env.approvers)
     renewal_end_ms = await renewed_until_ms(env, saga)

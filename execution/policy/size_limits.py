@@ -19,11 +19,15 @@ ROWS_FACT: Final = "rows"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SizeLimit:
-    """The most that one person may approve. None means no limit. With `irreversible`, only what can be undone."""
+    """The most that one person may approve. None means no limit. With `irreversible`, only what can be undone.
+
+    The limit of a WordPress site counts the calls of its `site_intents` together.
+    """
 
     rows: int | None = None
     deleted_rows: int | None = None
     irreversible: bool = False
+    site_intents: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -66,7 +70,7 @@ def measure_call(system: str, results: Mapping[str, Mapping[str, Any]], *, is_fi
 def why_two_approvers(limits: Mapping[str, SizeLimit], calls: Sequence[CallSize], *, is_plan: bool) -> str | None:
     """Return a sentence on the first limit that the calls exceed together, or None."""
     for system, limit in sorted(limits.items()):
-        counted = [call for call in calls if system in (call.system, ALL_SYSTEMS)]
+        counted = [call for call in calls if system in (call.system, ALL_SYSTEMS) or call.system in limit.site_intents]
         if excess := next(_excesses(limit, counted), None):
             where = "" if system == ALL_SYSTEMS else f"On {system}, "
             sentence = f"{where}{'this plan' if is_plan else 'this change'} {excess}."

@@ -51,6 +51,7 @@ class ReadOperation:
     optional_scopes: further scopes that widen the result if the token has them.
     secrets: gives a place's credentials, which are removed from the result.
     connector_name: what its connector calls it, if `name` differs because a write has that name too.
+    site_freezes: further scopes that stop it. The catalog fills them in.
     """
 
     name: str
@@ -62,6 +63,7 @@ class ReadOperation:
     secrets: Callable[[str], Collection[str]] | None = None
     timeout_s: float = 20.0
     connector_name: str = ""
+    site_freezes: tuple[str, ...] = ()
 
     def throttle(self, place: str) -> str:
         """Return the name of the throttle that the read shares with writes."""

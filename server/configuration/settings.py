@@ -464,7 +464,7 @@ class IntentSection(PlaceSection):
     file: str | None = None
     """The intent's `.py` or `.toml` file. If unset, the installed entry point NAME of `remit.intents` is used."""
     for_site: str | None = None
-    """The `[site.NAME]` that it works on. Its one place then has that name, and the site's freezes and risk apply."""
+    """The `[site.NAME]` that it works on. Its one place has that name. The site's restrictions apply, but no grant."""
 
     def tables(self) -> dict[str, dict[str, Any]]:
         """Return the tables of the places as they are written."""
@@ -917,6 +917,14 @@ class Settings(ConfigSection):
         places |= {name: tuple(section.places()) for name, section in self.intent.items()}
         offered = {name: found for name, found in places.items() if found}
         return offered if self.intent else {GrantAction.PUBLISH.value: (), **offered}
+
+    def site_intents(self, site: str | None = None) -> frozenset[str]:
+        """Return the intents that write to this WordPress site, or to any, apart from publishing.
+
+        Whatever restricts the site's writes restricts theirs too: freezes, freeze windows, limits for one approver
+        and request limits. Nothing that permits the site's writes permits theirs.
+        """
+        return frozenset(name for name, each in self.intent.items() if each.for_site and site in (None, each.for_site))
 
     def places(self, grant: str | None = None) -> list[str]:
         """Return the sorted names of the sites, services and other places of one intent, or of all."""

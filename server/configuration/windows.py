@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, time
 from typing import Final
 
@@ -37,7 +37,9 @@ class _WeekTime:
 
 def parse_windows(settings: Settings) -> FreezeWindows:
     """Parse all configured windows. Raises UnusableWindow."""
-    return FreezeWindows(tuple(parse_window(section) for section in settings.window))
+    windows = map(parse_window, settings.window)
+    on_sites = settings.site_intents()
+    return FreezeWindows(tuple(replace(one, grants=on_sites) if one.system == "wordpress" else one for one in windows))
 
 
 def parse_window(section: WindowSection) -> FreezeWindow:

@@ -58,7 +58,7 @@ def build_catalog(config: Config, *, skip_invalid: bool = False) -> Catalog:
             if not skip_invalid:
                 raise
             log.warning("continuing without the intent %s: %s", name, error)
-    catalog = Catalog(intents, servers, deferred)
+    catalog = Catalog(intents, servers, deferred, config.settings.site_intents())
     catalog.added_steps = _added_step_settings(config, catalog, skip_invalid=skip_invalid)
     return catalog
 

@@ -215,7 +215,7 @@ async def is_frozen(installation: Installation, system: str, place: str) -> bool
     server = installation.catalog.servers.get(system)
     systems = server.systems if server else (system,)
     scopes = ["all", f"tenant:{installation.tenant}", f"site:{place}", *(f"system:{name}" for name in systems)]
-    freezes = {f"freeze:{scope}" for scope in scopes}
+    freezes = {f"freeze:{scope}" for scope in scopes}.union(installation.catalog.site_freezes(system))
     return any(each.scope in freezes for each in await installation.store.read(authority.restrictions))
 
 

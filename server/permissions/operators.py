@@ -252,6 +252,14 @@ def _trusted_operators(settings: Settings, names: Iterable[str], *, to_approve: 
     return MappingProxyType(found)
 
 
+def _intents_within_limits(settings: Settings, name: str) -> tuple[str, ...] | None:
+    """A connector's place has the name of its site, but a person who was given only the site does not get it."""
+    section = settings.operator[name]
+    if section.intents is not None or section.sites is None or not settings.site_intents():
+        return section.intents
+    return tuple(sorted(settings.grants().keys() - settings.site_intents()))
+
+
 def rights_of(settings: Settings, name: str) -> Approver:
     """Return an operator's roles and limits, without their keys."""
     section = settings.operator[name]
@@ -262,7 +270,7 @@ def rights_of(settings: Settings, name: str) -> Approver:
         key=None,
         aliases=section.aliases,
         may=may,
-        intents=section.intents,
+        intents=_intents_within_limits(settings, name),
         sites=section.sites,
         self_approval=settings.team.self_approval if settings.team.is_shared else None,
         use_systems=section.use_systems,

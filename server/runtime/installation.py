@@ -9,7 +9,7 @@ import asyncio
 import os
 import socket
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -231,16 +231,25 @@ def throttle_rules(settings: Settings, catalog: Catalog | None = None) -> dict[s
         "cloudflare": [site.cloudflare for site in settings.site.values() if site.cloudflare is not None],
         "webhook": [found for found in settings.notify.values() if found.is_webhook],
     }
+    throttles: dict[str, set[str]] = {name: set() for name in settings.intent}
     for intent in catalog.intents.values() if catalog else ():
         for place, limits in settings.intent[intent.grant].places().items() if intent.grant in settings.intent else ():
             for name in {action.throttled_as(place) for action in intent.definition.actions}:
                 shared[name] = [*shared.get(name, ()), limits, *filter(None, [systems.get(name)])]
+                throttles[intent.grant].add(name)
     for server in catalog.servers.values() if catalog else ():
         for place, limits in settings.intent[server.grant].places().items():
             for name in {read.throttle(place) for read in server.reads}:
                 shared[name] = [*shared.get(name, ()), limits]
+                throttles[server.grant].add(name)
     paces = {name: _rules_of_section(section) for name, section in systems.items() if section is not None}
-    return paces | {name: _strictest_rules(sections) for name, sections in shared.items() if sections}
+    paces |= {name: _strictest_rules(sections) for name, sections in shared.items() if sections}
+    for site, section in settings.site.items():
+        if of_intents := {name for grant in settings.site_intents(site) for name in throttles[grant]}:
+            host = f"site:{site}"
+            paces |= {name: replace(paces[name], within=host) for name in (f"wordpress/{site}", *of_intents)}
+            paces[host] = _rules_of_section(section)
+    return paces
 
 
 def _strictest_rules(sections: Sequence[RateLimitedSection]) -> ThrottleRules:

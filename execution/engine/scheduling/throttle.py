@@ -80,7 +80,8 @@ class ThrottleRules:
 
     concurrent: requests in flight. per_minute, burst: the rate limit, if known. waiting: commands queued in memory.
     silent: consecutive failures that open the breaker. pause_s, pause_max_s: the pause if the system names none; it
-    doubles after each failed probe.
+    doubles after each failed probe. within: the name of further limits, which the system shares with others on its
+    host. Each request needs a permit of both, but a pause stops only the system that has failed.
     """
 
     concurrent: int = 8
@@ -90,6 +91,7 @@ class ThrottleRules:
     silent: int = 5
     pause_s: float = 5.0
     pause_max_s: float = PROBE_INTERVAL_MAX_S
+    within: str = ""
 
     def __post_init__(self) -> None:
         if self.concurrent < 1 or self.burst < 1 or self.waiting < 1 or self.silent < 1:
@@ -182,12 +184,19 @@ class Throttle:
             return False
         if tenant in at.kept_from_next_permit():
             return False
+        if at.rules.within and not self.try_acquire(at.rules.within):
+            return False
         self._take_permit(at)
         return True
 
     def release(self, system: str) -> None:
         """Return a permit."""
         at = self._system_state(system)
+        if at.rules.within:
+            self.release(at.rules.within)
+        self._return_permit(at)
+
+    def _return_permit(self, at: _SystemState) -> None:
         at.under_way -= 1
         self._grant_permits(at)
 
@@ -224,12 +233,17 @@ class Throttle:
             at.waiting.forget(kind, tenant, place)
             self._grant_permits(at)
             raise
-        if self._shared is not None:
-            try:
+        try:
+            if self._shared is not None:
                 await self._wait_for_other_workers(at, system, self._shared)
-            except BaseException:
-                self.release(system)
-                raise
+            if at.rules.within:
+                await self.wait(at.rules.within, tenant=tenant, urgent=urgent, approved=approved)
+        except BaseException:
+            self._return_permit(at)
+            raise
+        if at.rules.within and self._remaining_pause_s(at) > 0.0:
+            self.release(system)
+            raise SystemPaused(system)
 
     async def _wait_for_other_workers(self, at: _SystemState, system: str, shared: SharedRates) -> None:
         """Wait for the result of another worker's probe, then for a turn under the common rate limit."""
@@ -259,7 +273,8 @@ class Throttle:
     def load(self) -> tuple[int, bool]:
         """Return the number of permits in use, and whether any system has none left."""
         systems = self._systems.values()
-        return sum(at.under_way for at in systems), any(at.under_way >= at.limit for at in systems)
+        in_use = sum(at.under_way for at in systems if not at.rules.within)  # the others are counted at their host
+        return in_use, any(at.under_way >= at.limit for at in systems)
 
     def _grant_permits(self, at: _SystemState) -> None:
         """Hand out free permits, and set one timer for when the rate limit frees the next."""

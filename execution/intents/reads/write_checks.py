@@ -38,7 +38,8 @@ async def _shows_write(env: WorkerContext, request: ReadRecord, command_id: str)
     support = intent.repeats
     step = _write_step(saga)
     system = throttle_name(definition, saga, step)
-    if system is None or await env.store.read(partial(_is_restricted, request, step)):
+    site_freezes = env.catalog.site_freezes(saga.root.object_kind)
+    if system is None or await env.store.read(partial(_is_restricted, request, step, site_freezes)):
         return None
     if intent.is_recorded_by_system and await _is_lost(env, saga):
         return None if runs_in_batches(saga) else False  # its earlier batches may have survived
@@ -83,7 +84,7 @@ async def _look_up_record(env: WorkerContext, saga: SagaState) -> bool:
     return isinstance(lookup.sighting, Absent)
 
 
-def _is_restricted(request: ReadRecord, step: Command, conn: Connection) -> bool:
+def _is_restricted(request: ReadRecord, step: Command, site_freezes: tuple[str, ...], conn: Connection) -> bool:
     """A freeze or a revocation stops this like any other read for an agent."""
     scopes = restriction_scopes(
         tenant=request.tenant,
@@ -93,4 +94,4 @@ def _is_restricted(request: ReadRecord, step: Command, conn: Connection) -> bool
         principal=request.principal,
         decision_id=request.decision_id,
     )
-    return bool(authority.restricted_scopes(conn, scopes))
+    return bool(authority.restricted_scopes(conn, (*scopes, *site_freezes)))

@@ -44,6 +44,7 @@ def two_approvers(
     from server.operations.people.two_approvers import (
         approver_count,
         describe_limits,
+        limited_intents,
         loosened_limits,
         set_two_approvers,
     )
@@ -70,7 +71,7 @@ def two_approvers(
         data = settings.team.model_dump(mode="json", include={"two_approvers"})
         output.show(data, *map(text_line, describe_limits(settings) or ["No change needs two approvers for its size."]))
         if has_condition and settings.team.is_shared:
-            for name in (each for each in names or settings.intent if each in settings.intent):
+            for name in limited_intents(settings, names or list(settings.intent)):
                 if approver_count(settings, name) == 2 and name not in settings.team.self_approval:
                     output.note(f"Only two people approve on {name}, so their own large changes need a third approver.")
         if (off or has_condition) and at.config.uses_postgresql:

@@ -25,7 +25,9 @@ def blocking_scopes(at: Installation, saga: SagaState) -> set[str]:
     """Return the scopes whose freeze or revocation stops any of the command's writes."""
     root = saga.root
     scopes = {scope for row in saga.members for scope in command_scopes(root, row.target_system)}
+    scopes.update(at.catalog.site_freezes(root.object_kind))
     for definition, site in _remaining_calls(at, saga):
+        scopes.update(at.catalog.site_freezes(at.catalog.intents[definition.intent].object_kind))
         for step in definition.steps:
             scopes.update(command_scopes(replace(root, site=site), step.action.system))
     return scopes
@@ -36,7 +38,10 @@ def added_step_scopes(at: Installation, conn: Connection, saga: SagaState) -> se
     scopes: set[str] = set()
     for step in _added_steps(conn, saga):
         intent = at.catalog.intents.get(step["intent"])
-        for write in intent.definition.steps if intent else ():
+        if intent is None:
+            continue
+        scopes.update(at.catalog.site_freezes(intent.object_kind))
+        for write in intent.definition.steps:
             scopes.update(command_scopes(replace(saga.root, site=step["place"]), write.action.system))
     return scopes
 

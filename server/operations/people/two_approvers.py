@@ -65,12 +65,18 @@ def loosened_limits(before: Settings, after: Settings) -> dict[str, str]:
 
 def _check_can_be_met(settings: Settings, systems: Sequence[str]) -> None:
     for name in systems:
-        if name != ALL_SYSTEMS and name not in settings.intent:
+        if name != ALL_SYSTEMS and not limited_intents(settings, [name]):
             fix = 'To require two approvers there, set risk = "high" and approvals = 2.'
             raise CommandFailed(ErrorCode.USAGE, f"Changes to {name} have no rows to count.", fix, ExitCode.USAGE)
-    if short := [name for name in systems if name != ALL_SYSTEMS and approver_count(settings, name) < 2]:
+    if short := [name for name in limited_intents(settings, systems) if approver_count(settings, name) < 2]:
         said = f"Fewer than two people can approve changes to {', '.join(short)}."
         raise CommandFailed("too_few_approvers", said, "Add an approver with `remit people invite`.", ExitCode.AUTH)
+
+
+def limited_intents(settings: Settings, systems: Sequence[str]) -> list[str]:
+    """Return the intents whose changes count towards the limits of these systems."""
+    on_sites = {name for system in systems for name in settings.site_intents(system)}
+    return [name for name in settings.intent if name in systems or name in on_sites]
 
 
 def approver_count(settings: Settings, system: str) -> int:
@@ -97,8 +103,12 @@ async def _record_notice(at: Installation, system: str, old: TwoApproversSection
 
 def describe_limits(settings: Settings) -> list[str]:
     """Return a sentence for each limit."""
-    limits = sorted(settings.team.two_approvers.items())
-    return [f"Two people must approve {_conditions(limit)} {_where(system)}." for system, limit in limits]
+    sentences = []
+    for system, limit in sorted(settings.team.two_approvers.items()):
+        on_site = ", ".join(sorted(settings.site_intents(system)))
+        extent = f" (through {on_site}, and not for articles)" if on_site else ""
+        sentences.append(f"Two people must approve {_conditions(limit)} {_where(system)}{extent}.")
+    return sentences
 
 
 def _where(system: str) -> str:

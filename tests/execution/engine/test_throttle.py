@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from execution.core.outcomes import Absent, CannotTell, FailureClass, Landed, Lost, Receipt, Refused, Unsent
-from execution.engine.scheduling.throttle import RETRY_AFTER_MAX_S, Pause, Throttle, ThrottleRules
+from execution.engine.scheduling.throttle import RETRY_AFTER_MAX_S, Pause, SystemPaused, Throttle, ThrottleRules
 
 LANDED = Landed(receipt=Receipt(resource_id="1"))
 
@@ -64,6 +64,45 @@ def test_concurrency_limit_is_enforced() -> None:
     assert [pace.try_acquire("cms") for _ in range(3)] == [True, True, False]
     pace.release("cms")
     assert pace.try_acquire("cms")
+
+
+def on_one_host(clock: Clock, host: ThrottleRules) -> Throttle:
+    return Throttle(clock, {"cms": ThrottleRules(within="host"), "tools": ThrottleRules(within="host"), "host": host})
+
+
+async def test_systems_on_one_host_share_its_permits() -> None:
+    pace, names = on_one_host(Clock(), ThrottleRules(concurrent=1)), list[str]()
+    assert [pace.try_acquire("tools"), pace.try_acquire("cms")] == [True, False]
+    cancelled, task = (asyncio.create_task(waiting(pace, names, name)) for name in ("cancelled", "next"))
+    await settled()
+    cancelled.cancel()
+    await settled()
+    assert (names, pace.load()) == ([], (1, True))
+    pace.release("tools")
+    await task
+    assert (names, pace.try_acquire("tools")) == (["next"], False)
+    pace.release("cms")
+    assert pace.load() == (0, False)
+
+
+def test_systems_on_one_host_share_its_rate() -> None:
+    clock = Clock()
+    pace = on_one_host(clock, ThrottleRules(per_minute=60.0))
+    assert [pace.try_acquire("tools"), pace.try_acquire("cms")] == [True, False]
+    clock.s += 1.0
+    assert [pace.try_acquire("cms"), pace.try_acquire("tools")] == [True, False]
+
+
+async def test_a_pause_stops_only_its_own_system_on_a_host() -> None:
+    pace = on_one_host(Clock(), ThrottleRules(concurrent=1))
+    assert pace.try_acquire("tools")
+    task = asyncio.create_task(waiting(pace, [], "next"))
+    await settled()
+    pace.record_result("cms", limited(30.0))
+    pace.release("tools")
+    with pytest.raises(SystemPaused):
+        await task
+    assert pace.try_acquire("tools")
 
 
 def test_system_limits_apply_to_each_site_separately() -> None:

@@ -326,7 +326,7 @@ async def test_an_occasional_wake_up_takes_one_round_trip(counted):
 
 async def test_a_read_is_admitted_in_four_round_trips_and_checked_again_in_one(counted):
     store, proxy = counted
-    operation = SimpleNamespace(system="notes", throttle=str)
+    operation = SimpleNamespace(system="notes", throttle=str, site_freezes=())
     names = ("tenant", "principal", "client_id", "issuer", "token_id", "key_id", "decision_id", "intent", "place")
     service = SimpleNamespace(store=store, clock=Clock(), catalog=SimpleNamespace(reads={("a", "get"): operation}))
     service._reload_and_recheck_authority = partial(ReadService._reload_and_recheck_authority, service)
