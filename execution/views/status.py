@@ -197,8 +197,12 @@ class StatusReader:
         """Like `view`, in a snapshot that is already open."""
         return self._view_for_command_id(conn, command_id)
 
+    def read_listed_views(self, conn: Connection, roots: Sequence[Command]) -> tuple[CommandView, ...]:
+        """Return the statuses of a list, in a snapshot that is already open."""
+        return self._load_status_views(conn, roots)
+
     def read_listed_view(self, conn: Connection, root: Command) -> CommandView:
-        """Return the status of one command of a list, in a snapshot that is already open."""
+        """Like `read_listed_views` for one command, and without reading ahead."""
         view = self._load_status_view(conn, root.command_id)
         return self._with_worker_absence(conn, [view], [root])[0]
 
