@@ -36,7 +36,7 @@ def for_site(site: str, home_option: str) -> list[str]:
     """Return the steps for a site that no agent uses yet."""
     return [
         "Next, to publish from a pipeline, save a bot's credentials and start Remit:",
-        f"  (umask 077; {_bot_command(site)}{home_option} > ~/nightly.env)",
+        f"  (umask 077; {_bot_command(site)}{home_option} >> ~/nightly.env)",
         f"  remit up{home_option}",
         "With --webhook URL in the first command, Remit posts each outcome to your pipeline.",
         "",

@@ -316,7 +316,10 @@ def _check_new_bot(at: Installation, name: str, owner: str) -> None:
         fix = "Use at most 19 lower-case letters, digits and dashes."
         raise CommandFailed(ErrorCode.USAGE, f'Invalid name "{name}".', fix, ExitCode.USAGE)
     if name in settings.client:
-        fix = f"Run `remit bot renew {name}` for more time. For a new key or scope, remove it first."
+        fix = (
+            f"Run `remit bot renew {name}` for more time, or `remit bot secret {name}` for a new secret. "
+            "For a new key or scope, remove it first."
+        )
         raise CommandFailed(ErrorCode.USAGE, f"There is already a bot or client named {name}.", fix, ExitCode.USAGE)
     _check_owner(settings, owner)
     other = AgentOwners(settings.operator, ()).of_external_agent(bot_agent(owner, name))

@@ -2,8 +2,11 @@
 
 import re
 import shlex
+import subprocess
+import sys
 import tomllib
 import zipfile
+from pathlib import Path
 
 import pytest
 
@@ -81,6 +84,16 @@ def test_one_command_adds_a_site_and_all_steps_to_a_home_and_can_be_repeated(des
     assert "a-secret-token" not in done.stdout + done.stderr + str(written(desk))
     assert b"remit_checks" in (desk.home / "monitoring.db").read_bytes()
     assert desk.remit("init", *account, *steps, *tokens).document["changed"] is False
+
+
+def test_repeating_the_printed_step_keeps_the_bots_credentials(desk, account, tmp_path):
+    printed = desk.remit("init", *account, as_json=False).stdout
+    (step,) = re.findall(r"^  \(umask 077; remit bot add .*", printed, re.MULTILINE)
+    variables = {"PATH": str(Path(sys.executable).parent), "HOME": str(tmp_path)}
+    runs = [subprocess.run(["/bin/sh", "-c", step], env=variables, capture_output=True, text=True) for _ in range(2)]
+    assert runs[0].returncode == 0, runs[0].stderr
+    assert "remit bot secret nightly" in runs[1].stderr
+    assert "REMIT_CLIENT_SECRET=" in (tmp_path / "nightly.env").read_text()
 
 
 def test_setup_leads_to_a_bot_until_the_home_has_an_agent(desk, account):
