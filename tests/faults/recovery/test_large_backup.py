@@ -66,6 +66,8 @@ async def test_the_copy_verifies_no_write_waits_and_memory_does_not_grow(postgre
             for done in range(0, count, AT_ONCE):
                 if done % 1_000 == 0:  # a token does not last for all of them
                     await issue(desk, "--intent", "notes", "--uses", "100000", "--open", "100000")
+                    with psycopg.connect(postgres_url) as database:
+                        database.execute("ANALYZE")  # the test server does not do this by itself
                 await asyncio.gather(*(propose() for _ in range(AT_ONCE)))
             assert (await desk.asks("checkpoint")).code == 0
 
