@@ -1,18 +1,18 @@
-# Needs only make and Python >= 3.11. `make help` lists the targets.
+# Needs only make and Python >= 3.14. `make help` lists the targets.
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DELETE_ON_ERROR:
 # Container images often disable the bytecode cache. Each process that a test starts would then recompile Remit.
 unexport PYTHONDONTWRITEBYTECODE
 PYTHON ?= python3
-NEWEST_PYTHON ?= python3.14
+NEWEST_PYTHON ?= python3.15
 VENV ?= .venv
 BIN := $(VENV)/bin
 PIP = $(BIN)/python -m pip --disable-pip-version-check --no-input --quiet
 # The locks are complete, so dependencies are not resolved again and a new upstream release cannot break the install.
 # UV names a uv program that installs them faster than pip does. The scripts of `make services` also use it.
 INSTALL = $(if $(UV),$(UV) pip install --quiet --python $(BIN)/python,$(PIP) install) --no-deps --require-hashes --only-binary=:all:
-COMPILE = $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-header --no-emit-index-url \
+COMPILE = $(BIN)/uv pip compile --quiet --universal --python-version 3.14 --generate-hashes --no-header --no-emit-index-url \
   --fork-strategy fewest --no-annotate pyproject.toml build-requirements.in
 # Many tests wait for other processes, so four jobs keep two cores busy. TESTS="-k name" narrows a run.
 JOBS ?= 4
@@ -79,9 +79,9 @@ test-full: $(VENV)/.dev ## run both suites without sampling, and all PostgreSQL 
 	TEST_POSTGRESQL=current $(FULL) -m services -k "not mysql and not mariadb" $(TESTS) $(ALL_POSTGRESQL_TESTS)
 	TEST_FULL=1 $(MAKE) test-distance test-wordpress
 
-test-newest: ## run the fast test suite on Python 3.14, in an environment of its own (NEWEST_PYTHON names the interpreter)
+test-newest: ## run the fast test suite on Python 3.15, in an environment of its own (NEWEST_PYTHON names the interpreter)
 	@command -v $(NEWEST_PYTHON) >/dev/null || { \
-	  echo "$(NEWEST_PYTHON) was not found. Install Python 3.14, or set NEWEST_PYTHON=/path/to/python3.14" >&2; exit 1; }
+	  echo "$(NEWEST_PYTHON) was not found. Install Python 3.15, or set NEWEST_PYTHON=/path/to/python3.15" >&2; exit 1; }
 	$(MAKE) test PYTHON=$(NEWEST_PYTHON) VENV=build/newest
 
 test-distance: $(VENV)/.dev ## run the end-to-end tests of databases and Kubernetes 100 ms from their servers (needs `make services`)
@@ -97,7 +97,7 @@ test-wordpress: $(VENV)/.dev ## repeat the editor's browser tests on the current
 test-upgrades: $(VENV)/.dev ## upgrade Wagtail and JupyterHub from PyPI under a running Remit (needs `make services`)
 	$(BIN)/python -m pytest tests/adapters/database/upgrades.py
 
-test-jobs: $(VENV)/.dev ## run everyday jobs on eight systems from PyPI and npm (needs Taskwarrior, Node.js and Python 3.12)
+test-jobs: $(VENV)/.dev ## run everyday jobs on eight systems from PyPI and npm (needs Taskwarrior and Node.js)
 	$(BIN)/python -m pytest -s -o faulthandler_timeout=3600 $(TESTS) tests/faults/soak/other_systems/survey.py
 
 test-windows: $(VENV)/.dev ## run join, connect and call on Windows' Python under Wine (root, needs `make services`)
@@ -174,8 +174,8 @@ clean: ## remove the virtual environment and what was built
 	rm -rf $(VENV) dist build
 
 $(VENV)/.made:
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { \
-	  echo "remit needs Python 3.11 or newer; $(PYTHON) is $$($(PYTHON) -V). Set PYTHON=/path/to/python3.11" >&2; exit 1; }
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 14))' || { \
+	  echo "remit needs Python 3.14 or newer; $(PYTHON) is $$($(PYTHON) -V). Set PYTHON=/path/to/python3.14" >&2; exit 1; }
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || { \
 	  if [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then \
 	    echo "installing python3-venv"; apt-get update -qq; \

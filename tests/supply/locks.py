@@ -21,7 +21,7 @@ SYSTEMS: Final = (
     {"sys_platform": "darwin", "platform_system": "Darwin", "os_name": "posix"},
     {"sys_platform": "win32", "platform_system": "Windows", "os_name": "nt"},
 )
-PYTHONS: Final = ("3.11", "3.12", "3.13", "3.14")
+PYTHONS: Final = ("3.14", "3.15")
 Environment = Mapping[str, str]
 
 

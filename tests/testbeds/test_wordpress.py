@@ -38,10 +38,12 @@ def until_closed(connection: socket.socket) -> float:
     return time.monotonic() - began
 
 
-def test_wordpress_tests_of_one_file_share_a_process(wordpress: WordPress, request: pytest.FixtureRequest) -> None:
-    parallel = "PYTEST_XDIST_WORKER" in os.environ
-    assert wordpress.url
-    assert ("@wordpress-" in request.node.nodeid) == parallel  # how pytest-xdist marks a group that it keeps together
+@pytest.mark.parametrize("turn", range(4))
+def test_wordpress_tests_of_one_file_share_a_process(wordpress, tmp_path_factory, testrun_uid, turn):
+    processes = tmp_path_factory.getbasetemp().parent / f"wordpress-{testrun_uid}"
+    with processes.open("a") as file:
+        print(os.getpid(), file=file)
+    assert set(processes.read_text().split()) == {str(os.getpid())}
 
 
 def test_post_created_through_the_reverse_proxy_is_one_database_row(wordpress: WordPress) -> None:

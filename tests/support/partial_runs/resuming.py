@@ -16,7 +16,6 @@ from tests.support.partial_runs.not_run import pass_over
 from tests.support.sampling import FULL_VARIABLES
 
 FOLDERS = (*PRODUCT, "tests", "docs", "examples", "deploy", ".ci")
-NAME = pytest.StashKey[str]()
 HAS_FAILED = pytest.StashKey[bool]()
 
 
@@ -62,13 +61,10 @@ class Record:
         self.file = file
         self.passed_earlier = passed_tests(file) if is_resumed else set()
 
-    def pytest_itemcollected(self, item):
-        item.stash[NAME] = item.nodeid  # pytest-xdist later adds the test's group to it
-
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_setup(self, item):
         """As a wrapper, this precedes the deadline, which would count the test as left."""
-        if item.stash[NAME] in self.passed_earlier:
+        if item.nodeid in self.passed_earlier:
             pass_over(item, "earlier")
         return (yield)
 
@@ -80,7 +76,7 @@ class Record:
         elif report.when == "call" and report.passed:
             item.stash.setdefault(HAS_FAILED, False)
         if report.when == "teardown" and HAS_FAILED in item.stash:
-            self.add(item.stash[NAME], has_passed=not item.stash[HAS_FAILED])
+            self.add(item.nodeid, has_passed=not item.stash[HAS_FAILED])
         return report
 
     def add(self, name, *, has_passed):
