@@ -1,6 +1,6 @@
 # One image for every role. Build it from the repository root: docker build -f deploy/Dockerfile -t remit .
-# Another base needs glibc, useradd, and python3 (3.11 or newer) with its venv module.
-ARG BASE_IMAGE=docker.io/library/python:3.11-slim-bookworm
+# Another base needs glibc, useradd, and python3 (3.14 or newer) with its venv module.
+ARG BASE_IMAGE=docker.io/library/python:3.15-slim
 
 FROM ${BASE_IMAGE} AS build
 COPY . /src

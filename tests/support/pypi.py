@@ -14,12 +14,12 @@ def run(*command, **options):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def installed(requirements, python=sys.executable):
+def installed(requirements):
     """Return the Python of an environment with these packages. Later runs use it again."""
     folder = RELEASES / requirements[0].replace("==", "-")
     program = folder / "bin/python"
     if not (folder / "complete").exists():
-        run(python, "-m", "venv", "--clear", folder)
+        run(sys.executable, "-m", "venv", "--clear", folder)
         run(program, "-m", "pip", "install", "--no-compile", *requirements)
         (folder / "complete").touch()
     return program

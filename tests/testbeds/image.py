@@ -17,7 +17,7 @@ from tests.support.availability import require_service
 from tests.support.scratch import scratch_parent
 from tests.testbeds.child import Child
 
-BASE = Path("/var/cache/remit/image/base.tar")
+BASE = Path("/var/cache/remit/image/base-3.15.tar")
 USER_ID = 10001
 COMMAND_MAX_S = 540
 TRUSTED = "/etc/ssl/certs/ca-certificates.crt"
@@ -33,7 +33,7 @@ class Image:
         """pip trusts this machine's certificates during the build, in case the package index is behind a proxy."""
         self._buildah("from", "--name=base", "scratch")
         self._buildah("add", "base", BASE, "/")
-        self._buildah("config", "--env=PATH=/usr/sbin:/usr/bin", f"--env=PIP_CERT={TRUSTED}", "base")
+        self._buildah("config", "--env=PATH=/usr/local/bin:/usr/sbin:/usr/bin", f"--env=PIP_CERT={TRUSTED}", "base")
         self._buildah("commit", "--rm", "base", "localhost/base")
         self._buildah(
             "build",

@@ -17,7 +17,7 @@ add_random_function() (
 
 if [ ! -x "$into/python" ]; then
   DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends wine wine64 binutils-mingw-w64-x86-64 >/dev/null
-  micromamba create --quiet --yes --prefix "$into/env" --platform win-64 --override-channels --channel conda-forge python=3.11
+  micromamba create --quiet --yes --prefix "$into/env" --platform win-64 --override-channels --channel conda-forge python=3.15
   wine winecfg -v win10 </dev/null >"$into/wine.log" 2>&1
   add_random_function
   # Under Wine, Python does not start if its output goes to a file.
@@ -28,6 +28,6 @@ SCRIPT
   chmod +x "$into/python"
 fi
 
-install=("${UV:-uv}" pip install --quiet --no-deps --python-platform windows --python-version 3.11 --target "$into/env/Lib/site-packages")
+install=("${UV:-uv}" pip install --quiet --no-deps --python-platform windows --python-version 3.15 --target "$into/env/Lib/site-packages")
 "${install[@]}" --require-hashes --only-binary=:all: -r requirements.lock
 "${install[@]}" --reinstall .

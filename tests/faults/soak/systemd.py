@@ -8,6 +8,7 @@ import os
 import shutil
 import subprocess
 import sys
+import sysconfig
 import tempfile
 from pathlib import Path
 
@@ -38,14 +39,14 @@ def fill_share(share):
     shutil.copy(systemd_boots.__file__, share)
     if not (share / "dependencies.tar").exists():
         with tempfile.TemporaryDirectory() as packages:
-            pip = (sys.executable, "-m", "pip", "--python", "/usr/bin/python3")  # the version that the guest has
+            pip = (sys.executable, "-m", "pip")
             run(*pip, "install", "--quiet", "--no-deps", "--target", packages, "-r", ROOT / "requirements.lock")
             run("tar", "-cf", share / "dependencies.tar", *os.listdir(packages), cwd=packages)
 
 
 def run_boots(folder, first):
     if not (folder / "root.img").exists():
-        run(GUEST, "build", folder)
+        run(GUEST, "build", folder, env=os.environ | {"GUEST_PYTHON": sysconfig.get_python_version()})
     fill_share(folder / "share")
     if first == 1:
         run(GUEST, "reset", folder)

@@ -7,10 +7,8 @@ import os
 import shutil
 import sqlite3
 import subprocess
-import sys
 
 from tests.faults.soak.other_systems.trial import CheckedJob
-from tests.support.availability import unavailable
 from tests.support.pypi import installed
 from tests.support.services import wait_until
 from tests.support.wrapping.jobs.checks import System
@@ -118,17 +116,11 @@ class Notes:
         ]
 
 
-def _python():
-    if sys.version_info >= (3, 12):
-        return sys.executable
-    return shutil.which("python3.12") or unavailable("basic-memory needs python3.12 on the PATH")
-
-
 @contextlib.contextmanager
 def notes(folder, monkeypatch):
     store = Notes(folder)
     store.root.mkdir()
-    program = installed(("basic-memory==0.24.1",), python=_python()).with_name("basic-memory")
+    program = installed(("basic-memory==0.24.1",)).with_name("basic-memory")
     command = ["env", f"HOME={folder}", f"BASIC_MEMORY_HOME={store.root}", *OFFLINE, str(program), "mcp"]
     # The colleague's own server indexes the files that the jobs write, also while Remit's is not running.
     # It would index nothing if it saw pytest's variables.
