@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, get_args
+from typing import Any, Final, TypeGuard, get_args
 
 from pydantic import BaseModel, ValidationError
 
@@ -532,7 +532,7 @@ def parse_settings(text: str, file: Path) -> Settings:
         at = re.search(r"\(at line (\d+), column (\d+)\)$", str(error))
         fix = files.syntax_fix(text, int(at[1]), int(at[2])) if at else "Complete the last value or table."
         raise ConfigError(str(file), f"not valid TOML: {error}", fix) from None
-    except (RecursionError, ValueError):
+    except RecursionError, ValueError:
         raise ConfigError(str(file), "a value is too long or nested too deeply", "Correct that value.") from None
     try:
         settings = with_connectors(Settings.model_validate_json(json.dumps(document, default=str)))
@@ -623,7 +623,7 @@ def _key_document(path: Path) -> str | None:
     """Return a private key in PEM or a service account in JSON. Vendors hand these out as files of several lines."""
     try:
         text = files.decode(read_private_file(path, bytes_max=SECRET_BYTES_MAX), path).strip()
-    except (KeyFileError, files.FileError):
+    except KeyFileError, files.FileError:
         return None  # reading it as a single line explains the problem
     is_document = text.startswith(("{", "-----BEGIN ")) and text.endswith(("}", "-----"))
     return text if is_document and "PRIVATE KEY-----" in text else None
@@ -682,5 +682,5 @@ def _allowed_keys_at(location: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(sorted(known.alias or name for name, known in model.model_fields.items()))
 
 
-def _is_config_section_type(annotation: Any) -> bool:
+def _is_config_section_type(annotation: Any) -> TypeGuard[type[ConfigSection]]:
     return isinstance(annotation, type) and issubclass(annotation, ConfigSection)

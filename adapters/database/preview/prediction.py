@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import defaultdict
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import lru_cache
@@ -172,7 +172,7 @@ def compared_columns(change: RowChange) -> tuple[str, ...]:
     return (*key, *(name for name in change.written if name in change.table.visible))
 
 
-def signature(change: RowChange) -> Hashable:
+def signature(change: RowChange) -> tuple[object, ...]:
     """Return everything about a change that an approval covers."""
     assigned = change.written if change.before is not None else change.table.visible
     before = pick(change.before or {}, compared_columns(change))
@@ -273,7 +273,7 @@ async def list_rows(derivation: Derivation, rows: int) -> Effect:
             raise Rejected(ErrorCode.AMBIGUOUS_UPDATE, message)
         await _require_count(derivation, len(direct), rows, direct)
         cascade = await follow(source, direct)
-    except (TooManyRows, Underivable):
+    except TooManyRows, Underivable:
         budget.rows, budget.chars = remaining
         raise
     changes = list(cascade.changes.values())

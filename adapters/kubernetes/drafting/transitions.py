@@ -80,6 +80,8 @@ def _edits(before: Any, after: Any, keys: tuple[str | int, ...] = ()) -> Iterato
     if all(isinstance(each, dict) for each in present):
         if len(present) == 1:
             yield _Edit(keys, before, after)
+        old: dict[str, Any]
+        new: dict[str, Any]
         old, new = ({} if each is MISSING else each for each in (before, after))
         for key in old | new:
             yield from _edits(old.get(key, MISSING), new.get(key, MISSING), (*keys, key))
@@ -226,7 +228,7 @@ def _moved(address: Address, live: Object | None, edit: _Edit) -> Object | None:
             holder = holder[key]
         value = _step_back(holder[last], edit)
         holder[last] = value
-    except (KeyError, IndexError, TypeError):
+    except KeyError, IndexError, TypeError:
         return None
     return None if value is None else content
 

@@ -105,6 +105,9 @@ def carry_over(base: Any, target: Any, live: Any, path: str = "") -> Any:
         return target
     present = [value for value in (base, target, live) if value is not MISSING]
     if all(isinstance(value, dict) for value in present):
+        old: dict[str, Any]
+        new: dict[str, Any]
+        now: dict[str, Any]
         old, new, now = ({} if value is MISSING else value for value in (base, target, live))
         fields = {
             key: carry_over(old.get(key, MISSING), new.get(key, MISSING), now.get(key, MISSING), child_path(path, key))

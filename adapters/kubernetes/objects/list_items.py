@@ -49,6 +49,8 @@ class ItemDiff:
 
     def _compare(self, before: Any, after: Any, path: str) -> None:
         for each in differences(before, after, path, by_position=False):
+            old: Any
+            new: Any
             old, new = ([] if value is MISSING else value for value in (each.before, each.after))
             if _are_compared_by_item(old, new) and not each.path.endswith(" (order)"):
                 self._compare_items(old, new, each.path)

@@ -59,7 +59,7 @@ async def get(call: KubeCall) -> Object:
         result["revisions"] = history
     result = await _masked(call, result)
     if _size(result) > RESULT_BYTES_MAX:
-        result = _shortened(result) | {"note": "The object is large, so long texts are cut. Do not write them back."}
+        result = {**_shortened(result), "note": "The object is large, so long texts are cut. Do not write them back."}
     if rollout := await explained_rollout(call.client, address, stored):
         result["rollout"] = await _masked(call, rollout)
     return result

@@ -84,4 +84,5 @@ class LivePost:
     def from_json(cls, stored: Mapping[str, Any]) -> Self:
         """Read back `to_json`."""
         known = {each.name: stored[each.name] for each in fields(cls) if each.name in stored}
-        return cls(**known | {name: tuple(value) for name, value in known.items() if isinstance(value, list)})
+        known |= {name: tuple(value) for name, value in known.items() if isinstance(value, list)}
+        return cls(**known)

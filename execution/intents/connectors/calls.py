@@ -198,8 +198,8 @@ class ConnectorBinding(BoundIntent):
             args = self.write.arguments.model_validate_json(canonical(ctx.args.arguments))
         except ValueError:
             raise Unprepared(FailureClass.PERMANENT, "arguments_model_changed") from None
-        fields = vars(ctx) | {"args": args, "write_key": ctx.key_of(STEP), "undo_key": ctx.key_of(UNDO_STEP)}
-        call = Call(**fields, timeout_s=self._timeout_s(context))
+        own: dict[str, Any] = {"args": args, "write_key": ctx.key_of(STEP), "undo_key": ctx.key_of(UNDO_STEP)}
+        call = Call(**vars(ctx) | own, timeout_s=self._timeout_s(context))
         return await self._with_own_values(call, ports, context)
 
     def _timeout_s(self, context: StepContext) -> float:
@@ -244,7 +244,7 @@ class ConnectorBinding(BoundIntent):
             call = await self.context(STEP, ports, context)
             saved = await _load_saved_value(ports, context.root_id)
             answer = await self._call_user_code("check", self.write.still_shows, replace(call, saved=saved))
-        except (Unprepared, UserCodeError):
+        except Unprepared, UserCodeError:
             return None
         return answer if isinstance(answer, bool) else None
 
@@ -620,7 +620,7 @@ def _preview_problem(preview: object, secrets: Collection[str]) -> str:
         return "It must be a remit.Preview of a remit.ChangeList."
     try:
         state_bytes = len(canonical(preview.state).encode())
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return "Its state is not JSON."
     if state_bytes > STATE_BYTES_MAX or contains_secret(preview.state, secrets):
         return f"Its state has a secret, or more than {STATE_BYTES_MAX} bytes. Use a digest instead."

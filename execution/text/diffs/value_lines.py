@@ -85,7 +85,7 @@ def _enclosed(values: Sequence[Any], contents: _Sides, at: _Place, brackets: str
 
 
 def _field_lines(values: Sequence[Any], at: _Place) -> _Sides:
-    tables = [{} if value is NO_VALUE else value for value in values]
+    tables: list[dict[str, Any]] = [{} if value is NO_VALUE else value for value in values]
     both = tables[0] | tables[1]
     last = max((next(reversed(table)) for table in tables if table), default="")
     fields = {}
@@ -98,6 +98,8 @@ def _field_lines(values: Sequence[Any], at: _Place) -> _Sides:
 
 def _member_lines(values: Sequence[Any], at: _Place) -> _Sides:
     """Members can only be paired by position in lists of one length. Otherwise one that stays must look the same."""
+    old: list[Any]
+    new: list[Any]
     old, new = ([] if value is NO_VALUE else value for value in values)
     lay_out = _lines if len(old) == len(new) else _separately
     members = [lay_out(pair, at) for pair in zip_longest(old, new, fillvalue=NO_VALUE)]

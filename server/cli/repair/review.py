@@ -64,7 +64,7 @@ def list_reviews(
         now_ms = at.clock.now_ms()
         found = await at.operations().reviews(ReviewFilter(tenant=at.tenant, kind=chosen, owner=owner))
         titles = await at.store.read(lambda conn: _titles_of(conn, found.questions))
-        documents = [
+        documents: list[dict[str, Any]] = [
             _review_summary_json(question, now_ms) | {"title": titles.get(question.review.root_id)}
             for question in found.questions
         ]

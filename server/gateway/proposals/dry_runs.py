@@ -150,12 +150,12 @@ def _with_findings(
     preview: Preview, sentences: Sequence[str], found: dict[str, Any], *, may_ask_again: bool = False
 ) -> CheckedPreview:
     said = replace(_message_of(preview), checks=tuple(sentences), may_ask_again=may_ask_again).text()
-    return CheckedPreview(**dict(preview, say_to_user=said), note=UNTRUSTED, untrusted=found)
+    fields: dict[str, Any] = dict(preview, say_to_user=said)
+    return CheckedPreview(**fields, note=UNTRUSTED, untrusted=found)
 
 
 def _refused(preview: Preview, error: dict[str, Any]) -> CheckedPreview:
     said = f"This is only a preview; nothing was proposed. A proposal would be refused with {error['code']}."
     found = {"message": error["message"]}
-    return CheckedPreview(
-        **dict(preview, say_to_user=said), refused_with=error["code"], note=UNTRUSTED, untrusted=found
-    )
+    fields: dict[str, Any] = dict(preview, say_to_user=said)
+    return CheckedPreview(**fields, refused_with=error["code"], note=UNTRUSTED, untrusted=found)

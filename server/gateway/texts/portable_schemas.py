@@ -92,7 +92,8 @@ def _choices_of_type(schema: Schema, name: str, outer_properties: Schema) -> lis
         name = "integer"
     if name not in declared and not (name == "integer" and "number" in declared):
         return []
-    own = {"type": name} | {key: value for key, value in schema.items() if key in _KEYWORDS[name] or key not in _RULES}
+    own: dict[str, Any] = {"type": name}
+    own |= {key: value for key, value in schema.items() if key in _KEYWORDS[name] or key not in _RULES}
     if (values := _listed_values(schema)) is not None:
         return _choices_among(values, _with_typed_parts(own, outer_properties))
     if "anyOf" not in schema:

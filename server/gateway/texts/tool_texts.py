@@ -30,7 +30,7 @@ class ToolText:
 
 def publish_schema(steps: Sequence[str] = ()) -> dict[str, Any]:
     """Return the input schema of propose_publish. It offers `skip_steps` only in a home that has added steps."""
-    schema = input_schema(ProposePublish) | {"required": []}
+    schema: dict[str, Any] = input_schema(ProposePublish) | {"required": []}
     if steps:
         schema["properties"]["skip_steps"]["items"] = {"type": "string", "enum": list(steps)}
     else:

@@ -100,9 +100,10 @@ class _Account:
 
     def _run(self, command: Sequence[str | Path], **streams: Any) -> Any:
         user = pwd.getpwnam(self.name)
+        defaults: dict[str, Any] = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
         done: subprocess.CompletedProcess[Any] = subprocess.run(  # noqa: S603 (our own programs, and no shell)
             command,
-            **{"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE} | streams,
+            **defaults | streams,
             user=user.pw_uid,
             group=user.pw_gid,
             extra_groups=os.getgrouplist(self.name, user.pw_gid),
@@ -239,7 +240,7 @@ class IsolatedService(SystemdUnit):
             schema = self._journal_schema()
             try:
                 self._start(record)
-            except (CommandFailed, KeyboardInterrupt):
+            except CommandFailed, KeyboardInterrupt:
                 self.was_migrated = self._journal_schema() != schema
                 if self.was_migrated:  # the earlier release could no longer open the journal
                     undo.pop_all()

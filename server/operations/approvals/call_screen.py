@@ -58,7 +58,7 @@ class CustomApprovalScreen(RequestScreen):
             }
             for each in self.recent
         ]
-        document = RequestScreen.document(self) | {"recent_calls": recent}
+        document: dict[str, Any] = RequestScreen.document(self) | {"recent_calls": recent}
         if order := approval_subject(self.approval).get(MEMBER_ORDER):  # the content's hash covers it
             document["subject"] = {**document["subject"], MEMBER_ORDER: order}
         return document

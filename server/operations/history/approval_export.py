@@ -97,7 +97,7 @@ def _proposer(request: Mapping[str, Any]) -> str:
 def as_csv(rows: Iterable[Mapping[str, Any]]) -> bytes:
     """Return UTF-8 with a byte order mark, which Excel needs to detect the encoding."""
     rows = list(rows)
-    columns = (*COLUMNS, "person") if rows and "person" in rows[0] else COLUMNS
+    columns: tuple[str, ...] = (*COLUMNS, "person") if rows and "person" in rows[0] else COLUMNS
     columns = (*columns, "reason", "run_at", "request_id")  # last, because scripts may read the others by position
     values = ([row.get(name) for name in columns] for row in rows)
     cells = ([text_cell(each) if isinstance(each, str) else each for each in row] for row in values)

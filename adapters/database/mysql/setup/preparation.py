@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import aclosing, contextmanager
 from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from asyncmy.errors import MySQLError
 
@@ -247,7 +247,8 @@ def _settings(owner: OwnerLogin, found: Survey, request: Request) -> Settings:
         new_password=partial(_with_all_character_classes, request.new_password),
     )
     suffix = owner.user.removeprefix(user) if owner.user.startswith(f"{user}@") else ""
-    return Settings(**request.earlier_settings | login_settings(fitted, suffix) | {"url": address.url})
+    values: dict[str, Any] = request.earlier_settings | login_settings(fitted, suffix) | {"url": address.url}
+    return Settings(**values)
 
 
 def _with_all_character_classes(new_password: Callable[[], str]) -> str:

@@ -322,14 +322,15 @@ def _settings(owner: psycopg.Connection[Any], target: Mapping[str, str], request
     saved = request.saved
     search_path = [name.strip() for name in target.get("search_path", "").split(",") if name.strip()]
     search_path = search_path or list(saved.search_path if saved else ())
-    values = {
+    values: dict[str, Any] = {
         "url": url,
         "search_path": search_path or [name for (name,) in owner.execute("SELECT unnest(current_schemas(false))")],
         # Saved undos hold times as text, which another zone would make look changed.
         **({} if saved else role_time_settings(owner)),
         **login_settings(request, logins.login_suffix(owner)),
+        **({} if saved else {"limit_functions": True}),
     }
-    return Settings(**request.earlier_settings | values | ({} if request.saved else {"limit_functions": True}))
+    return Settings(**request.earlier_settings | values)
 
 
 def _decide(

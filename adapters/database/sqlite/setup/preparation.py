@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 from urllib.parse import unquote
 
 from adapters.database.marker_loss import recreation_statement
@@ -77,7 +77,8 @@ def _plan(file: sqlite3.Connection, path: Path, request: Request) -> Plan:
     has_marker = any(each.name == MARKER_TABLE for each in relations)
     if request.saved and request.saved.path != str(path) and not has_marker:
         raise other_database(request.saved)
-    settings = Settings(**request.earlier_settings | {"path": str(path)})
+    values: dict[str, Any] = request.earlier_settings | {"path": str(path)}
+    settings = Settings(**values)
     flow = sqlite_data_flow(file)
     settings, decisions = decide_privacy(settings, relations, flow, request, partial(sample_sqlite, file))
     refuse_journal(settings, relations)

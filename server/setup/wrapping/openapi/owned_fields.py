@@ -18,7 +18,7 @@ def own_field_schemas(
     document: OpenApiDocument, fields: Mapping[str, Any], references: Collection[str]
 ) -> Iterator[tuple[str, Any]]:
     """Yield the name and schema of these fields, and of those in the objects that they contain and do not refer to."""
-    own = {name: {} if name in references else schema for name, schema in fields.items()}
+    own: dict[str, Any] = {name: {} if name in references else schema for name, schema in fields.items()}
     return _nested_fields(document, own, _DEPTH_MAX)
 
 

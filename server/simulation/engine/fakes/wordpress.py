@@ -470,7 +470,8 @@ class SimulatedWordPress:
 
 def _with_unwritten_fields(post: FakePost, article: Article) -> Article:
     """Return the article with the post's values in the fields that it does not write."""
-    kept = {name: getattr(post, name) for name in (*TEXTS, "slug", "status", "tags")} | {"featured_media": post.image}
+    kept = {name: getattr(post, name) for name in (*TEXTS, "slug", "status", "tags")}
+    kept["featured_media"] = post.image
     return replace(article, **{name: value for name, value in kept.items() if not article.writes(name)})
 
 
