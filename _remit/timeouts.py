@@ -1,7 +1,6 @@
 """Stops a block of async code, so that its task goes on with an exception.
 
-Before Python 3.11.3, `asyncio.timeout` raises CancelledError instead if the task was cancelled earlier. It also looks
-up the running loop four times, which is a system call on Python 3.11, and every step of a saga has five limits.
+Unlike with `asyncio.timeout`, another task can stop the block too, and choose the exception.
 """
 
 from __future__ import annotations

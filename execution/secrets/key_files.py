@@ -1,8 +1,7 @@
 """Finds private keys, kubeconfig credentials and authorization values by their form, without knowing them.
 
 The text can be JSON, also nested in JSON strings. A mask replaces only characters inside a string, so JSON stays valid.
-Repetitions of characters are bounded or possessive, which keeps the time linear. Those of groups are not possessive,
-because Python before 3.11.5 matches them incorrectly.
+Repetitions of characters are bounded or possessive, which keeps the time linear.
 """
 
 from __future__ import annotations

@@ -76,8 +76,7 @@ class RawServer:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
         for writer in self._writers:
-            with contextlib.suppress(AttributeError):  # Python 3.11.2 cannot abort a closed TLS transport
-                writer.transport.abort()
+            writer.transport.abort()
             with contextlib.suppress(OSError):
                 await writer.wait_closed()
 

@@ -1,4 +1,4 @@
-"""Time limits hold in a task that was cancelled earlier. Before Python 3.11.3, those of `asyncio.timeout` do not."""
+"""Time limits hold in a task that was cancelled earlier."""
 
 import asyncio
 import signal
@@ -49,7 +49,6 @@ async def test_a_second_cancellation_is_not_taken_for_the_timeout():
 
 
 async def test_a_deadline_holds_after_an_adapters_task_group_has_failed():
-    """Before Python 3.13, such a failure leaves the task marked as being cancelled."""
     performer = Performer(ports=None, observe_deadline_s=60)
 
     async def fail():

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import ssl
-from typing import Any, cast
 
 from remit import client_tls_context
 
@@ -19,9 +18,7 @@ def probing(context: ssl.SSLContext, chain: list[bytes]) -> ssl.SSLContext:
     class Probe(ssl.SSLObject):
         def do_handshake(self) -> None:
             super().do_handshake()
-            # Before Python 3.13, only the underlying object has this method.
-            presented = cast("Any", self)._sslobj.get_unverified_chain()
-            chain.extend(ssl.PEM_cert_to_DER_cert(each.public_bytes()) for each in presented)
+            chain.extend(self.get_unverified_chain())
             raise ProbeFinished
 
     context.sslobject_class = Probe

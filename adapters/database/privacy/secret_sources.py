@@ -86,7 +86,7 @@ class SecretFinder:
         if not self.settings.mask_credentials:
             inspected = None
         if inspected and len(sql) > _INLINE_SQL_CHARS_MAX:
-            await asyncio.to_thread(inspected.parse_ahead)  # parsing it here would hold up other agents
+            await asyncio.to_thread(lambda: inspected.trees)  # parsing it here would hold up other agents
         for _ in range(_ROUNDS_MAX):
             reached = self._relations.reached(rounds, sql, described)
             origins = self._origins(reached, self._judge_columns(rounds, reached, now))

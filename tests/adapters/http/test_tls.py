@@ -57,20 +57,7 @@ def test_mysql_checks_the_host_name_of_a_publicly_trusted_certificate(
     assert accepts(client, server, "db") == accepts_other_host
 
 
-@pytest.fixture
-def strict_defaults(monkeypatch):
-    """Give `create_default_context` the strict checks that it has from Python 3.13 on."""
-    create = ssl.create_default_context
-
-    def create_strict(*arguments, **options):
-        context = create(*arguments, **options)
-        context.verify_flags |= ssl.VERIFY_X509_STRICT
-        return context
-
-    monkeypatch.setattr(ssl, "create_default_context", create_strict)
-
-
-async def test_an_authority_without_key_usage_works_for_mail_and_connect(tmp_path, strict_defaults):
+async def test_an_authority_without_key_usage_works_for_mail_and_connect(tmp_path):
     request = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256"
     for options in (
         "-subj /CN=authority -keyout ca.key -out ca.pem",

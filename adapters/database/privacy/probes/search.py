@@ -47,13 +47,6 @@ class Inspected:
     @cached_property
     def trees(self) -> list[Any] | None:
         """Their syntax, or None if the parser does not understand it."""
-        return self._parse()
-
-    def parse_ahead(self) -> None:
-        """Fill `trees` from a thread. In Python 3.11, the property itself holds one lock for all instances."""
-        vars(self)["trees"] = self._parse()
-
-    def _parse(self) -> list[Any] | None:
         if not any(map(_READS_ROWS.search, self.statements)):  # a plain INSERT can be very long
             return []
         return parsed(self.statements, self.kind)
