@@ -111,7 +111,7 @@ def parse_json(text: str, name: str | Path) -> Any:
             f"is not valid JSON at {_position_after(before)}: {cause}",
             syntax_fix(text, error.lineno, error.colno),
         ) from None
-    except (RecursionError, ValueError):
+    except RecursionError, ValueError:
         problem = "is nested too deeply or contains a number that is too long"
         raise FileError(name, problem, "Check that it is the right file.") from None
 

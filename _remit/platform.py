@@ -66,7 +66,7 @@ def busy_seconds() -> float:
     """Return the process's CPU time. On Linux, add the time that its main thread has waited for a core."""
     try:
         _, waited_ns, _ = (PROCESSES / "self/schedstat").read_bytes().split()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return time.process_time()
     return time.process_time() + int(waited_ns) / 1e9
 

@@ -27,7 +27,7 @@ def parse_client_key(text: str) -> ClientKey:
     """Parse a P-256 or Ed25519 key. Some secret stores escape its line breaks. Raises ValueError."""
     try:
         key = serialization.load_pem_private_key(text.replace("\\n", "\n").encode(), password=None)
-    except (TypeError, UnsupportedAlgorithm):
+    except TypeError, UnsupportedAlgorithm:
         raise ValueError("the key is encrypted or unsupported") from None
     if isinstance(key, Ed25519PrivateKey):
         return key

@@ -102,7 +102,7 @@ def _find_token_header_in_bytes(raw: bytes) -> int | None:
 def _is_access_token_header(raw: bytes) -> bool:
     try:
         header = json.loads(raw)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     kind = header.get("typ") if isinstance(header, dict) else None
     return isinstance(kind, str) and kind.lower() in _TOKEN_TYPES

@@ -107,7 +107,7 @@ def is_script(path: Path) -> bool:
             return False
         with open(path, "rb") as file:
             return file.read(len(SCRIPT_START)) == SCRIPT_START
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 

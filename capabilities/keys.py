@@ -158,7 +158,7 @@ def load_private_key(path: Path) -> Ed25519PrivateKey:
     pem = key_text(read_private_file(path), path)
     try:
         key = serialization.load_pem_private_key(pem, password=None)
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         raise KeyFileError(KeyFileCode.MALFORMED_KEY, str(path)) from None
     if not isinstance(key, Ed25519PrivateKey):
         raise KeyFileError(KeyFileCode.UNSUPPORTED_KEY, str(path))
@@ -183,7 +183,7 @@ def load_client_key(path: Path, client_id: str) -> VerificationKey:
 def _parse_client_key(path: Path) -> tuple[Algorithm, PublicKey]:
     try:
         key = serialization.load_pem_public_key(key_text(read_public_file(path, bytes_max=PUBLIC_KEY_BYTES_MAX), path))
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         raise KeyFileError(KeyFileCode.MALFORMED_KEY, str(path)) from None
     match key:
         case Ed25519PublicKey():

@@ -117,6 +117,6 @@ def _decode_base64(encoded: str) -> bytes | None:
     """Decode canonical base64, or return None."""
     try:
         raw = base64.b64decode(encoded, validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return None
     return raw if base64.b64encode(raw).decode() == encoded else None

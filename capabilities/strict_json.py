@@ -66,7 +66,7 @@ def loads(
         )
     except StrictJsonError:
         raise
-    except (ValueError, RecursionError):  # includes UnicodeDecodeError, JSONDecodeError and a byte order mark
+    except ValueError, RecursionError:  # includes UnicodeDecodeError, JSONDecodeError and a byte order mark
         raise StrictJsonError("not JSON in UTF-8") from None
     if _SURROGATE_ESCAPE.search(raw):
         _check_surrogates(value)

@@ -477,7 +477,7 @@ class _Intents(dict[str, CatalogEntry]):
         return self._loaders[name]() if name in self._loaders else self.undos[name]
 
     def get(self, name: str, default: Any = None) -> CatalogEntry | Any:
-        return self[name] if name in self else default  # noqa: SIM401 (this is `get`)
+        return self[name] if name in self else default
 
 
 class Catalog:

@@ -67,7 +67,7 @@ class Database:
             self.engine = engine_for(url)
         except ImportError as error:
             raise ValueError(f"the database driver {error.name} is not installed") from None
-        except (ArgumentError, NoSuchModuleError, ValueError, TypeError):
+        except ArgumentError, NoSuchModuleError, ValueError, TypeError:
             raise ValueError("not a valid database URL") from None
         self._threads = ThreadPoolExecutor(max_workers=THREADS_MAX, thread_name_prefix="database")
 

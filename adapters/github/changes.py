@@ -208,7 +208,7 @@ def _message_of(reply: Reply) -> str:
 def _reading() -> Iterator[None]:
     try:
         yield
-    except (UnreadableResponse, ValueError):
+    except UnreadableResponse, ValueError:
         raise unprepared_error(CannotTell(code=ErrorCode.UNREADABLE_ANSWER)) from None
 
 

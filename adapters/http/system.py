@@ -252,7 +252,7 @@ class HttpSystem:
             async with asyncio.timeout(self._connect_s):
                 opened = await self._connect(self._at, public_only=self._public_only, tunnel=True)
                 return opened or Refused(failure=FailureClass.PERMANENT, code=ErrorCode.PRIVATE_ADDRESS)
-        except (TimeoutError, httpcore.TimeoutException):
+        except TimeoutError, httpcore.TimeoutException:
             return Unsent(code="connect_timeout")
         except _CONNECT_ERRORS as error:
             return Unsent(code=self._connect_error_code(error))

@@ -65,7 +65,7 @@ class Settings(BaseModel):
         if data:
             try:
                 client_tls_context(ca_pem=authority_pem(data))
-            except (ValueError, OSError):
+            except ValueError, OSError:
                 raise ValueError("the certificate authority contains no PEM certificate") from None
         return data
 

@@ -73,7 +73,7 @@ class DesktopNotifier:
             process = await asyncio.create_subprocess_exec(
                 self._program, *words, stdin=quiet, stdout=subprocess.PIPE, stderr=quiet
             )
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         try:
             printed, _ = await asyncio.wait_for(process.communicate(), CLICK_S)

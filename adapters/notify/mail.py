@@ -266,7 +266,7 @@ class SmtpWrite:
                 answer = await self._run_smtp_transaction(client, progress)
             if isinstance(answer, Landed):
                 await _send_quit(client)
-        except (SMTPException, OSError, TimeoutError):
+        except SMTPException, OSError, TimeoutError:
             answer = Lost(code="no_answer_after_data") if progress.data else Unsent(code="lost_before_data")
         finally:
             await self.close()

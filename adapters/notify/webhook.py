@@ -278,7 +278,7 @@ def _decode_secret(secret: str) -> bytes:
     """Decode a `whsec_…` secret. Raises ValueError without revealing it."""
     try:
         key = base64.b64decode(secret.removeprefix(PREFIX), validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         key = b""
     shortest, longest = SECRET_BYTES
     if not secret.startswith(PREFIX) or not shortest <= len(key) <= longest:

@@ -634,7 +634,7 @@ class ToolCall:
             if isinstance(response, Lost) and own.exit:
                 return replace(response, **self.server._explain_exit(own.exit))
             return response
-        except (RuntimeError, ValueError):
+        except RuntimeError, ValueError:
             return Lost(code="unexpected_response", message="The response is not the result of a tool.")
         if isinstance(result, InputRequiredResult):
             exchange.refused += refused_in_result(result)
@@ -650,7 +650,7 @@ class ToolCall:
         except RuntimeError as error:
             cause = str(error).partition("\n")[0][:_NOTE_CHARS_MAX]
             return f"The result does not match the tool's output schema. {cause}"
-        except (MCPError, TimeoutError, ValueError):
+        except MCPError, TimeoutError, ValueError:
             return ""  # the tool is no longer listed, and the SDK failed to list it again
         return ""
 

@@ -162,5 +162,5 @@ def parse_json(text: str) -> Any:
     """Return None for anything but JSON. The strict parser is not used, because it refuses 64-bit IDs."""
     try:
         return json.loads(text, parse_constant=lambda name: None)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None

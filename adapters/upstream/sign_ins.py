@@ -113,7 +113,7 @@ class StoredSignIn:
                 stored = await asyncio.shield(self._refreshing)
         except TimeoutError:
             return Unsent(code="oauth_unavailable")
-        except (KeyFileError, OSError, ValueError):
+        except KeyFileError, OSError, ValueError:
             _LOG.warning("%s is missing, damaged, not private or not writable. %s", self.file, self._how_to_repair)
             return Unsent(code=SIGN_IN_NEEDED)
         if stored.access_token in ("", self._rejected) or _has_passed(stored.expires_at_s):
@@ -135,7 +135,7 @@ class StoredSignIn:
         """Whether the file holds a token that is not known to have ended."""
         try:
             stored = self.read()
-        except (KeyFileError, ValueError):
+        except KeyFileError, ValueError:
             return False
         return bool(stored.refresh_token or (stored.access_token and not _has_passed(stored.expires_at_s)))
 

@@ -234,6 +234,6 @@ def _iana_timezone_name(name: str, offset_h: str) -> str:
     try:
         name = name or (f"Etc/GMT{-float(offset_h):+g}" if float(offset_h) else "UTC")
         zone_named(name)
-    except (ValueError, InvalidTimestamp):
+    except ValueError, InvalidTimestamp:
         return ""
     return name

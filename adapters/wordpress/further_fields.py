@@ -29,6 +29,6 @@ def _chosen_date(row: Mapping[str, Any]) -> str:
     """A draft's date moves with every save, unless someone has set it. Publishing sets it too."""
     try:
         distance = abs(datetime.fromisoformat(row["date"]) - datetime.fromisoformat(row["modified"]))
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return ""
     return str(row["date"]) if distance > _SAME_SAVE and row.get("status") != "publish" else ""

@@ -35,7 +35,7 @@ def strip_php_output(reply: Reply) -> Reply | None:
     start = first.start("document" if first["document"] else "empty")
     try:
         value, end = json.JSONDecoder().raw_decode(text, start)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     if _next_token(text, end) is not None:
         return None

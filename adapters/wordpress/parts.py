@@ -280,7 +280,7 @@ class WordPressParts:
     def _part(self, kind: str, row: Row, granted: frozenset[str]) -> LivePost | CannotTell | None:
         try:
             texts = _texts(kind, row)
-        except (AttributeError, KeyError, TypeError):
+        except AttributeError, KeyError, TypeError:
             return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
         if texts is None:
             return None
@@ -366,7 +366,7 @@ def _one_spelling(html: str) -> str:
             continue
         try:
             settings = json.loads(block["settings"] or "{}", object_hook=_without_site_notes)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             settings = block["settings"]
         name = block["name"].removeprefix("core/")
         parts.append(f"</{name}>" if block["ends"] else f"<{name} {settings!r}>" + f"</{name}>" * bool(block["void"]))

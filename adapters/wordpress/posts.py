@@ -118,7 +118,7 @@ class Post:
             return now == then
         try:
             shift = abs(datetime.fromisoformat(now[2]) - datetime.fromisoformat(then[2]))
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             return now == then
         return shift <= _ZONE_SPAN and not shift % _ZONE_STEP
 

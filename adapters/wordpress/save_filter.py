@@ -163,7 +163,7 @@ def _texts_in_comment(source: str) -> Iterator[str]:
     block = DELIMITER.fullmatch(source)
     try:
         waiting = [json.loads(block["settings"] or "{}") if block else source[4:-3]]
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         waiting = [source[4:-3]]
     while waiting:
         value = waiting.pop()

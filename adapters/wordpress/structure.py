@@ -244,7 +244,7 @@ class WordPressStructure:
 def _parse_document(value: object, parse: Callable[[Any], T]) -> T | CannotTell:
     try:
         return value if isinstance(value, CannotTell) else parse(value)
-    except (AttributeError, LookupError, TypeError, ValueError):
+    except AttributeError, LookupError, TypeError, ValueError:
         return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
 
 

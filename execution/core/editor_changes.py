@@ -34,7 +34,7 @@ def latest_revision(saga: SagaState) -> Mapping[str, Any]:
         return {}
     try:
         return dict(json.loads(subject).get("revision", {}))
-    except (ValueError, AttributeError, TypeError):  # a status must stay readable if the stored request was altered
+    except ValueError, AttributeError, TypeError:  # a status must stay readable if the stored request was altered
         return {}
 
 

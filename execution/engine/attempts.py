@@ -423,7 +423,7 @@ async def _run_attempt(
     except SagaAborted:
         # Even an empty commit advances the saga, which abandons the step or puts it back.
         return await leased.commit(lambda draft: None)
-    except (LateResultArrived, TurnLost, LocksHeld):
+    except LateResultArrived, TurnLost, LocksHeld:
         return None
 
     # 4. Send, within the budget or not at all. Reconciliation relies on that limit when it concludes that this attempt
@@ -755,7 +755,7 @@ async def _settle_missed_send_budget(leased: LeasedSaga, attempt: Attempt) -> No
 
     try:
         await leased.commit(journal_result, fold=False)
-    except (LeaseLost, StoreError):
+    except LeaseLost, StoreError:
         # Only this worker knows that nothing was sent. Recording it spares the next owner an unknown outcome.
         await record_late_result(leased.env, attempt, Unsent(code=ErrorCode.SEND_BUDGET), None)
         raise
@@ -786,7 +786,7 @@ async def _record_response(leased: LeasedSaga, attempt: Attempt, outcome: WriteO
 
     try:
         return await leased.commit(journal_result)
-    except (LeaseLost, StoreError):
+    except LeaseLost, StoreError:
         # The response is evidence even without the lease. A recorded receipt keeps the next owner from resending.
         await record_late_result(leased.env, attempt, outcome, late_s)
         raise

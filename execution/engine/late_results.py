@@ -49,7 +49,7 @@ async def record_late_result(env: WorkerContext, attempt: Attempt, answer: Write
             continue
         except CommandNotFound:  # a restore lost the command
             break
-        except (StoreUnavailable, UnknownCommit):
+        except StoreUnavailable, UnknownCommit:
             await asyncio.sleep(EVIDENCE_PAUSE_S)
         else:
             return

@@ -99,7 +99,7 @@ def _approved_revision(saga: SagaState) -> dict[str, Any]:
     request = saga.approval_pending_or_given() or next(reversed(saga.approvals), None)
     try:
         return dict(json.loads(request.subject).get("revision", {})) if request else {}
-    except (ValueError, AttributeError, TypeError):  # the fence refuses an altered request
+    except ValueError, AttributeError, TypeError:  # the fence refuses an altered request
         return {}
 
 

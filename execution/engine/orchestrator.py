@@ -179,7 +179,7 @@ async def _dispatch_or_requeue(leased: LeasedSaga, next_action: Next) -> Next:
     """Perform the action, or put its step back if its system is paused or its preview was stopped."""
     try:
         return await dispatch(leased, next_action)
-    except (SystemPaused, PreviewStopped):
+    except SystemPaused, PreviewStopped:
         return await leased.commit(requeue)
 
 

@@ -82,7 +82,7 @@ def open_checkpoint(note: str, key: NotePublicKey) -> Checkpoint:
 def _decode_root_hash(text: str) -> bytes:
     try:
         raw = base64.b64decode(text, validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raw = b""
     if len(raw) != HASH_BYTES:
         raise NoteError(NoteCode.MALFORMED_NOTE)

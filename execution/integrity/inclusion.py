@@ -67,7 +67,7 @@ def verify_proof(raw: bytes, key: NotePublicKey) -> ProvenEvents:
     try:
         document = strict_json.load_object(raw, bytes_max=DOCUMENT_BYTES_MAX)
         note, listed = document["checkpoint"], document["events"]
-    except (strict_json.StrictJsonError, KeyError):
+    except strict_json.StrictJsonError, KeyError:
         raise ProofRefused("malformed_proof") from None
     if document.get("format") != FORMAT or not isinstance(note, str) or not isinstance(listed, list) or not listed:
         raise ProofRefused("malformed_proof")
@@ -91,7 +91,7 @@ def _parse_included_event(value: Any) -> IncludedEvent:
         return IncludedEvent(
             index=index, event=event, proof=tuple(base64.b64decode(each, validate=True) for each in proof)
         )
-    except (KeyError, TypeError, AttributeError, ValueError, binascii.Error):
+    except KeyError, TypeError, AttributeError, ValueError, binascii.Error:
         raise ProofRefused("malformed_proof") from None
 
 

@@ -75,14 +75,14 @@ def _bounded_output(value: object, secrets: Collection[str], bytes_max: int = OU
     """The write has succeeded by now, so an unusable output must not raise."""
     try:
         whole = json.dumps(value, ensure_ascii=False, separators=(",", ":"), default=str)
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         return "[not stored: the output is not JSON]"
     text, size = _mask_and_truncate(whole, bytes_max, secrets), len(whole.encode(errors="replace"))
     if size > bytes_max:
         return {"truncated": True, "bytes": size, "start": text.encode()[:OUTPUT_BYTES_MAX].decode(errors="ignore")}
     try:
         parsed = json.loads(text, parse_constant=str)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return text
     return text if _exceeds_depth(parsed, _DEPTH_MAX) else parsed
 

@@ -48,7 +48,7 @@ def catch_user_errors(label: str) -> Iterator[None]:
     """Log an exception's type and location and raise UserCodeError. Its text is dropped: it may contain secrets."""
     try:
         yield
-    except (Unprepared, UserCodeError):
+    except Unprepared, UserCodeError:
         raise
     except (Exception, SystemExit) as error:  # noqa: BLE001  # a vendor SDK can raise anything
         _LOG.warning("%s raised %s at %s", label, type(error).__name__, _location(error) or "its call")

@@ -197,7 +197,7 @@ def planned_results(conn: Connection, root_id: str) -> Mapping[str, Receipt]:
         group = registry.load_saga(conn, link.group_id)
         approval = next(each for each in group.approvals if each.approval_id == progress_of(group).approval_id)
         preview = load_document(conn, parse_params(approval.subject)["steps"][link.position - 1]["preview"])
-    except (CommandNotFound, StopIteration, LookupError, TypeError, ValueError):  # only in an altered journal
+    except CommandNotFound, StopIteration, LookupError, TypeError, ValueError:  # only in an altered journal
         return {}
     return Preview.of(preview).receipts if preview else {}
 
@@ -216,7 +216,7 @@ def load_evidence(conn: Connection, catalog: Catalog, saga: SagaState) -> CallEv
         listed = progress.undos[link.position] if link.rollback else progress.calls[index]
         original = registry.load_saga(conn, progress.calls[index]) if link.rollback else None
         signed = approval.with_signatures(progress.signatures)
-    except (CommandNotFound, StopIteration, LookupError, TypeError, ValueError):  # only in an altered journal
+    except CommandNotFound, StopIteration, LookupError, TypeError, ValueError:  # only in an altered journal
         return None
     is_turn = link.rollback or (link.position == len(progress.calls) and not progress.undos)
     if not (group.kind is Kind.PLAN and index >= 0 and listed == saga.root.command_id and is_turn and call and preview):

@@ -95,7 +95,7 @@ def _signed_approver_count(approval: Approval) -> int:
     """
     try:
         count = parse_params(approval.subject)["approvals"]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return 1
     return count if isinstance(count, int) else 1
 

@@ -133,7 +133,7 @@ def _sets_pause_point(act: OperatorAct) -> bool:
         return False
     try:
         return AFTER in json.loads(act.what)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return False
 
 

@@ -68,7 +68,7 @@ def find_signed_undo(conn: Connection, root: Command) -> SignedUndo | None:
         return None
     try:
         return _find_request_for(conn, undo)
-    except (CommandNotFound, LookupError, TypeError, ValueError):  # only in an altered journal
+    except CommandNotFound, LookupError, TypeError, ValueError:  # only in an altered journal
         return None
 
 

@@ -61,7 +61,7 @@ def _preview_problem(allowed: tuple[str, ...], preview: PreviewData) -> str | No
     try:
         tables = json.loads(preview.facts_json or "")[TABLES_FACT]
         changes = ChangeList.from_json(preview.changes_json or "")
-    except (KeyError, ValueError):  # masking a secret can break the JSON
+    except KeyError, ValueError:  # masking a secret can break the JSON
         tables = None
     if not isinstance(tables, list):
         return f"Remit cannot tell which tables the call would change. {_NO_WORKAROUND}"

@@ -178,6 +178,6 @@ def _is_helm_release(encoded: str) -> bool:
         if head.startswith(b"H4sI"):
             head = base64.b64decode(head[: len(head) // 4 * 4])
         start = zlib.decompressobj(wbits=31).decompress(head, _RELEASE_HEAD_CHARS)
-    except (ValueError, zlib.error):
+    except ValueError, zlib.error:
         return False
     return start.startswith(b"{") and any(key in start for key in (b'"info"', b'"chart"', b'"manifest"', b'"config"'))

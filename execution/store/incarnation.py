@@ -376,7 +376,7 @@ def _read_side_file(database: Path) -> tuple[_SideFile, bool] | None:
                 is_original = _is_original_side_file(held, file.fileno(), path.parent)
                 if os.path.samestat(os.fstat(file.fileno()), path.stat()):
                     return held, is_original
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return None
     return None
 

@@ -90,7 +90,7 @@ class SharedRates:
                         return self._take_from_file(Path(f"{self._journal}{SUFFIX}"), name, rate)
                     except BlockingIOError:
                         await asyncio.sleep(LOCK_POLL_S)
-        except (StoreError, OSError):
+        except StoreError, OSError:
             return 0.0
 
     def _take_from_row(self, name: str, rate: Rate, conn: Connection) -> float:
@@ -113,7 +113,7 @@ class SharedRates:
                 buckets = {
                     key: TokenBucket(float(left), int(at), full) for key, (left, at, full) in stored if full > now_ms
                 }
-            except (ValueError, TypeError, AttributeError):  # new, or torn by a crash
+            except ValueError, TypeError, AttributeError:  # new, or torn by a crash
                 buckets = {}
             buckets[name], wait_s = rate.take(buckets.get(name), now_ms)
             file.seek(0)

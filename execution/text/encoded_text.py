@@ -58,7 +58,7 @@ def is_json_text(strings: Sequence[str]) -> bool:
             [json.dumps(each, separators=separators, ensure_ascii=is_ascii) for each in documents] == list(strings)
             for separators, is_ascii in product(_SEPARATORS, (False, True))
         )
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
 
 

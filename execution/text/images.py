@@ -44,7 +44,7 @@ def is_complete_image(content: bytes, media_type: str) -> bool:
     """Whether an image of the type from `image_type` has dimensions and pixel data and is not truncated."""
     try:
         return _READERS[media_type](content)
-    except (EndsTooEarly, IndexError):
+    except EndsTooEarly, IndexError:
         return False
 
 

@@ -52,7 +52,7 @@ def replace_utc_times(text: str, reword: Callable[[int], str]) -> str:
     def replacement(found: re.Match[str]) -> str:
         try:
             return reword(int(datetime.fromisoformat(found[0]).timestamp()) * 1000)
-        except (ValueError, OverflowError):  # a name can look like a time
+        except ValueError, OverflowError:  # a name can look like a time
             return found[0]
 
     return re.sub(r"(?<![\w/=-])\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ(?![\w/-])", replacement, text)
@@ -64,7 +64,7 @@ def zone_named(name: str) -> ZoneInfo:
         if not _ZONE.fullmatch(name):
             raise ValueError(name)
         return ZoneInfo(name)
-    except (KeyError, ValueError, OSError):
+    except KeyError, ValueError, OSError:
         raise InvalidTimestamp("unknown_zone", "unknown time zone; use an IANA name such as Europe/Berlin") from None
 
 

@@ -89,7 +89,7 @@ def keeping_home_open(home: Path | None, work: Callable[[Installation], Awaitabl
     with closing(OpenHome(_load_config_and_start_logging(home))) as opened:
         try:
             result = opened.run_first(work)
-        except (ConfigError, CommandFailed, StoreUnusable):
+        except ConfigError, CommandFailed, StoreUnusable:
             result = with_installation(home, work, urgent=True)
         else:
             _open_home.set(opened)

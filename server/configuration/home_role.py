@@ -13,7 +13,7 @@ def exported_role(home: Path) -> str | None:
     """Return the role given to `remit export-home`, or None for a complete home."""
     try:
         return str(json.loads((home / MANIFEST_NAME).read_bytes())["owner"]["role"])
-    except (OSError, ValueError, LookupError, TypeError):
+    except OSError, ValueError, LookupError, TypeError:
         return None
 
 

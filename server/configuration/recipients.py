@@ -45,7 +45,7 @@ def _unsupported(text: str) -> str:
 def _check_ssh_key(text: str) -> None:
     try:
         key = load_ssh_public_key(text.encode())
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         raise ValueError(_MISTYPED) from None
     if isinstance(key, RSAPublicKey) and not _RSA_BITS_MIN <= key.key_size <= _RSA_BITS_MAX:
         raise ValueError(

@@ -150,5 +150,5 @@ def _intent_text(home: Path, name: str) -> str:
     """A server's command or environment can name a secret's file."""
     try:
         return files.read_text(home / os.path.expanduser(name), bytes_max=CONFIG_BYTES_MAX)
-    except (files.FileError, OSError):
+    except files.FileError, OSError:
         return ""

@@ -235,7 +235,7 @@ def _run_script(launch: Launch) -> str:
         raise ScriptFailed(f"{ending} {abs(process.returncode)}")
     try:
         value = files.single_value(printed.decode("utf-8-sig"), launch.path)
-    except (UnicodeError, files.FileError):
+    except UnicodeError, files.FileError:
         raise ScriptFailed("printed something other than one line of text") from None
     if not value:
         raise ScriptFailed("printed nothing")

@@ -20,5 +20,5 @@ def saved_urls(state_folder: Path) -> dict[Path, str]:
 def _url_in(file: Path) -> str:
     try:
         return str(json.loads(file.read_bytes())["url"])
-    except (OSError, ValueError, LookupError, TypeError):
+    except OSError, ValueError, LookupError, TypeError:
         return ""

@@ -29,7 +29,7 @@ def with_error_page(app: ASGIApp, ids: UlidGenerator) -> ASGIApp:
 
         try:
             await app(scope, receive, send_and_note)
-        except (HttpRefused, StoreError, ClientDisconnect):
+        except HttpRefused, StoreError, ClientDisconnect:
             raise
         except Exception as error:
             if has_started:

@@ -86,5 +86,5 @@ def _check_ntp_sync() -> Symptom:
 def _load_readings(home: Path) -> ClockReadings | None:
     try:
         return ClockReadings(**json.loads((home / NOTE_NAME).read_bytes()))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return None

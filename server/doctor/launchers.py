@@ -56,7 +56,7 @@ def check_service(config: Config) -> Iterator[Symptom]:
         return
     try:
         command = service_for(config.home).command()
-    except (OSError, RuntimeError, ValueError, KeyError, ExpatError):  # there is no file that starts anything
+    except OSError, RuntimeError, ValueError, KeyError, ExpatError:  # there is no file that starts anything
         if not (config.settings.team.is_shared or config.uses_postgresql):
             detail = "Remit does not start by itself after a reboot"
             fix = "Stop `remit up`, and run `remit service install`."

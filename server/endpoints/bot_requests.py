@@ -70,7 +70,7 @@ def _unverified_claims(authorization: str) -> dict[str, object]:
     """These only choose the wording of a refusal."""
     try:
         return dict(strict_json.load_object(base64url.decode(authorization.split(".")[1]) or b""))
-    except (IndexError, StrictJsonError):
+    except IndexError, StrictJsonError:
         return {}
 
 

@@ -128,5 +128,5 @@ def _not_repeated(structured: Any, texts: list[str], entries: Sequence[Any]) -> 
 def _json_or_text(text: str) -> Any:
     try:
         return json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return text

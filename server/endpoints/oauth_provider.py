@@ -231,7 +231,7 @@ class ConnectorOAuthProvider(OAuthAuthorizationServerProvider[AuthorizationCode,
             await self._check_not_invalidated(grant, decision)
             try:
                 return await self._rotate_tokens(grant, decision)
-            except (tokens.CredentialReused, IssueError):  # the first refresh may have spent the rest of the budget
+            except tokens.CredentialReused, IssueError:  # the first refresh may have spent the rest of the budget
                 if isinstance(grant, VerifiedRefreshToken) and (
                     repeated := await self._repeat_current_tokens(grant, decision)
                 ):

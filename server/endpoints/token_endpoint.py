@@ -295,7 +295,7 @@ class TokenEndpoint:
                 raise IssueError(IssueCode.OUTSIDE_DECISION, field="reads")
             parse = partial(parse_details, location=settings.gateway.audience, custom=settings.intent)
             return replace(narrow_request(widest, () if reads and not others else parse(others)), reads=reads)
-        except (StrictJsonError, UnicodeEncodeError):
+        except StrictJsonError, UnicodeEncodeError:
             raise TokenRequestRefused(error="invalid_authorization_details", code=ErrorCode.NOT_JSON) from None
         except (CredentialError, IssueError) as error:
             raise TokenRequestRefused(error="invalid_authorization_details", code=error.code) from None

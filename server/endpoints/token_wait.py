@@ -48,7 +48,7 @@ class TokenWait:
         """Return the file's token, or an empty string if it cannot be read."""
         try:
             return read_token_file(self._file)
-        except (KeyFileError, CredentialError):
+        except KeyFileError, CredentialError:
             return ""
 
     async def is_replaced(self, token: str) -> bool:

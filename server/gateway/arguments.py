@@ -142,7 +142,7 @@ def _normalize_timestamp(text: str) -> str:
 def _require_plain_json(value: dict[str, Any]) -> dict[str, Any]:
     try:
         size = len(json.dumps(value, ensure_ascii=False, allow_nan=False).encode())
-    except (ValueError, UnicodeEncodeError):
+    except ValueError, UnicodeEncodeError:
         raise PydanticCustomError(ErrorCode.NOT_JSON, "Numbers must be finite and strings valid Unicode") from None
     if size > STRUCTURED_BYTES_MAX:
         raise PydanticCustomError(ErrorCode.TOO_LARGE, f"Send at most {STRUCTURED_BYTES_MAX} bytes of JSON")
@@ -605,7 +605,7 @@ def decode_as_schema_type(value: Any, schema_type: str) -> Any:
             decoded = strict_json.loads(
                 text.encode(), bytes_max=CONTENT_BYTES_MAX, values_max=STRUCTURED_BYTES_MAX, allow_floats=True
             )
-        except (strict_json.StrictJsonError, UnicodeEncodeError):
+        except strict_json.StrictJsonError, UnicodeEncodeError:
             return value
     if wanted is int and isinstance(decoded, float) and decoded.is_integer():
         return int(decoded)  # JSON Schema counts 1.0 as an integer, and some hosts have only floats

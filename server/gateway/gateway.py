@@ -326,7 +326,7 @@ class Gateway:
         """Whether the caller's token has a use left for a correction. Advisory: admission enforces the limit."""
         try:
             claims = caller().claims
-        except (CredentialError, KeyFileError):
+        except CredentialError, KeyFileError:
             return False
         for detail in claims.details:
             if detail.intent is GrantAction.QUERY:

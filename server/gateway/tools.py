@@ -237,7 +237,7 @@ class GatewayTools:
         """
         try:
             capability = caller()
-        except (CredentialError, KeyFileError, GatewayRefused):
+        except CredentialError, KeyFileError, GatewayRefused:
             return self.texts
         details = capability.claims.details
         is_readable = {query.text.name: self._may_read(capability, query) for query in self._queries}

@@ -38,7 +38,7 @@ async def post_event(config: Config, clock: Clock, agent: str, event: WebhookEve
     """Send the event once. Return None if the receiver accepted it."""
     try:
         endpoint = _endpoint(config, clock, agent)
-    except (ConfigError, KeyError, ValueError):
+    except ConfigError, KeyError, ValueError:
         return DeliveryFailure(UNUSABLE)
     try:
         async with asyncio.timeout(DEADLINE_S):  # this includes the time to connect

@@ -170,7 +170,7 @@ def tracing(endpoint: str | None, *, network: NetworkSettings | None = None) -> 
 def _message_text(record: logging.LogRecord) -> str:
     try:
         return record.getMessage()
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return str(record.msg)
 
 

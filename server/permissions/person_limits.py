@@ -115,7 +115,7 @@ def limits_for_bots(settings: Settings, home: Path, owner: str) -> AccessLimits:
 
         try:
             settings = with_last_groups(load_settings_as_written(home), home, owner)
-        except (CommandFailed, ConfigError):
+        except CommandFailed, ConfigError:
             return _ENDED
         person = settings.operator.get(owner, person)
     if OperatorRole.ISSUE in person.roles or owner not in settings.operator:

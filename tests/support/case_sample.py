@@ -35,7 +35,7 @@ def has_whole_history(root):
         return False
     try:
         return git(root, "rev-parse", "--is-shallow-repository", "HEAD").startswith("false")
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return False
 
 

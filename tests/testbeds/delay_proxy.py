@@ -154,7 +154,7 @@ class DelayProxy:
             finally:
                 forwarding.cancel()
                 server_writer.close()
-        except (OSError, asyncio.CancelledError):
+        except OSError, asyncio.CancelledError:
             pass
         finally:
             if not is_cut:

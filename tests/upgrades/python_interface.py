@@ -41,7 +41,7 @@ def is_rendered(member):
 def definitions(target):
     try:
         value = resolve_name(target)
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return {}
     if not inspect.ismodule(value):
         return {target: value}

@@ -50,6 +50,6 @@ async def is_divisible(call: Call[Any, Database]) -> bool:
         async with call.client.reading() as session:
             source = RowSource(session, catalog)
             await plan_batches(await Target.parse(source, largest.sql, await read_moment(session)))
-    except (Rejected, Underivable):
+    except Rejected, Underivable:
         return False
     return True

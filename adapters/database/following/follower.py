@@ -94,7 +94,7 @@ class _Follower:
             self._record_driver_error(error)
         except (Rejected, Unavailable, SetupError) as error:
             self._record_failure(error)
-        except (ConnectionError, TimeoutError):
+        except ConnectionError, TimeoutError:
             self._fingerprint = ""
 
     async def _catch_up(self, client: Database) -> None:

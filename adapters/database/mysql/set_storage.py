@@ -71,7 +71,7 @@ class MysqlSetStorage(SetStorage):
     def _as_text(self, values: Sequence[Any]) -> list[Any]:
         try:
             return list(map(bytes.decode, values))
-        except (TypeError, UnicodeDecodeError):  # a null, or a value that the dialect refuses
+        except TypeError, UnicodeDecodeError:  # a null, or a value that the dialect refuses
             return list(map(self.source.dialect.decode, values))
 
     async def relation(self, types: Sequence[Column], values: Sequence[Sequence[Any]]) -> str:

@@ -38,7 +38,7 @@ def inner_edits(before: str | None, after: str | None, *, may_start_empty: bool)
         new = _parse_document(after)
         if isinstance(old, dict | list) or isinstance(new, dict | list):
             return list(_edits((), old, new, may_start_empty=may_start_empty))
-    except (ValueError, ArithmeticError, RecursionError):
+    except ValueError, ArithmeticError, RecursionError:
         return _text_edits(before or "", after or "")
     return []
 

@@ -57,7 +57,7 @@ class SetDigest:
     def __init__(self) -> None:
         self.value = 0
 
-    def add(self, row: Hashable) -> None:
+    def add(self, row: object) -> None:
         """Add a row."""
         self.value = (self.value + int.from_bytes(hashlib.sha256(ascii(row).encode()).digest())) % _DIGEST_MODULUS
 

@@ -29,7 +29,7 @@ def may_copy_secrets(sql: str, dialect: str, position: int, origins: Origins) ->
     """Return False if a result's column uses only columns without secrets, or ordinary keys as in `c ->> 'role'`."""
     try:
         query = parse(sql, dialect=dialect)[0]
-    except (SqlglotError, RecursionError):
+    except SqlglotError, RecursionError:
         return True
     if not (isinstance(query, exp.Select) and origins.reach and origins.reach.is_direct) or query.is_star:
         return True
@@ -58,7 +58,7 @@ def may_write_secrets(table: str, column: str, origins: Origins) -> bool:
 def _may_write_secrets(sql: str, dialect: str, plain: frozenset[str], sources: frozenset[str]) -> bool:
     try:
         statements = list(filter(None, parse(sql, dialect=dialect)))
-    except (SqlglotError, RecursionError):
+    except SqlglotError, RecursionError:
         return True
     return any(_statement_uses_secrets(statement, plain, sources) for statement in statements)
 

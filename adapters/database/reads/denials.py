@@ -41,7 +41,7 @@ async def explain_denial(database: Database, sql: str, message: str, *, is_certa
             found = await catalog.resolve(session, names)
             own = {name for name in found.values() if name[0] not in Dialect.of(text.kind).system_schemas}
             tables = [await catalog.table(session, name) for name in sorted(own)]
-    except (Rejected, Unavailable):
+    except Rejected, Unavailable:
         return ""
     return _explanation(database.settings, tables, {name.lower() for _, name in names}, text, is_certain=is_certain)
 
@@ -53,7 +53,7 @@ async def explain_effects(database: Database, sql: str) -> str:
         catalog = await open_catalog(database)
         async with database.reading() as session:
             unsafe = await catalog.unsafe_functions(session, calls, set(), [])
-    except (Rejected, Unavailable):
+    except Rejected, Unavailable:
         return ""
     return about_effects(min(unsafe)) if unsafe else ""
 

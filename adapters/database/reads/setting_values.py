@@ -35,7 +35,7 @@ def setting_values(sql: str, dialect: str, table: SettingsTable, columns: Sequen
     """Trace one table's values. Raises Rejected if the result has some, and nothing tells their names."""
     try:
         query = parse(sql, dialect=dialect)[0]
-    except (SqlglotError, RecursionError):
+    except SqlglotError, RecursionError:
         query = None
     if isinstance(query, exp.Query):
         found = _traced(query, table, columns)
@@ -58,7 +58,7 @@ def extracted_keys(sql: str, dialect: str, columns: Sequence[str]) -> list[Setti
         return []
     try:
         query = parse(sql, dialect=dialect)[0]
-    except (SqlglotError, RecursionError):
+    except SqlglotError, RecursionError:
         return []
     if not isinstance(query, exp.Query):
         return []

@@ -52,7 +52,7 @@ def json_difference(name: str, before: object, after: object) -> Difference | No
     try:
         old, new = _parse(before), _parse(after)
         members = list(islice(_members(name, old, new), _KEYS_MAX + 1)) if type(old) is type(new) else []
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     if not 0 < len(members) <= _KEYS_MAX:
         return None
@@ -78,7 +78,7 @@ def as_json(value: object) -> object:
     """Return an object or an array in place of its text, so that a page need not escape it, if nothing is lost."""
     try:
         parsed = _shown(_parse(value))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return value
     return parsed if json.dumps(parsed, ensure_ascii=False) == value else value
 

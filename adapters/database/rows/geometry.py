@@ -18,7 +18,7 @@ def as_coordinates(hexadecimal: str) -> str:
     try:
         reader = _Reader(bytes.fromhex(hexadecimal))
         name, coordinates = reader.geometry()
-    except (ValueError, IndexError, struct.error):
+    except ValueError, IndexError, struct.error:
         return hexadecimal
     return f"SRID={reader.srid};{name}{coordinates}" if reader.srid else name + coordinates
 

@@ -135,7 +135,7 @@ class SetStorage(Part):
             if abs(last - first) >= width_max:
                 return ""
             numbers = self._integers(values)
-        except (TypeError, ValueError):  # a null, or a value that was saved with another type
+        except TypeError, ValueError:  # a null, or a value that was saved with another type
             return ""
         numbers.sort()
         lowest = numbers[0]

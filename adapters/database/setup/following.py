@@ -50,7 +50,7 @@ def with_followed_decisions(settings: Settings, saved: Settings | None) -> Setti
         return settings
     try:
         state = asyncio.run(_stored_state(settings, saved))
-    except (Rejected, Unavailable):  # this run may be the one that repairs the login or the marker table
+    except Rejected, Unavailable:  # this run may be the one that repairs the login or the marker table
         return settings
     followed = state.decisions.applied_to(settings)
     leave_out = {name for name in followed.leave_out if followed.reason_for(name) != NEW_SCHEMA}

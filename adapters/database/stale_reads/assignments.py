@@ -145,7 +145,7 @@ def _is_supplied_member(dialect: Dialect, statement: Statement, table: Table, co
     """The current time is bookkeeping in a document too."""
     try:
         value = tokenize(node.sql(parser_dialect(dialect.kind), unsupported_level=ErrorLevel.IGNORE), dialect.kind)
-    except (SqlglotError, ValueError, Rejected):
+    except SqlglotError, ValueError, Rejected:
         return False
     return not reads_clock(value) and _is_supplied(dialect, statement, table, Assignment(column, value))
 

@@ -25,7 +25,7 @@ def parse_document(text: str | None) -> Any:
         return None
     try:
         document = json.loads(text, parse_int=spelling.of_number, parse_float=_fraction)
-    except (ValueError, ArithmeticError, RecursionError):
+    except ValueError, ArithmeticError, RecursionError:
         return NOT_JSON
     may_be_deep = text.count("{") + text.count("[") > _DEPTH_MAX
     return NOT_JSON if may_be_deep and _is_too_deep(document) else document

@@ -240,7 +240,7 @@ class Api:
         response = await cache.get(api_version, partial(self.http.request, "GET", path))
         try:
             document = await self._content(response, path)
-        except (Rejected, Unavailable):
+        except Rejected, Unavailable:
             cache.discard(api_version)  # a gateway's sign-in page must not outlast its cause
             raise
         if document is None and api_version == "v1":

@@ -67,7 +67,7 @@ class Credentials:
                     issued = await self._sign_in(user["exec"])
                     self._issued = {text: issued}
                 return issued
-        except (ValueError, TypeError, KeyError, AttributeError):
+        except ValueError, TypeError, KeyError, AttributeError:
             raise login_failure("The cluster's credential is malformed.", WRAP_AGAIN) from None
 
     def forget(self) -> bool:
@@ -125,7 +125,7 @@ class Credentials:
             raise login_failure(f"{name} failed with exit status {process.returncode}.", _SIGN_IN)
         try:
             return _issued_identity(json.loads(output), plugin["apiVersion"])
-        except (ValueError, TypeError, KeyError, AttributeError):
+        except ValueError, TypeError, KeyError, AttributeError:
             raise login_failure(
                 f"{name} did not print an ExecCredential of {plugin['apiVersion']}.", _SIGN_IN
             ) from None

@@ -159,7 +159,7 @@ def _explain_errors(file: Path) -> Iterator[None]:
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
         raise KubeconfigError(f"{file} is not valid YAML{f' at line {mark.line + 1}' if mark else ''}.") from None
-    except (AttributeError, KeyError, TypeError, ValueError, RecursionError):
+    except AttributeError, KeyError, TypeError, ValueError, RecursionError:
         raise KubeconfigError(f"{file} does not have the structure of a kubeconfig.") from None
 
 

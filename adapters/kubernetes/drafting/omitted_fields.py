@@ -30,7 +30,7 @@ async def staying_fields(api: Api, draft: Draft) -> list[str]:
     result = comparable(kind, draft.new)
     try:
         paths = _only_in(result, comparable(kind, visible(kind, draft.manifest)))
-    except (AttributeError, TypeError):  # in a plan, the cluster may not have checked the manifest yet
+    except AttributeError, TypeError:  # in a plan, the cluster may not have checked the manifest yet
         return []
     if paths and not kind.is_secret and (alone := await _manifest_with_defaults(api, draft, draft.manifest)):
         differing = [each.path for each in differences(comparable(kind, visible(kind, alone)), result)]

@@ -32,7 +32,7 @@ def predict(current: Object, request: Request) -> Object:
             result = _merge(result, request.body, _field_tree(entries), request.verb)
         if not all(result["metadata"].get(key) == current["metadata"].get(key) for key in ("name", "namespace")):
             raise Rejected(ErrorCode.INVALID, "A patch cannot change an object's name or namespace.")
-    except (LookupError, TypeError, ValueError, AttributeError):
+    except LookupError, TypeError, ValueError, AttributeError:
         raise Rejected(
             ErrorCode.INVALID, "The change does not fit the object as the plan's earlier calls leave it."
         ) from None

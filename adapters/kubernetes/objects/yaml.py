@@ -41,7 +41,7 @@ def read_documents(text: str) -> list[Any]:
     except yaml.MarkedYAMLError as error:
         line = f" on line {error.problem_mark.line + 1}" if error.problem_mark else ""
         raise Rejected("invalid_yaml", f"Invalid YAML{line}: {error.problem}.") from None
-    except (yaml.YAMLError, ValueError):
+    except yaml.YAMLError, ValueError:
         raise Rejected("invalid_yaml", "The text has a control character or a value that JSON cannot hold.") from None
     return [checked_copy(document) for document in documents if document is not None]
 

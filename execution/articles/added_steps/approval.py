@@ -163,7 +163,7 @@ def _load_evidence(conn: Connection, catalog: Catalog, saga: SagaState) -> _Evid
         step = next(each for each in listed.preview.steps if each.name == link.name)
         scope = load_scope(conn, catalog, article, listed, step)
         shown_article = load_article_values(conn, listed.preview.article)
-    except (CommandNotFound, IntakeRefused, StopIteration, LookupError, TypeError, ValueError):  # erased or altered
+    except CommandNotFound, IntakeRefused, StopIteration, LookupError, TypeError, ValueError:  # erased or altered
         return None
     return _Evidence(article=article, listed=listed, step=step, scope=scope, shown_article=shown_article)
 

@@ -71,7 +71,7 @@ def parse_footnotes(stored: object) -> list[dict[str, str]]:
     """Return each note's `id` and HTML `content`. A value that the editor could not have stored has no notes."""
     try:
         return [{"content": str(note["content"]), "id": str(note["id"])} for note in json.loads(str(stored))]
-    except (ValueError, TypeError, KeyError, RecursionError):
+    except ValueError, TypeError, KeyError, RecursionError:
         return []
 
 

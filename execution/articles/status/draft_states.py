@@ -169,7 +169,7 @@ def _is_editable(saga: SagaState) -> bool:
     try:
         baseline = json.loads(saga.approvals[-1].subject)["baseline"]
         return (baseline["editable"] if "editable" in baseline else baseline["harmless"]) is True
-    except (LookupError, TypeError, ValueError):  # a status must stay readable if the stored request was altered
+    except LookupError, TypeError, ValueError:  # a status must stay readable if the stored request was altered
         return False
 
 

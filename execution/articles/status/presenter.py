@@ -413,7 +413,7 @@ def rendering_losses(saga: SagaState) -> tuple[str, ...]:
 def _shown_to_approver(saga: SagaState, field: str) -> tuple[str, ...]:
     try:
         return tuple(json.loads(saga.approvals[-1].subject).get(field, ())) if saga.approvals else ()
-    except (ValueError, AttributeError, TypeError):  # status must stay readable if the stored request was altered
+    except ValueError, AttributeError, TypeError:  # status must stay readable if the stored request was altered
         return ()
 
 

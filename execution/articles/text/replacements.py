@@ -385,6 +385,6 @@ def _track_block(comment: str, blocks: list[str]) -> bool:
         blocks.append(found["name"])
     try:
         json.loads(found["settings"] or "{}")
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return True

@@ -234,7 +234,7 @@ def _number(value: object) -> Decimal | None:
         return None
     try:
         number = Decimal(str(value))
-    except (ArithmeticError, ValueError):
+    except ArithmeticError, ValueError:
         return None
     return number if number.is_finite() and abs(number.adjusted()) <= _EXPONENT_MAX else None
 

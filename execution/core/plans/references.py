@@ -68,7 +68,7 @@ def _names(pointer: str) -> list[str]:
 def _decoded(text: str) -> Any:
     try:
         return json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 

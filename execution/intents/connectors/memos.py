@@ -45,5 +45,5 @@ def result_in_plan(root_id: str, gate: str, conn: Connection) -> Receipt | None:
         approval = {each.approval_id: each for each in group.approvals}[progress_of(group).approval_id]
         document = load_document(conn, parse_params(approval.subject)["steps"][link.position - 1]["preview"]) or {}
         return receipt_from_json(document["preview"]["results"][gate])
-    except (CommandNotFound, LookupError):  # the plan's approval then does not cover the call either
+    except CommandNotFound, LookupError:  # the plan's approval then does not cover the call either
         return None

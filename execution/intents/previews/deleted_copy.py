@@ -23,7 +23,7 @@ def deleted_copy(ctx: Context[Any, Any], value: object) -> dict[str, str]:
     masked = mask_secrets(json.dumps(value, indent=2, sort_keys=True, ensure_ascii=False, default=str), secrets)
     try:
         return pack_copy(_mask_encoded(json.loads(masked), secrets))
-    except (ValueError, RecursionError):  # the text was withheld, or a mask has cut through the JSON
+    except ValueError, RecursionError:  # the text was withheld, or a mask has cut through the JSON
         return {}
 
 

@@ -49,7 +49,7 @@ def load_listed_steps(conn: Connection, article: SagaState) -> ListedSteps | Non
         if approval.approval_id.endswith(APPROVAL_SUFFIX):
             return _listed_by_plan(conn, article)
         preview = StepsPreview.of(parse_params(approval.subject)[ADDED_STEPS])
-    except (CommandNotFound, StopIteration, LookupError, TypeError, ValueError):  # erased or altered
+    except CommandNotFound, StopIteration, LookupError, TypeError, ValueError:  # erased or altered
         return None
     return ListedSteps(preview=preview, approval=approval, signed=article)
 

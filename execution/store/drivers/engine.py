@@ -57,7 +57,7 @@ def database_url(target: str | Path) -> URL:
         return _postgresql_url(text)
     try:
         url = make_url(text)
-    except (ArgumentError, ValueError):
+    except ArgumentError, ValueError:
         raise StoreUnusable("the database URL is invalid", "use a postgresql:// URL or a file path") from None
     if url.get_backend_name() != "sqlite":
         raise StoreUnusable(f"{url.get_backend_name()} is not supported", "use SQLite or PostgreSQL")

@@ -87,7 +87,7 @@ class HighWaterFile:
             return HighWaterRecord(
                 **{name: type(default)(data[name]) for name, default in asdict(HighWaterRecord()).items()}
             )
-        except (OSError, ValueError, TypeError, KeyError):
+        except OSError, ValueError, TypeError, KeyError:
             return None
 
 
@@ -114,6 +114,6 @@ def _lock_home(home: Path) -> Iterator[None]:
             yield
         finally:
             os.close(descriptor)
-    except (OSError, KeyFileError):
+    except OSError, KeyFileError:
         fix = "check that the home is writable and that its disk has free space"
         raise StoreUnavailable(f"{home / FILE_NAME} cannot be written", fix) from None

@@ -370,7 +370,7 @@ def stored_witness(conn: Connection) -> ServerWitness:
     try:
         data = json.loads(text)
         found = ServerWitness(**{each.name: data[each.name] for each in fields(ServerWitness) if each.name in data})
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         server = describe_server(conn)  # the first release stored "system identifier:timeline"
         any_number = r"\d+"
         pattern = f"{server.origin.partition(':')[0] or any_number}:{server.timeline or any_number}"

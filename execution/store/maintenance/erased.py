@@ -104,5 +104,5 @@ def _read_erasure_file(path: Path) -> Iterator[ErasureRecord]:
     for line in path.read_bytes().splitlines():
         try:
             yield ErasureRecord(**json.loads(line))
-        except (ValueError, TypeError):  # an empty line or a torn write
+        except ValueError, TypeError:  # an empty line or a torn write
             continue

@@ -132,7 +132,7 @@ def _signed_lists(saga: SagaState) -> tuple[Sequence[Mapping[str, str]], Sequenc
     try:
         subject = json.loads(request.subject) if request else {}
         return calls_of_steps(subject["calls"], subject["steps"]), subject["steps"]
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         return listed_calls(saga.root), ()
 
 

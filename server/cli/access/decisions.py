@@ -206,7 +206,7 @@ async def report_wider_decision(at: Installation, agent: str, decision_id: str, 
         after = authority.find_decision(conn, decision_id)
         try:
             return decision_gains(before, after) if before and after else []
-        except (TypeError, ValueError):  # a malformed row must not prevent the new access that replaces it
+        except TypeError, ValueError:  # a malformed row must not prevent the new access that replaces it
             return []
 
     report_wider_access(agent, await at.store.read(load_gains))

@@ -67,7 +67,7 @@ def migrate(config: Config, output: Output) -> Path | None:
         service.stop()
     try:
         backup = migrate_if_needed(config)
-    except (CommandFailed, StoreError):
+    except CommandFailed, StoreError:
         if was_running:  # the journal is unchanged, so the earlier release can still serve it
             with suppress(CommandFailed):
                 service.install(service.file.read_bytes())

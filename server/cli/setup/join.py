@@ -154,6 +154,6 @@ def _agent_of(token: str) -> str:
 
     try:
         subject = jwt.decode(token, options={"verify_signature": False})["sub"]
-    except (jwt.InvalidTokenError, KeyError):
+    except jwt.InvalidTokenError, KeyError:
         raise CommandFailed(ErrorCode.NOT_AUTHENTICATED, "That server is not Remit.", "Check the URL.") from None
     return escape_invisible(str(subject).removeprefix("agent:"))

@@ -227,7 +227,7 @@ def _has_agent(config: Config) -> bool:
 
     try:
         return with_installation(config.home, has_access, urgent=True)
-    except (StoreError, CommandFailed):  # the site is saved, so only the advice is at stake
+    except StoreError, CommandFailed:  # the site is saved, so only the advice is at stake
         return True
 
 
@@ -412,7 +412,7 @@ def upgrade(
     try:
         config = load_config(home)
         found = asyncio.run(check_upgrade(config))
-    except (ConfigError, StoreError):
+    except ConfigError, StoreError:
         output.note("The check could not be made. `remit upgrade --from RELEASE` prints the upgrade notes without it.")
         raise
     notes = notes_report.choose_notes(config, found.schema, from_release, every_note=every_note)

@@ -63,7 +63,7 @@ class RuledTools:
     def _journal(self) -> _Dependents | None:
         try:
             return asyncio.run(_read_dependents(self.config, self.server)) if self.config else _Dependents()
-        except (ConfigError, StoreError, OSError):
+        except ConfigError, StoreError, OSError:
             return None
 
 

@@ -222,7 +222,7 @@ def _read_answer(prompt: str, *, is_hidden: bool) -> str:
             return getpass.getpass(prompt).strip()
         print(prompt, end="", file=sys.stderr, flush=True)
         return sys.stdin.readline().strip() if sys.stdin else ""
-    except (OSError, EOFError):
+    except OSError, EOFError:
         return ""
 
 

@@ -87,7 +87,7 @@ def read_memberships(home: Path) -> Memberships:
     """Return the records. Raises CommandFailed if they are unreadable."""
     try:
         return _parse_file(home / FILE)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         fix = "Restore the file from a backup, with the home's owner and mode 0600."
         raise CommandFailed("sso_records_unreadable", f"Cannot read {FILE} in the Remit home.", fix) from None
 

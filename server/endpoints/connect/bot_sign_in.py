@@ -68,7 +68,7 @@ class BotSignIn:
                 code = re.sub("[^a-z_]", "", str(document["error_description"]))[:40]
                 raise self.ended_error(_CAUSES.get(code, f"the server refused it ({code})"))
             token, lifetime_s = str(document["access_token"]), int(document["expires_in"])
-        except (NoGatewayResponse, ValueError, LookupError, TypeError):
+        except NoGatewayResponse, ValueError, LookupError, TypeError:
             fix = (
                 "The Remit server gave the bot no token, so nothing was sent. Retry later, or check the URL, the "
                 "network and the server's certificate."

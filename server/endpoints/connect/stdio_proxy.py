@@ -147,7 +147,7 @@ class RemoteGateway:
         """Return the gateway's instructions for this token or, if it cannot be asked, the last known ones."""
         try:
             found = _parse_tool_result(await self._send_rpc_request(DISCOVER, {}, LIST_S_MAX), mcp_types.DiscoverResult)
-        except (GatewayRefused, NoGatewayResponse):
+        except GatewayRefused, NoGatewayResponse:
             return saved_instructions(self._url, self._token_file)
         save_instructions(self._url, self._token_file, found.instructions)
         return found.instructions
@@ -500,7 +500,7 @@ def _parse_response(response: httpx2.Response, body: bytes) -> Mapping[str, Any]
     status = response.status_code
     try:
         found = json.loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         found = None
     if status == 413 and not (isinstance(found, dict) and _gateway_refusal(found)):
         raise GatewayRefused(standard_refusal("too_large_for_proxy"))

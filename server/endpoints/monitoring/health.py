@@ -53,7 +53,7 @@ class HealthEndpoints:
         try:
             async with asyncio.timeout(READ_S_MAX):
                 seen = await self.store.read(self._is_worker_healthy)
-        except (StoreError, TimeoutError):
+        except StoreError, TimeoutError:
             return False, {"journal": "unavailable"}
         path = database_path(self.store.engine.url)
         if path is not None and shutil.disk_usage(path.parent).free < FREE_BYTES_MIN:
@@ -81,7 +81,7 @@ class HealthEndpoints:
                         partial(record_running, name=ROUND, now_ms=self.clock.now_ms()), locks=(ROUND,)
                     )
                 self._writable = True
-            except (StoreError, TimeoutError):
+            except StoreError, TimeoutError:
                 self._writable = False
         return self._writable
 

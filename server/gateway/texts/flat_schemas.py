@@ -142,7 +142,7 @@ def _resolve(reference: str, root: Any) -> Any:
         for step in steps:
             name = step.replace("~1", "/").replace("~0", "~")
             found = found[int(name) if isinstance(found, list) else name]
-    except (LookupError, TypeError, ValueError):
+    except LookupError, TypeError, ValueError:
         return None
     return found
 
@@ -196,6 +196,6 @@ def _is_readable(pattern: str) -> bool:
     try:
         with warnings.catch_warnings(action="ignore"):
             re.compile(pattern)
-    except (re.error, OverflowError):
+    except re.error, OverflowError:
         return False
     return True

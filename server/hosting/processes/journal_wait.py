@@ -73,7 +73,7 @@ class JournalWait:
                 await self._until_reachable()
                 try:
                     at = await cleanup.enter_async_context(open_installation(self.config))
-                except (StoreUnavailable, UnknownCommit):
+                except StoreUnavailable, UnknownCommit:
                     if await self._unless_stopped(self._find_outage()) is None:
                         raise
             yield at

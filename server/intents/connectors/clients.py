@@ -115,7 +115,7 @@ class ConnectorClients(Clients):
             for name in secret_fields(type(settings)):
                 if (secret := getattr(settings, name)) is not None:
                     secret.get()
-        except (ConfigError, Unavailable):
+        except ConfigError, Unavailable:
             return False
         return True
 
@@ -127,7 +127,7 @@ class ConnectorClients(Clients):
             async with asyncio.timeout(DIAGNOSIS_TIMEOUT_S):
                 diagnose = partial(self._diagnose, await self.client(place))
                 result = await call_user_code(f"diagnosis of {self._opener.name}", diagnose, threads=True)
-        except (Unprepared, UserCodeError, TimeoutError):
+        except Unprepared, UserCodeError, TimeoutError:
             return (("diagnosis_incomplete", f"The search for problems in {self._opener.name} failed or timed out."),)
         return self._warnings(place, result)
 
@@ -139,7 +139,7 @@ class ConnectorClients(Clients):
             async with asyncio.timeout(FOLLOW_TIMEOUT_S):
                 follow = partial(self._follow, await self.client(place))
                 result = await call_user_code(f"follow of {self._opener.name}", follow, threads=True)
-        except (Unprepared, UserCodeError, TimeoutError):
+        except Unprepared, UserCodeError, TimeoutError:
             return None
         if not isinstance(result, Followed):
             return None

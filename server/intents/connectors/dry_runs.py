@@ -70,7 +70,7 @@ async def _run_plan(writes: Mapping[str, Write], call: Call[_Plan, Any]) -> dict
 def _parse(models: Mapping[str, ToolModel], planned: _PlannedCall) -> Any:
     try:
         return models[planned.tool].parse(planned.arguments)
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise Rejected("invalid_argument", "It does not fit the worker's version of this tool.") from None
 
 

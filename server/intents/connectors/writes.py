@@ -167,7 +167,7 @@ class WriteTool:
             return ""
         try:
             return self._normal_key(self._model.parse(frozen["arguments"]), place)
-        except (Unprepared, ValueError, UserCodeError):  # the tool would refuse these arguments today
+        except Unprepared, ValueError, UserCodeError:  # the tool would refuse these arguments today
             return ""
 
     def _title(self, args: Any, place: str) -> str:

@@ -225,7 +225,7 @@ class Expression:
         try:
             tree = _ignoring_order(self._tree, unordered) if unordered else self._tree
             value = ParsedResult(self.source, tree).search(scope, _OPTIONS)
-        except (ValueError, TypeError, ArithmeticError, re.error):
+        except ValueError, TypeError, ArithmeticError, re.error:
             raise BadValue("expression_failed", f'"{self.source}" got a value of the wrong type') from None
         if value is None and _dotted_names(self._tree)[:1] in (("results",), ("settings",), ("secrets",)):
             raise BadValue("value_missing", f'"{self.source}" has no value')

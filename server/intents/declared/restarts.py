@@ -26,5 +26,5 @@ def restarted_at_ms(history: Path, server: str) -> int:
     """Return 0 if no restart is known."""
     try:
         return int((history / server / _FILE_NAME).read_text())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 0

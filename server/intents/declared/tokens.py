@@ -117,7 +117,7 @@ class DeclaredTokens:
             headers = {"kid": render_text(table.key_id, self._scope)} if table.key_id else None
             key = jwt.Key.load(render_text(table.key, self._scope), table.algorithm)
             return jwt.encode(claims, key, table.algorithm, headers)
-        except (BadValue, jwt.PyJWTError, ValueError, TypeError):
+        except BadValue, jwt.PyJWTError, ValueError, TypeError:
             # The library's message can quote the key. Replacing the secret ends the wait.
             message = f"The secret in token.jwt is not a private key for {table.algorithm}, or a claim has no value."
             raise Unprepared(FailureClass.TRANSIENT, ErrorCode.NOT_AUTHENTICATED, message=message) from None

@@ -76,7 +76,7 @@ class PairWatch:
         try:
             response = await self._query(read, _valid_arguments(read, call), ctx)
             found = whole_response(call, response) if call.pair.raw else find_object(call, response)
-        except (BadValue, RecursionError):
+        except BadValue, RecursionError:
             raise NotShown(f"the pair does not fit the tool {read.name}") from None
         page = None
         if not call.pair.find:  # a member of a list is complete, however long the list is
@@ -107,7 +107,7 @@ class PairWatch:
             return None
         try:
             response = await self._query(read, read.input_schema.validated(earlier.arguments), ctx)
-        except (NotShown, Unprepared, ValueError):
+        except NotShown, Unprepared, ValueError:
             return None
         return None if response.is_error else response.for_agent()
 

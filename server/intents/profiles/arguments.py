@@ -132,7 +132,7 @@ def _input_schema(table: Mapping[str, Any]) -> Mapping[str, Any]:
     """The table of a tool that is off is not validated."""
     try:
         schema = json.loads(table.get("input_schema", ""))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return {}
     return schema if isinstance(schema, dict) else {}
 

@@ -108,7 +108,7 @@ def is_shipped_section(config: Config, name: str) -> bool:
         return name in SHIPPED and not is_own
     try:
         return config.path(section.file).read_text("utf-8").startswith(_STAMP)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return False
 
 

@@ -77,7 +77,7 @@ class _SharedClients(Clients):
         tools = [tool for tool in self._tools if _place_allows_tool(settings, tool.name)]
         try:
             systems = await self.client_for_tool(tools[0].version, place, settings)
-        except (UserCodeError, Unprepared):
+        except UserCodeError, Unprepared:
             return ServerFinding(SECRET_UNREADABLE)
         assert isinstance(systems, SystemConnections), "every connector opens these"
         return await examine(systems, mcp_tools_by_system(tools), place, contact=contact)

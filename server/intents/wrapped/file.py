@@ -314,7 +314,7 @@ def with_history(file: WrappedFile, folder: Path | None) -> WrappedFile:
         try:
             earlier = parse_wrapped_file(copy.read_text("utf-8"), str(copy))
             found = [tool for tool in earlier.tools if tool.version == version]
-        except (ConfigError, OSError, UnicodeError):
+        except ConfigError, OSError, UnicodeError:
             found = []
         if not found:
             _LOG.warning("%s is damaged. Commands that started on it wait until it is restored.", copy)

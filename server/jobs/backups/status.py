@@ -179,7 +179,7 @@ def _write_note(note: Path, file: Path) -> bool:
     try:
         note.parent.mkdir(mode=0o700, exist_ok=True)
         replace_file(note, bytes(file), mode=PRIVATE_MODE)
-    except (KeyFileError, OSError):  # a home on a full or failing disk can still be backed up
+    except KeyFileError, OSError:  # a home on a full or failing disk can still be backed up
         return False
     return True
 

@@ -118,7 +118,7 @@ def read_public_key(path: Path) -> NotePublicKey:
     """Read a public checkpoint key from a file. Raises KeyFileError, ConfigError."""
     try:
         return decode_note_key(files.decode(read_public_file(path, bytes_max=NOTE_BYTES_MAX), path).strip())
-    except (NoteError, files.FileError):
+    except NoteError, files.FileError:
         fix = "Restore it from a backup, or from the copy that your auditor holds."
         raise ConfigError(str(path), "not a checkpoint public key", fix) from None
 
@@ -192,7 +192,7 @@ async def with_restart(
     note = str((await at.store.read(partial(schedule.load_state, name=RESTART))).get("note", ""))
     try:
         found = open_checkpoint(note, load_public_key(at.config))
-    except (NoteError, KeyFileError):
+    except NoteError, KeyFileError:
         return exported
     if not found.restart or found.at_ms <= exported.checkpoints[-1].at_ms:
         return exported

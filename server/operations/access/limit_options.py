@@ -83,7 +83,7 @@ def parse_end_s(text: str, now_s: int) -> int:
             end_s = int(datetime.fromisoformat(text).timestamp())
         else:
             raise ValueError(text)
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         fix = "Use a duration such as 7d, a day such as 2030-01-31, or a time such as 2030-01-31T18:00Z."
         raise _usage_error(phrase("Invalid {given}.", given=given), fix) from None
     if end_s <= now_s:

@@ -239,7 +239,7 @@ def _load_verified_decision(conn: Connection, decision_id: str, operators: Appro
         raise IssueError(IssueCode.DECISION_NOT_FOUND)
     try:
         record = _decision_record(decision)
-    except (TypeError, ValueError):  # a decision for an operator's own proposal, or a malformed row
+    except TypeError, ValueError:  # a decision for an operator's own proposal, or a malformed row
         raise IssueError(IssueCode.DECISION_NOT_SIGNED) from None
     if not is_signed(decision, find(conn, decision_id), operators):
         raise IssueError(IssueCode.DECISION_NOT_SIGNED)
@@ -262,7 +262,7 @@ def _is_for_own_agent(decision: authority.StoredDecision, opened: OperatorAct, o
     signer = operators[opened.by]
     try:
         return CONNECT_OWN_AGENT in signer.may and is_within_use_role(_decision_record(decision), signer, opened.at_ms)
-    except (TypeError, ValueError):  # a malformed decision
+    except TypeError, ValueError:  # a malformed decision
         return False
 
 

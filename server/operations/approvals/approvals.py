@@ -149,7 +149,7 @@ def read_pending_approvals(at: Installation, conn: Connection, command_ids: Sequ
     def read_if_pending(conn: Connection, command_id: str) -> RequestScreen | None:
         try:
             return _read_pending(at, conn, command_id)
-        except (OperationRefused, CommandFailed):
+        except OperationRefused, CommandFailed:
             return None
 
     pending = [screen for screen in read_each(conn, command_ids, read_if_pending) if screen is not None]

@@ -31,7 +31,7 @@ def number_descriptions(intent: CatalogEntry | None, arguments: Mapping[str, Any
     schema = intent.tool.input_schema or _model_schema(intent.tool.arguments)
     try:
         return dict(_descriptions(schema, schema, "", arguments, ""))
-    except (AttributeError, TypeError):  # a server's malformed schema must not keep a page from opening
+    except AttributeError, TypeError:  # a server's malformed schema must not keep a page from opening
         return {}
 
 

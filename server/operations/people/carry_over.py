@@ -142,7 +142,7 @@ def _take_backup_settings(copy: Path, later: Config) -> None:
 def _read_journal(config: Config, work: Callable[[Connection], T]) -> T | None:
     try:
         return asyncio.run(read_without_migrating(config.journal, work))
-    except (StoreError, ConfigError):
+    except StoreError, ConfigError:
         return None
 
 
@@ -185,7 +185,7 @@ def _take_access(copy: Path, replaced: Config | None, *, is_team: bool) -> bool:
     try:
         if sections:
             edit_config(copy, edit_document)
-    except (ConfigError, CommandFailed):
+    except ConfigError, CommandFailed:
         return False
     _copy_files(_access_files(replaced), replaced, copy)
     return True

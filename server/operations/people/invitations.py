@@ -246,5 +246,5 @@ def _invitation_file(at: Installation, name: str) -> Path:
 def _load_invitation(file: Path) -> Invitation | None:
     try:
         return Invitation.model_validate_json(file.read_bytes())
-    except (FileNotFoundError, ValidationError):
+    except FileNotFoundError, ValidationError:
         return None

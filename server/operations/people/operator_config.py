@@ -162,7 +162,7 @@ def administrator_name(config: Config, named: str | None) -> str:
     """
     try:
         return operator_with_key(config, named).name
-    except (CommandFailed, KeyFileError):
+    except CommandFailed, KeyFileError:
         if named is not None:
             raise
         return ""

@@ -49,7 +49,7 @@ def differing_systems(backup: Config, replaced: Config) -> list[str]:
         try:
             if section != replaced.settings.intent.get(name) or _file_text(backup, name) != _file_text(replaced, name):
                 names.add(name)
-        except (files.FileError, OSError):
+        except files.FileError, OSError:
             names.add(name)
     return sorted(names)
 

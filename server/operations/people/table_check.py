@@ -34,7 +34,7 @@ async def check_tables(at: Installation, entries: Collection[str], *, through_wo
         try:
             async with asyncio.timeout(_LOOKUP_TIMEOUT_S):
                 results = [await _look_up(at, system, place, names, through_worker_for) for place in places]
-        except (NotRead, Unprepared, UserCodeError, TimeoutError):
+        except NotRead, Unprepared, UserCodeError, TimeoutError:
             notes.append(f"Remit could not read {system}, so the names of its tables were not checked.")
             continue
         for name in names:

@@ -58,7 +58,7 @@ def _texts(name: str, text: str) -> list[str]:
         return texts
     try:
         listed: list[str] = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         listed = []
     if not listed or not all(isinstance(each, str) for each in listed):
         raise _refusal(f"The value of --fact {name} is not a JSON list of texts.", f"""Write '{name}=["a,b", "c"]'.""")

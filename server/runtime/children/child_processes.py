@@ -142,7 +142,7 @@ class ChildSupervisor:
             try:
                 async with asyncio.timeout(check_s):
                     self._relay_log_line(child, (await process.stderr.readline()).decode(errors="replace").rstrip())
-            except (TimeoutError, ValueError):  # no line, or one over the limit
+            except TimeoutError, ValueError:  # no line, or one over the limit
                 if process.returncode is not None:  # a child of its own keeps the pipe open
                     break
         status = await process.wait() if process.returncode is None else process.returncode
@@ -158,7 +158,7 @@ class ChildSupervisor:
             record = json.loads(line)
             level = logging.getLevelNamesMapping()[record["level"].upper()]
             message = f"{record['message']} {record.get('error', '')}".rstrip()
-        except (ValueError, KeyError, TypeError, AttributeError):
+        except ValueError, KeyError, TypeError, AttributeError:
             level, message = logging.WARNING, line.removeprefix("error: ")
             child.last_error = message or child.last_error
             if not line or (message != line and not self._started):  # `start` reports this error

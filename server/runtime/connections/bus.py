@@ -91,7 +91,7 @@ def bus_server(
         from execution.bus import jetstream
 
         return partial(jetstream.connect, urls, name), f"NATS at {hosts}"
-    except (ValueError, StoreUnusable):
+    except ValueError, StoreUnusable:
         raise ConfigError(_WHERE, "the bus URL is invalid", _FORMS) from None
     except ImportError:
         raise ConfigError(_WHERE, "the bus client is not installed", "Install Remit's `cluster` extra.") from None

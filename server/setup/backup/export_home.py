@@ -73,7 +73,7 @@ def _previous_export(target: Path, owner: Mapping[str, str]) -> list[str]:
         return []
     try:
         manifest = json.loads((target / MANIFEST_NAME).read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         manifest = None
     match manifest:
         case {"owner": found, "files": list(files)} if found == owner:

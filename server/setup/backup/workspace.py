@@ -37,7 +37,7 @@ def open_workspace(home: Path, destination: Path, content_bytes: int, *, is_encr
     with ExitStack() as stack:
         try:
             folder = stack.enter_context(_in_home(home, needed_bytes))
-        except (CommandFailed, OSError):
+        except CommandFailed, OSError:
             if is_encrypted:
                 raise
             check_room(home, destination, needed_bytes)

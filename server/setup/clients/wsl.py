@@ -28,7 +28,7 @@ def windows_folder(variable: str) -> Path:
         listed = _command_output(shutil.which("cmd.exe") or _CMD, "/d", "/u", "/c", "set", variable).decode("utf-16-le")
         values = dict(line.partition("=")[::2] for line in listed.splitlines())
         return Path(_command_output("wslpath", "-u", values[variable]).decode().strip())
-    except (OSError, KeyError, UnicodeError, subprocess.SubprocessError):
+    except OSError, KeyError, UnicodeError, subprocess.SubprocessError:
         problem = f"The client runs on Windows, and Remit could not ask Windows for %{variable}%."
         fix = "Name the client's file with --install-in /mnt/c/Users/NAME/…, or omit --install to print the entry."
         raise CommandFailed("windows_folder_unknown", problem, fix) from None

@@ -42,7 +42,7 @@ class Tailscale:
         words = self.serve_words(port)
         try:
             subprocess.run([self.program, *words], check=True, timeout=_SERVE_S)  # noqa: S603 (as above)
-        except (OSError, subprocess.SubprocessError):
+        except OSError, subprocess.SubprocessError:
             fix = f"Run `sudo tailscale {' '.join(words)}`, then this command with --url https://{self.host}:{port}."
             raise CommandFailed("tailscale_failed", "Tailscale did not publish the console.", fix) from None
         if not self.is_serving(port):  # Tailscale exits with 0 when it only explains how to turn on HTTPS
@@ -59,7 +59,7 @@ class Tailscale:
         status: Any = _read_json(self.program, "serve", "status")
         try:
             target = status["Web"][f"{self.host}:{port}"]["Handlers"]["/"]["Proxy"]
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             return False
         return str(target).rstrip("/").rpartition(":")[2] == str(port)
 
@@ -71,5 +71,5 @@ def _read_json(program: str, *words: str) -> object:
             [program, *words, "--json"], stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL, timeout=_STATUS_S
         )
         return json.loads(printed)
-    except (OSError, ValueError, subprocess.SubprocessError):
+    except OSError, ValueError, subprocess.SubprocessError:
         return None

@@ -154,7 +154,7 @@ def _can_read_plan(definition: SagaDefinition[Ports], params: str) -> bool:
         for part in definition.parts:
             if part.when(plan) and isinstance(part, ApprovalGate):
                 part.planned(plan)
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return False
     return True
 

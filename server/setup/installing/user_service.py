@@ -209,7 +209,7 @@ def installed_options(home: Path) -> list[str]:
     service = service_for(home)
     try:
         command = service.command()
-    except (OSError, ValueError, KeyError, ExpatError):  # such a file starts nothing
+    except OSError, ValueError, KeyError, ExpatError:  # such a file starts nothing
         return []
     return command[command.index("up") + 1 :] if "up" in command else []
 

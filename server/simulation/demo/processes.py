@@ -46,7 +46,7 @@ class DemoProcess:
                 self.process.stdin.write(line.encode() + b"\n")
                 await self.process.stdin.drain()
                 answer = await self.process.stdout.readline()
-        except (TimeoutError, OSError):
+        except TimeoutError, OSError:
             raise self.failure("did not respond") from None
         if not answer:
             raise self.failure("ended")

@@ -44,7 +44,7 @@ class RunningSandbox:
     async def _request_in_thread(self, method: str, path: str, body: Any = None) -> Any:
         try:
             return await asyncio.to_thread(self._blocking_http_request, method, path, body)
-        except (OSError, HTTPException, ValueError):
+        except OSError, HTTPException, ValueError:
             raise self.child.failure("cannot be reached") from None
 
     def _blocking_http_request(self, method: str, path: str, body: Any) -> Any:

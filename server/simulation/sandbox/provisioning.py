@@ -76,7 +76,7 @@ class FakeCollection:
         try:
             given = json.loads(body)
             return {name: given[name] for name in self.required}
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             return None
 
     def _create(self, fields: Row, request: Request) -> Response:

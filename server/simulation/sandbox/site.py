@@ -108,7 +108,7 @@ class FakeWordPressSite:
         scheme, _, encoded = request.headers.get("authorization", "").partition(" ")
         try:
             login, _, password = base64.b64decode(encoded, validate=True).decode().partition(":")
-        except (binascii.Error, UnicodeDecodeError):
+        except binascii.Error, UnicodeDecodeError:
             return None
         wanted = (login, password.replace(" ", ""))
         known = (a for a in self._accounts if (a.login, a.app_password.replace(" ", "")) == wanted)

@@ -103,7 +103,7 @@ class SandboxHttpServer:
                 if not await self._send_response(await self._handle_with_timeout(request), reader, writer):
                     break
                 wait_s = KEEP_ALIVE_S
-        except (TimeoutError, OSError, EOFError, ValueError):
+        except TimeoutError, OSError, EOFError, ValueError:
             reset_connection(writer)
         finally:
             with contextlib.suppress(OSError):

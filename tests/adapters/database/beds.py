@@ -248,7 +248,7 @@ class MysqlBed(Bed):
         if self._kept is not None:
             try:
                 return run_script(self._kept, query)
-            except (pymysql.OperationalError, pymysql.InterfaceError):
+            except pymysql.OperationalError, pymysql.InterfaceError:
                 self._kept.close()
         self._kept = self.session()
         return run_script(self._kept, query)

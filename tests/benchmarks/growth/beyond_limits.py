@@ -143,7 +143,7 @@ async def _server(folder, upstream):
                     headers = {"Authorization": f"Bearer {tokens[agent]}"}
                     try:
                         return (await http.post(f"http://127.0.0.1:{port}/mcp", content=body, headers=headers)).text
-                    except (httpx2.ReadError, httpx2.WriteError):  # it was refused before all of it was sent
+                    except httpx2.ReadError, httpx2.WriteError:  # it was refused before all of it was sent
                         return '"code": "closed"'
 
                 yield server.pid, send

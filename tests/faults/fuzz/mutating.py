@@ -16,7 +16,7 @@ def mutated(data: bytes, seed: int) -> bytes | None:
     rng = Random(seed)
     try:
         value = json.loads(data)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     places = list(_places(value))
     if not places:

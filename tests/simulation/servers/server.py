@@ -465,7 +465,7 @@ class Server:
                 return value[_WRAPPERS[role]]
             if role == "date" and value:
                 return datetime.fromisoformat(value).date().isoformat()
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             raise ToolError(422, f"Invalid value for {self.write_name(role)}") from None
         if role == "owner" and value not in self.store.owners:
             raise ToolError(422, f"Invalid value for {self.write_name(role)}")

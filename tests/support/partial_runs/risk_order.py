@@ -94,6 +94,6 @@ def changed_files(root, commit):
     try:
         changed = git(root, "diff", "--name-only", "--relative", commit, "--")
         untracked = git(root, "ls-files", "--others", "--exclude-standard")
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return set()
     return {*changed.splitlines(), *untracked.splitlines()}

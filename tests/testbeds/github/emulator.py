@@ -84,5 +84,5 @@ def _answers(url: str) -> bool:
     try:
         with urllib.request.urlopen(request, timeout=START_MAX_S) as response:
             return bool(response.status == 200)
-    except (urllib.error.URLError, OSError):
+    except urllib.error.URLError, OSError:
         return False

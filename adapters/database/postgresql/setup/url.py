@@ -96,7 +96,7 @@ def _checked(conninfo: str, given: Mapping[str, str]) -> dict[str, str]:
     invalid = SetupError(ErrorCode.INVALID_URL, "The PostgreSQL URL is not valid.", fix)
     try:
         parameters = {key: str(value) for key, value in conninfo_to_dict(conninfo).items()}
-    except (psycopg.Error, UnicodeError):
+    except psycopg.Error, UnicodeError:
         raise invalid from None
     parameters |= {key: value for key, value in given.items() if value}
     if PASSWORD_PLACEHOLDER.fullmatch(parameters.get("password", "")):

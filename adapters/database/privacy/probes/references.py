@@ -54,7 +54,7 @@ def parsed(statements: Sequence[str], kind: str) -> list[Any] | None:
     """
     try:
         trees = [tree for sql in statements for tree in parse(sql, dialect=parser_dialect(kind))]
-    except (SqlglotError, RecursionError):
+    except SqlglotError, RecursionError:
         return None
     found = [tree for tree in trees if tree and not isinstance(tree, exp.Semicolon)]
     found = [tree for tree in found if not isinstance(tree, _NEVER_RUN)]

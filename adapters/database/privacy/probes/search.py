@@ -64,7 +64,7 @@ class SecretValue:
         """Whether a secret is in this member of the document, or around it."""
         try:
             return not path or _member(json.loads(self.text), path) != _member(json.loads(self.masked), path)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return True
 
 
@@ -336,6 +336,6 @@ def _member(document: Any, path: Path) -> Any:
             break
         try:
             document = document[step]
-        except (LookupError, TypeError):
+        except LookupError, TypeError:
             return None
     return document

@@ -97,6 +97,6 @@ def _as_document(text: str) -> str:
     """A mask for a whole value or a bare number is not JSON."""
     try:
         json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return json.dumps(CREDENTIAL_MASK)
     return text

@@ -268,7 +268,7 @@ def _contained_paths(text: str) -> list[Path]:
     """Return the members that `@>` compares."""
     try:
         return list(_leaves(json.loads(text)))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return [()]
 
 

@@ -94,7 +94,7 @@ def _rewrite_image_block(parts: list[str], item: Receipt, *, large: bool) -> lis
     """Update the start of an image block. The editor rejects a block whose settings and markup disagree."""
     try:
         settings = json.loads(parts[0].removeprefix("<!-- wp:image ").removesuffix("-->") or "{}")
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return parts
     settings["id"] = int(item.resource_id)
     if large and _FIGURE in parts and "sizeSlug" not in settings:

@@ -243,7 +243,7 @@ def _check_text(arguments: Mapping[str, Any]) -> None:
     try:
         canonical(arguments).encode()
         structured = len(canonical(arguments.get("structured_data")).encode())
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise IntakeRefused("invalid_text") from None
     _check_limit("structured_data", structured, STRUCTURED_BYTES_MAX)
     for name, limit in LIMITS.items():

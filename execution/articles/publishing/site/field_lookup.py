@@ -101,7 +101,7 @@ def custom_values(schema: PostSchema, proposed: Mapping[str, Any]) -> dict[str, 
             raise FieldRefused("custom_fields", with_remedy(message, remedy, fix))
         try:
             values[META + key] = convert_to_json_type(value, schema.custom_fields[key])
-        except (ValueError, OverflowError, RecursionError):
+        except ValueError, OverflowError, RecursionError:
             message = f'The custom field "{key}" needs a value of the type {schema.custom_fields[key]}.'
             raise FieldRefused("custom_fields", message) from None
     return values

@@ -76,9 +76,9 @@ def _decode(content: bytes) -> tuple[Image, bool]:
             image.info.pop("icc_profile", None)
         image = image.convert("RGBA" if image.has_transparency_data else "RGB")
         image.thumbnail(_SIZE_MAX)
-    except (Image.DecompressionBombError, Image.DecompressionBombWarning):
+    except Image.DecompressionBombError, Image.DecompressionBombWarning:
         raise UnusablePicture(too_large) from None
-    except (OSError, ValueError, SyntaxError, EOFError, LookupError, TypeError, ArithmeticError, struct.error):
+    except OSError, ValueError, SyntaxError, EOFError, LookupError, TypeError, ArithmeticError, struct.error:
         raise UnusablePicture("its file is damaged") from None
     return image, is_animated
 

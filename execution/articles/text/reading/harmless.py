@@ -72,7 +72,7 @@ def _without_plain_data(script: re.Match[str]) -> str:
     """Replace a script that holds only JSON. A tag takes its place, so that it cannot pass inside another tag."""
     try:
         json.loads(script[1])
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return script[0]
     has_shortcode = any("[" in string for string in _JSON_STRING.findall(script[1]))
     return script[0] if has_shortcode else "<hr>"

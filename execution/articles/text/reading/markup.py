@@ -82,7 +82,7 @@ def block_delimiter(comment: str) -> BlockDelimiter | None:
         return None
     try:
         settings = json.loads(found["settings"] or "{}")
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     return BlockDelimiter(name=found["name"], ends=bool(found["end"]), settings=settings)
 

@@ -101,7 +101,7 @@ def _read_source(source: str) -> str:
         if sys.stdin.isatty():
             return getpass.getpass("Slack webhook URL (hidden): ")
         return sys.stdin.readline(WEBHOOK_BYTES_MAX)
-    except (EOFError, UnicodeDecodeError):
+    except EOFError, UnicodeDecodeError:
         return ""
 
 

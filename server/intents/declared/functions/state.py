@@ -79,7 +79,7 @@ class StateFunctions(Functions):
         """Parse a value that a server has printed in Python's notation. Null unless JSON can express it."""
         try:
             return json.loads(json.dumps(ast.literal_eval(text), allow_nan=False))
-        except (ValueError, TypeError, SyntaxError, RecursionError, MemoryError):
+        except ValueError, TypeError, SyntaxError, RecursionError, MemoryError:
             return None
 
     @signature({"types": ["string"]}, {"types": ["string"]}, {"types": ["string"]})

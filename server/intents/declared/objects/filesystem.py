@@ -84,7 +84,7 @@ class FileInspector:
         block = response.content[0]
         try:
             return base64.b64decode(block["data"] if "data" in block else block["resource"]["blob"], validate=True)
-        except (KeyError, TypeError, binascii.Error):
+        except KeyError, TypeError, binascii.Error:
             return None
 
 

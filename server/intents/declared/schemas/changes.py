@@ -24,7 +24,7 @@ def fits_both_schemas(reviewed: Mapping[str, Any], arguments: Any, current: Mapp
     try:
         JsonSchema("input_schema", json.dumps(current), trusts_defaults=True).validated(arguments)
         return _keeps_meaning(reviewed, current)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
 
 
@@ -35,7 +35,7 @@ def keeps_arguments(reviewed: Mapping[str, Any], current: Mapping[str, Any], nam
         now = schema_fields(current)
         if not _keeps_meaning(reviewed, current):
             return False
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     for path, field in now.items():
         earlier = before.get(path)

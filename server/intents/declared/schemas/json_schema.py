@@ -58,7 +58,7 @@ class JsonSchema:
             resource, resolver = waiting.pop()
             try:
                 resolver.lookup(reference := str(resource.contents.get("$ref", "#")))
-            except (Unresolvable, ValueError, TypeError):
+            except Unresolvable, ValueError, TypeError:
                 problem = f'refers to "{reference[:200]}", which is not part of the schema'
                 raise InvalidDeclaration(
                     self._key, problem, "Remit does not fetch schemas. Put it under $defs."
@@ -76,7 +76,7 @@ class JsonSchema:
             error = best_match(filter(None, [self._first_error(checked)]))
         except re.error:  # a name pattern that Python cannot read is left to the system
             return value
-        except (RecursionError, Unresolvable, OverflowError):
+        except RecursionError, Unresolvable, OverflowError:
             raise ValueError("the schema cannot be applied to this value") from None
         if error is None:
             return value

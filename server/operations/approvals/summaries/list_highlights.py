@@ -89,7 +89,7 @@ def _parse(text: str) -> object:
         return DecimalText(text)
     try:
         return json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return text
 
 

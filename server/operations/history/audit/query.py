@@ -81,7 +81,7 @@ def _parse_moment(text: str, now_ms: int, *, is_end: bool) -> int:
         else:
             raise ValueError(text)
         return max(int(moment.replace(tzinfo=moment.tzinfo or UTC).timestamp() * 1000), 0)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         fix = "Use a day such as 2030-01-31, a time such as 2030-01-31T18:00Z, or an age such as 30d."
         raise _usage_error(f'Invalid {"end" if is_end else "start"} of the period: "{text}".', fix) from None
 

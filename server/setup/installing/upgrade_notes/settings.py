@@ -16,7 +16,7 @@ def present_settings(config: Config) -> frozenset[str]:
     """Return the keys that are set, to any value, in every table that should have them."""
     try:
         expected = dict(_expected_in(config))
-    except (ConfigError, ValueError):
+    except ConfigError, ValueError:
         return frozenset()
     return frozenset(key for key, tables in expected.items() if tables and all(key in table for table in tables))
 

@@ -33,7 +33,7 @@ async def systems_of(config: Config) -> frozenset[System]:
         names: set[str] = set()
         for journal in (config.journal, *archive_folder(config).glob("*.db")):
             names |= await read_without_migrating(journal, system_names) or set()
-    except (ConfigError, StoreError):
+    except ConfigError, StoreError:
         return EVERY_SYSTEM
     systems = set(configured.values())
     if config.settings.site:

@@ -156,7 +156,7 @@ class Search:
         """List a folder of settings. Unlike `glob`, this notices a folder that cannot be read."""
         try:
             return sorted(path for path in folder.iterdir() if path.suffix == suffix)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return []
         except OSError as error:
             self.found.add_obstacle(f"Cannot read {folder}: {error.strerror}. It may restrict this server.")

@@ -188,6 +188,6 @@ def _working_method(home: Path) -> str:
         done = subprocess.run(  # noqa: S603 (our own script)
             command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=_TRIAL_TIMEOUT_S, check=False
         )
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return ""
     return done.stdout.strip()

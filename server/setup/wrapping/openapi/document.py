@@ -79,7 +79,7 @@ class OpenApiDocument:
         try:
             for name in unquote(reference).split("/")[1:]:
                 node = node[int(name) if isinstance(node, list) else name.replace("~1", "/").replace("~0", "~")]
-        except (LookupError, TypeError, ValueError):
+        except LookupError, TypeError, ValueError:
             raise UnsupportedOperation(f'it refers to "{reference[:100]}", which does not exist') from None
         return node
 

@@ -25,7 +25,7 @@ def file_keys(operation: ApiOperation, call: Mapping[str, Any], body: Any) -> di
         return {}
     try:
         return _keys(operation, ApiOperation(operation.document, "GET", operation.path, operation.item), call, body)
-    except (UnsupportedOperation, AttributeError, LookupError, TypeError):  # a malformed GET only costs the diff
+    except UnsupportedOperation, AttributeError, LookupError, TypeError:  # a malformed GET only costs the diff
         return {}
 
 

@@ -30,7 +30,7 @@ def guess_inverse(operation: ApiOperation, call: Mapping[str, Any], body: Any) -
     """`call` has the keys of the tool's table, and `body` is the schema of its request body."""
     try:
         return _delete_created(operation, call, body) if operation.method == "POST" else None
-    except (UnsupportedOperation, AttributeError, LookupError, TypeError):  # a malformed response only costs the guess
+    except UnsupportedOperation, AttributeError, LookupError, TypeError:  # a malformed response only costs the guess
         return None
 
 

@@ -77,7 +77,7 @@ def routes_of(tables: Mapping[str, Table]) -> Iterator[Route]:
         try:
             shape = "".join(part if isinstance(part, str) else "{}" for part in split_template(path))
             in_path = [others.pop(argument) for root, argument in template_references(path) if root == "args"]
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             continue
         if len(in_path) == shape.count("{}"):
             yield Route(name, method, tuple(shape.strip("/").split("/")), in_path, others, table)

@@ -75,7 +75,7 @@ def is_free(db, *, for_migration=False):
         sql = "SET lock_wait_timeout = 1; LOCK TABLES item WRITE" if db.is_mysql else "BEGIN; LOCK item NOWAIT; END"
     try:
         db.sql(sql)
-    except (psycopg.errors.LockNotAvailable, pymysql.OperationalError):
+    except psycopg.errors.LockNotAvailable, pymysql.OperationalError:
         return False
     return True
 

@@ -4,7 +4,6 @@ import contextlib
 import hashlib
 import itertools
 import os
-import shutil
 import sqlite3
 import subprocess
 
