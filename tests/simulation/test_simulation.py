@@ -1,6 +1,8 @@
 """Seeded schedules of the real engine: every law holds, every run repeats, every broken law is noticed."""
 
+import gc
 import os
+import sqlite3
 import subprocess
 import sys
 from dataclasses import replace
@@ -298,3 +300,10 @@ def test_violation_report_has_a_replay_command_and_a_minimal_scenario(
     assert len(describe_remaining_faults(least)) < len(describe_remaining_faults(whole))
     assert any(part.startswith("trouble=") for part in describe_remaining_faults(least))  # no answer is lost without it
     assert all(f"it takes {part}" in said for part in describe_remaining_faults(least))
+
+
+def test_a_discarded_simulation_database_closes_its_connection():
+    connection = SimulationDatabase()._driver_connection
+    gc.collect()
+    with pytest.raises(sqlite3.ProgrammingError, match="closed"):
+        connection.execute("SELECT 1")

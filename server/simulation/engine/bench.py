@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import weakref
 from collections.abc import Callable
 from typing import Any, TypeVar
 
@@ -24,6 +25,7 @@ class SimulationDatabase:
         tables = schema.METADATA.sorted_tables
         self._clearing = [CompiledQuery(table.delete()) for table in reversed(tables)]
         self._looking = self.store.engine.connect().execution_options(**{READING: True})
+        weakref.finalize(self, _close, self._looking)
 
     def empty(self) -> None:
         """Clear the previous schedule's data, leaving one image for articles to use."""
@@ -52,3 +54,8 @@ class SimulationDatabase:
             return work(self._looking)
         finally:
             self._looking.rollback()
+
+
+def _close(connection: Connection) -> None:
+    connection.close()
+    connection.engine.dispose()
