@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs, once, into a cache folder, what other people connect with: Python MCP clients, each in an
-# environment of its own, agent frameworks, the Inspector, the conformance suite, the Node.js that it needs, and five agent
+# environment of its own, agent frameworks, the Inspector, the conformance suite and five agent
 # programs. All pinned by their locks.
 # Idempotent. Needs Python's venv, npm, and a package index; nothing of it is part of the product.
 set -euo pipefail

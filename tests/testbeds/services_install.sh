@@ -13,8 +13,8 @@ PACKAGES=(
   bubblewrap socat openssh-client dropbear-bin
 )
 
-command -v node >/dev/null || PACKAGES+=(nodejs)
-command -v npm >/dev/null || PACKAGES+=(npm)
+node -e 'process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)' ||
+  { echo "services: put Node.js 26 or newer, with npm, on the PATH" >&2; exit 1; }
 
 missing() {
   local package
