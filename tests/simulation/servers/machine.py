@@ -74,7 +74,7 @@ def simulated(server, clock):
         patch.setattr(SystemJitter, "uniform", lambda _: 0.5)
         patch.setattr(journal, "open_store", lambda path: open_store(path, executor=InlineExecutor(), readers=False))
         patch.setattr(mcp_client, "stdio_transport", partial(_transport, server))
-        patch.setattr(httpcore.AnyIOBackend, "connect_tcp", partial(_connect, server))
+        patch.setattr(httpcore.AnyIOBackend, "connect_tcp", staticmethod(partial(_connect, server)))
         patch.setattr(http, "HttpConnection", ConnectionWithoutSocket)
         patch.setattr(socket.socket, "connect", _refuse_connection)
         # Polling finds the reads that other processes have queued, and there are none. It took a sixth of the time.
