@@ -6,6 +6,7 @@ reaches every process and stores nothing.
 
 from __future__ import annotations
 
+import ssl
 from collections import deque
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
@@ -17,7 +18,7 @@ from urllib.parse import unquote, urlsplit
 import anyio
 from nats.aio.client import Client
 from nats.aio.subscription import Subscription
-from nats.errors import NoServersError
+from nats.errors import NoServersError, SecureConnWantedError
 from nats.js import JetStreamContext
 from nats.js.api import AckPolicy, ConsumerConfig, RetentionPolicy, StreamConfig
 from nats.js.errors import NotFoundError, ServiceUnavailableError
@@ -32,13 +33,12 @@ CLOSE_S: Final = 1.0
 _tls_context: Final = cache(client_tls_context)
 
 
-class _TlsClient(Client):
-    """nats-py ignores the `tls://` scheme, and would log in unencrypted if the server does not ask for TLS."""
+class _Client(Client):
+    """Has Remit's TLS context. Passing it to `connect` would require TLS for a `nats://` URL too."""
 
-    def _connect_command(self) -> bytes:
-        if not self._server_info.get("tls_required"):
-            raise ConnectionError("the URL starts with tls://, but the server does not require TLS")
-        return super()._connect_command()
+    @property
+    def ssl_context(self) -> ssl.SSLContext:
+        return _tls_context()
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +82,7 @@ class _ChannelWithSignals(JetStreamChannel):
 async def connect(urls: Sequence[str], name: str) -> AsyncIterator[JetStreamChannel]:
     """Connect to one of a cluster's servers, and create the stream `name` and its consumer if they are missing."""
     servers = [urlsplit(url) for url in urls]
-    client = _TlsClient() if any(server.scheme == "tls" for server in servers) else Client()
+    client = _Client()
     user, password = (part and unquote(part) for part in (servers[0].username, servers[0].password))
     errors: deque[Exception] = deque(maxlen=len(servers))
 
@@ -97,7 +97,6 @@ async def connect(urls: Sequence[str], name: str) -> AsyncIterator[JetStreamChan
             await client.connect(
                 [f"{server.scheme}://{server.netloc.rpartition('@')[2]}" for server in servers],
                 name="remit",
-                tls=_tls_context(),  # used only if the server asks for TLS
                 user=user if password else None,
                 password=password,
                 token=None if password else user,
@@ -112,6 +111,8 @@ async def connect(urls: Sequence[str], name: str) -> AsyncIterator[JetStreamChan
             raise ConnectionError("the server closed the connection")
     except NoServersError as error:
         raise min(errors, key=str, default=error) from None
+    except SecureConnWantedError:
+        raise ConnectionError("the URL starts with tls://, but the server does not offer TLS") from None
     except ServiceUnavailableError:
         raise ConnectionError("JetStream is not available; start nats-server with --jetstream") from None
     finally:

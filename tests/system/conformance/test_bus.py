@@ -8,12 +8,14 @@ import uuid
 from contextlib import AsyncExitStack
 from types import SimpleNamespace
 
+import anyio
 import nats
 import psycopg
 import pytest
 
+from _remit.tls import client_tls_context
 from execution.bus import file as _file
-from execution.bus import network
+from execution.bus import jetstream, network
 from execution.bus.signals import Signals
 from execution.core.command import DueSaga
 from execution.store.drivers.engine import database_url
@@ -252,10 +254,29 @@ async def test_credentials_are_used_and_never_logged(options, login, join, caplo
         await join({"url": f"nats://{login}s3cret-wrong@127.0.0.1:{port}"}, connected=False)
         for scheme in ("tls", "TLS"):
             await join({"url": f"{scheme}://{login}s3cret%2F%40@127.0.0.1:{port}"}, connected=False)
-        await until(lambda: "Authorization" in caplog.text and caplog.text.count("does not require TLS") >= 2)
+        await until(lambda: "Authorization" in caplog.text and caplog.text.count("does not offer TLS") >= 2)
     finally:
         server.stop()
     assert "s3cret" not in caplog.text
+
+
+@services
+@pytest.mark.usefixtures("broker")
+@pytest.mark.parametrize("scheme", ["nats", "tls"])
+async def test_a_server_with_tls_is_verified_with_remits_context(scheme, join, caplog, monkeypatch, tmp_path):
+    request = "openssl req -x509 -nodes -newkey rsa -subj /CN=nats -addext subjectAltName=IP:127.0.0.1"
+    await anyio.run_process(f"{request} -keyout key -out pem".split(), cwd=tmp_path)
+    port, tls = free_port(), ["--tls", "--tlscert", tmp_path / "pem", "--tlskey", tmp_path / "key"]
+    server = Child([nats_server.PROGRAM, "-a", "127.0.0.1", "-p", port, "-js", "-sd", tmp_path, *tls], tmp_path / "log")
+    try:
+        await until(lambda: "Server is ready" in (tmp_path / "log").read_text())
+        bus = await join({"url": f"{scheme}://127.0.0.1:{port}"}, connected=False)
+        await until(lambda: "CERTIFICATE_VERIFY_FAILED" in caplog.text)
+        assert not bus.connected
+        monkeypatch.setattr(jetstream, "_tls_context", lambda: client_tls_context(ca_file=str(tmp_path / "pem")))
+        await until(lambda: bus.connected)
+    finally:
+        server.stop()
 
 
 @pytest.mark.parametrize(
