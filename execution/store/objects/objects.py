@@ -25,7 +25,8 @@ def recent_objects(
     wanted = select(C.site, C.object_id, C.created_at_ms).where(ROOTS, C.tenant == tenant, C.object_kind == kind)
     if site is not None:
         wanted = wanted.where(C.site == site)
-    wanted, size = wanted.order_by(C.created_at_ms.desc(), C.site, C.object_id), limit
+    # Exactly the order of an index. For any other, SQLite may sort the whole history.
+    wanted, size = wanted.order_by(C.created_at_ms.desc(), C.command_id.desc()), limit
     found: dict[tuple[str, str], BusinessObject] = {}
     while len(found) < limit:  # GROUP BY would read the whole history
         size *= 4
