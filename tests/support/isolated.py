@@ -44,7 +44,9 @@ class Person:
 def person(monkeypatch):
     if not sys.platform.startswith("linux") or os.geteuid() != 0:
         unavailable("creating accounts needs root on Linux")
-    root, name = Path(tempfile.mkdtemp(prefix="remit-isolated-")), f"remit-test-{secrets.token_hex(4)}"
+    # Not in /tmp, because the service may get a copy of Python, whose folders only root may be able to change.
+    root = Path(tempfile.mkdtemp(prefix="remit-isolated-", dir="/var/lib"))
+    name = f"remit-test-{secrets.token_hex(4)}"
     root.chmod(0o755)
     systemctl = root / "bin/systemctl"
     systemctl.parent.mkdir()

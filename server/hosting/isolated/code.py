@@ -18,6 +18,7 @@ from server.exits import CommandFailed
 
 PACKAGES: Final = ("remit", "_remit", "server", "capabilities", "execution", "adapters")
 _VERSION: Final = f"python{sys.version_info.major}.{sys.version_info.minor}"
+_UNUSED: Final = ("site-packages", "test", "include", "share")
 _STEPS: Final = "server.hosting.isolated.steps"
 _STEPS_UP_TO_0_13: Final = "server._isolated.steps"
 
@@ -56,13 +57,15 @@ def _interpreter(target: Path) -> Path:
             map(_only_root_changes, (program, *program.parents))
         ):
             return program
-    unused = shutil.ignore_patterns("site-packages", "test", "include", "share")
-    shutil.copytree(
-        sys.base_prefix, target / "python", ignore=unused, copy_function=_copy_file, ignore_dangling_symlinks=True
-    )
+    shutil.copytree(sys.base_prefix, target / "python", ignore=_not_copied, copy_function=_copy_file)
     for copied, _, _ in os.walk(target / "python"):
         os.chmod(copied, 0o755)  # noqa: S103 (the service must read its code)
     return target / "python/bin" / _VERSION
+
+
+def _not_copied(folder: str, names: list[str]) -> list[str]:
+    """Dangling links are found here, because `ignore_dangling_symlinks` also drops a library's relative links."""
+    return [name for name in names if name in _UNUSED or not Path(folder, name).exists()]
 
 
 def _only_root_changes(path: Path) -> bool:
