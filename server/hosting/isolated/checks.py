@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shutil
+import ssl
 import stat
 import sys
 from collections.abc import Iterator, Sequence
@@ -29,7 +30,7 @@ _PATH: Final = re.compile(r"(?<![\w.:/~-])/[^\s:'\",;]+")
 def obstacles(config: Config) -> Iterator[str]:
     """Yield sentences. This must run as the person, from the copy of Remit that the service will use."""
     mapped = re.findall(r"(?m) (/.*\.so[.\d]*)$", Path("/proc/self/maps").read_text())
-    for path in filter(None, map(_changeable_part, (sys.executable, *sys.path, *mapped))):
+    for path in filter(None, map(_changeable_part, (sys.executable, *sys.path, *mapped, *_openssl_files()))):
         yield f"Python would use {path}, which you can change. Install this Python version from your distribution."
         break
     for name in _secret_variables(config.settings.model_dump()):
@@ -107,6 +108,12 @@ def _code_paths(connection: Connection) -> Iterator[str]:
                 yield path
     for name, value in connection.env.items():
         yield from _PATH.findall(value.replace(":", " ")) if _CODE_VARIABLES.fullmatch(name) else ()
+
+
+def _openssl_files() -> tuple[str | Path, ...]:
+    """A copy of Python still reads OpenSSL's settings and authorities from the original's folder."""
+    paths = ssl.get_default_verify_paths()
+    return paths.openssl_cafile, paths.openssl_capath, Path(paths.openssl_cafile).with_name("openssl.cnf")
 
 
 def _changeable_part(named: str | Path) -> Path | None:
