@@ -14,6 +14,7 @@ from contextlib import contextmanager, redirect_stdout
 from dataclasses import replace
 from functools import cache, lru_cache
 from importlib.metadata import EntryPoint, entry_points
+from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Final
@@ -229,8 +230,9 @@ def _load_python_file(config: Config | None, name: str, path: Path) -> Intent:
 def _import_file(path: Path, source: str) -> ModuleType:
     """Run the file once, as a package: `from . import client` works, and its folder cannot shadow other imports."""
     name = f"remit_intent_{hashlib.sha256(bytes(path)).hexdigest()[:16]}"
-    module = sys.modules[name] = ModuleType(name)
-    vars(module).update(__file__=str(path), __package__=name, __path__=[str(path.parent)])
+    spec = spec_from_file_location(name, path, submodule_search_locations=[str(path.parent)])
+    assert spec is not None, "the file's name ends with .py"
+    module = sys.modules[name] = module_from_spec(spec)
     with _explain_import_errors(str(path), str(path.parent)):
         exec(compile(source, path, "exec", dont_inherit=True), vars(module))  # noqa: S102  # named in remit.toml
     return module
