@@ -61,7 +61,7 @@ FIRST_SEEDS = {
     skips_a_failed_call: 10,
     continues_from_a_restored_journal: 471,
     undoes_over_a_later_change: 75,
-    checks_the_turn_only_before_the_fence: 177,
+    checks_the_turn_only_before_the_fence: 183,
     fails_without_a_rollback: 2,
     ignores_writes_in_flight: 37,
     continues_without_asking: 6,

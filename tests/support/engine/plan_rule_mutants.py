@@ -97,5 +97,5 @@ FIRST_PLAN_RULE_SEEDS = {
     lets_a_plan_repeat_without_the_right: 26,
     rolls_back_a_plan_under_rules: 20,
     cancels_a_begun_call_for_its_agent: 69,
-    refuses_the_next_step_for_its_agent: 40,
+    refuses_the_next_step_for_its_agent: 235,
 }
