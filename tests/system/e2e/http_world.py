@@ -180,6 +180,9 @@ def listening(words: Sequence[str], **variables: str) -> Iterator[Reachable]:
         )
         try:
             yield Reachable(address_of(process, log), process, log)
+        except Exception as error:
+            error.add_note(f"The server's exit status is {process.poll()}, and its log ends:\n{_read_log(log)[-3000:]}")
+            raise
         finally:
             process.send_signal(signal.SIGTERM)  # so that it ends the sandbox that it started
             try:
