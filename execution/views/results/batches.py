@@ -18,7 +18,7 @@ from execution.core.calls.batches import (
     runs_in_batches,
     shortfall_of,
 )
-from execution.core.command import SagaState, parse_receipt
+from execution.core.command import Attempt, SagaState, parse_receipt
 from execution.core.plans.groups import PARTLY_DONE
 from execution.core.states import IN_DOUBT, Blocker, EffectClass, State
 from execution.proposal import CommandView, ProgressView, StatusMessage
@@ -32,6 +32,8 @@ from execution.views.results.read_back import was_stored_differently
 _MEASURED_BATCHES: Final = 20
 _GAP_MS_MAX: Final = 2_000
 """A longer time between two batches was a pause, and says nothing about the speed."""
+_INTERRUPTED_MS: Final = 15_000
+"""A batch takes a few seconds at most. If the next one ends this much later, the time includes a crash or an outage."""
 _STALLED_MS: Final = 60_000
 _POLL_S_MAX: Final = 30.0
 _ADVICE: Final = (
@@ -167,12 +169,20 @@ def _stopped(view: CommandView, saga: SagaState, shown: ProgressView) -> Command
 
 def _seconds_left(saga: SagaState, progress: Progress) -> int | None:
     recent = [each for each in saga.attempts[-_MEASURED_BATCHES:] if is_batch(each)]
-    first = progress_in(parse_receipt(recent[0].receipt or "")) if recent else None
-    if first is None or progress.done <= first.done:
-        return None
     elapsed_ms = 0
+    done = 0
     for earlier, later in pairwise(recent):
-        elapsed_ms += min(later.fenced_at_ms - (earlier.settled_at_ms or 0), _GAP_MS_MAX)
-        elapsed_ms += (later.settled_at_ms or 0) - later.fenced_at_ms
+        gap_ms = later.fenced_at_ms - (earlier.settled_at_ms or 0)
+        batch_ms = (later.settled_at_ms or 0) - later.fenced_at_ms
+        if gap_ms + batch_ms < _INTERRUPTED_MS:
+            elapsed_ms += min(gap_ms, _GAP_MS_MAX) + batch_ms
+            done += _done_after(later) - _done_after(earlier)
+    if done <= 0:
+        return None
     remaining = max(progress.total - progress.done, 0)
-    return math.ceil(remaining * max(elapsed_ms, 0) / 1000 / (progress.done - first.done))
+    return math.ceil(remaining * max(elapsed_ms, 0) / 1000 / done)
+
+
+def _done_after(batch: Attempt) -> int:
+    progress = progress_in(parse_receipt(batch.receipt or ""))
+    return progress.done if progress else 0
