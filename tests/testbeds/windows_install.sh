@@ -4,6 +4,7 @@
 # Needs root, Debian, micromamba and uv (or its path in UV).
 set -euo pipefail
 into=$(realpath -m "$1")
+version=$(cat .python-version)
 mkdir -p "$into"
 export WINEPREFIX=$into/prefix WINEDEBUG=-all WINEDLLOVERRIDES="mscoree,mshtml="
 
@@ -17,9 +18,12 @@ add_random_function() (
 
 if [ ! -x "$into/python" ]; then
   DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends wine wine64 binutils-mingw-w64-x86-64 >/dev/null
-  micromamba create --quiet --yes --prefix "$into/env" --platform win-64 --override-channels --channel conda-forge python=3.15
+  rm -rf "$into/env"
+  micromamba create --quiet --yes --prefix "$into/env" --platform win-64 --override-channels --channel conda-forge "python=$version"
   wine winecfg -v win10 </dev/null >"$into/wine.log" 2>&1
   add_random_function
+  # This extension calls VariantToString, which Wine 8 lacks too. Python's `platform` works without it.
+  rm "$into/env/DLLs/_wmi.pyd"
   # Under Wine, Python does not start if its output goes to a file.
   cat >"$into/python" <<SCRIPT
 #!/bin/bash
@@ -28,6 +32,6 @@ SCRIPT
   chmod +x "$into/python"
 fi
 
-install=("${UV:-uv}" pip install --quiet --no-deps --python-platform windows --python-version 3.15 --target "$into/env/Lib/site-packages")
+install=("${UV:-uv}" pip install --quiet --no-deps --python-platform windows --python-version "$version" --target "$into/env/Lib/site-packages")
 "${install[@]}" --require-hashes --only-binary=:all: -r requirements.lock
 "${install[@]}" --reinstall .

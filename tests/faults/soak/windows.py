@@ -20,6 +20,7 @@ from tests.support.access.laptops import shop as shop
 from tests.support.desk import Desk
 from tests.testbeds.shared_server import shared_server
 
+pytestmark = pytest.mark.services
 WINDOWS = ROOT / "build/windows"
 USERS = WINDOWS / "prefix/drive_c/users"
 
