@@ -94,8 +94,6 @@ def _has_comparable_diff(shown: RequestScreen) -> bool:
 
 async def _with_current_draft(installation: Installation, shown: RequestScreen) -> RequestScreen:
     """Load the request again once the draft has been read, because an editor's changes replace it."""
-    if not await installation.store.read(lambda conn: is_worker_running(conn, installation.clock.now_ms())):
-        return shown
     was_read = await check_draft(installation, shown.saga, _TERMINAL)
     shown = await load_pending_approval(installation, shown.approval.root_id)
     notes = [*shown.notes]

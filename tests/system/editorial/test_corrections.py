@@ -164,6 +164,14 @@ async def test_the_page_says_if_the_draft_could_not_be_read(chain):
     assert await requests_of(chain, proposed) == [("PENDING", 0)]
 
 
+async def test_without_a_worker_the_page_and_the_terminal_say_that_the_draft_was_not_read(chain, monkeypatch):
+    proposed = await propose(chain)
+    monkeypatch.setattr("execution.store.fleet.workers.live_workers", lambda conn, now_ms: [])
+    page, terminal = await chain.screens(proposed)
+    assert 'id="draft-unchecked">' in page
+    assert "could not read the draft" in terminal
+
+
 @pytest.mark.parametrize("where", ["page", "terminal", "now on the page", "now in a terminal"])
 async def test_a_chosen_time_is_kept_unless_the_approver_drops_it(chain, where):
     proposed = await propose(chain)
