@@ -80,9 +80,12 @@ def _as_union(group: Sequence[Statement]) -> Statement:
 
 @lru_cache(maxsize=128)
 def _union_sql(sql: str, size: int) -> str:
-    """The LIMIT also keeps SQLite from dropping the query's ORDER BY."""
+    """The LIMIT also keeps SQLite from dropping the query's ORDER BY.
+
+    Recent versions of SQLite parse a statement again whenever a bare parameter of LIMIT is bound. A plus prevents that.
+    """
     parts = (f"SELECT {number}, * FROM (SELECT * FROM ({sql}) LIMIT ?)" for number in range(1, size + 1))
-    return " UNION ALL ".join(parts)
+    return " UNION ALL ".join(parts).replace("LIMIT ?", "LIMIT +?")
 
 
 def _as_lateral_join(group: Sequence[Statement]) -> Statement:
