@@ -34,7 +34,7 @@ from execution.store.sql.driver_errors import not_writable_error, to_store_error
 from execution.store.writer import Store
 
 T = TypeVar("T")
-REVISIONS: Final = tuple(f"{number:04}" for number in range(1, 25))
+REVISIONS: Final = tuple(f"{number:04}" for number in range(1, 26))
 """All migrations, oldest first. A test compares them with the files. Each release must add one, even an empty one."""
 HEAD: Final = REVISIONS[-1]
 _OF_EARLIER_RELEASES: Final = REVISIONS[REVISIONS.index("0013") : -1]

@@ -34,6 +34,7 @@ RELEASES = {
     "2fd7ef6e": (*PACKAGES, "remit", "_remit"),
     "b2d8f313": (*PACKAGES, "remit", "_remit"),
     "d2c62a84": (*PACKAGES, "remit", "_remit"),
+    "03cae0452": (*PACKAGES, "remit", "_remit"),
 }
 
 
