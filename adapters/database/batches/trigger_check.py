@@ -33,7 +33,7 @@ def cancellation_notes(scope: TriggerScope) -> list[str]:
         return []
     return [
         f"If triggers change a value in {joined(sorted(scope.updated))}, and the command fired none that could write "
-        "there, Remit cancels that change or stops the undo. Timestamps, version counters and added rows stay."
+        "there, Remit stops the undo. Timestamps, version counters and added rows stay."
     ]
 
 

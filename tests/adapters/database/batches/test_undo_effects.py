@@ -26,11 +26,7 @@ async def test_restored_lines_do_not_take_their_stock_again(db):
     shop(db, 40)
     deleted = await (await propose(Writer(db), "DELETE FROM line", 40)).apply()
     db.sql("UPDATE product SET stock = 65 WHERE id = 1; INSERT INTO line VALUES (7, 0, 0)")
-    undo = await deleted.undo()
-    assert "Remit cancels that change" in undo.text
-    assert undo.result.data["left"] == 1
-    assert db.sql("SELECT stock FROM product ORDER BY id") == [(70,), (65,)]
-    assert db.sql("SELECT (SELECT count(*) FROM history), count(*) FROM line") == [(40, 40)]
+    assert (await Writer(db).refused(deleted.undo())).code == "outcome_differs"
 
 
 @on_all_databases

@@ -40,10 +40,8 @@ async def test_a_total_follows_or_the_undo_cancels_its_own_effect(db, is_large, 
     assert "In author 1, triggers changed score from 3 to 4." in undo.preview.changes.notes
     assert (undo.result.notice, undo.result.data) == ("", {"rows": 1})
 
-    undo = await (await writer.run("DELETE FROM note")).undo()
-    assert db.sql("SELECT score FROM author") == [(4,)]
-    assert "stored_differently" not in undo.result.data
-    assert await undo.operation.lookup(undo.call) == undo.result
+    deleted = await writer.run("DELETE FROM note")
+    assert (await writer.refused(deleted.undo())).code == "outcome_differs"
 
 
 @on_all_databases

@@ -27,17 +27,17 @@ async def test_restoring_a_line_does_not_take_its_stock_again(db):
     writer = shop(db, ("INSERT", f"{TAKE}; UPDATE product SET version = version + 1; INSERT INTO history VALUES (1)"))
     deleted = await writer.run(DELETE)
     db.sql("UPDATE product SET stock = 65")
-    undo = await deleted.undo()
-    assert db.sql("SELECT stock, version FROM product") == [(65, 1)]
-    assert db.sql("SELECT (SELECT count(*) FROM history), count(*) FROM line") == [(1, 1)]
-    assert "Remit cancels that change" in " ".join(undo.preview.changes.notes)
-    assert "cancelled what the undo's triggers did to product.stock" in undo.result.notice
+    assert (await writer.refused(deleted.undo())).code == "outcome_differs"
 
 
 @on_all_databases
-async def test_a_value_that_the_call_corrected_itself_is_not_taken_again(db):
-    await shop(db, ("INSERT", TAKE)).round_trip(DELETE, "UPDATE product SET stock = 100")
-    assert stock(db) == 70
+async def test_a_recomputed_flag_is_not_given_a_false_value(db):
+    owes = "UPDATE product SET state = CASE WHEN EXISTS (SELECT 1 FROM line WHERE amount > 0) THEN 'owes' END"
+    writer = shop(db, ("UPDATE", owes))
+    db.sql("INSERT INTO line VALUES (2, 1, 5); UPDATE product SET state = 'owes'")
+    paid = await writer.run("UPDATE line SET amount = 0 WHERE id = 1")
+    db.sql("UPDATE line SET amount = 0 WHERE id = 2")
+    assert (await writer.refused(paid.undo())).code == "outcome_differs"
 
 
 @on_all_databases
@@ -53,8 +53,8 @@ async def test_triggers_that_reverse_each_other_are_left_alone(db):
 @on_all_databases
 async def test_a_row_is_compared_although_the_call_changes_its_key(db):
     renumber = "UPDATE product SET id = 2"
-    await shop(db, ("INSERT", TAKE)).round_trip(DELETE, renumber)
-    undo = await (await Writer(db).run("INSERT INTO line VALUES (2, 1, 5)", renumber)).undo()
+    writer = shop(db, ("INSERT", TAKE))
+    undo = await (await writer.run("INSERT INTO line VALUES (2, 1, 5)", renumber)).undo()
     assert (stock(db), undo.result.data["stored_differently"]) == (65, ["product.stock"])
 
 
@@ -100,5 +100,5 @@ async def test_moving_a_row_back_does_not_change_a_parent_that_the_write_left_al
         CREATE TABLE line (id integer PRIMARY KEY, product integer REFERENCES product, amount integer);
         INSERT INTO line VALUES (1, 1, 30); {trigger(db, "moved", "AFTER UPDATE", "line", moved)}""",
     )
-    await (await writer.run("UPDATE line SET product = 2, amount = 20")).undo()
-    assert db.sql("SELECT stock FROM product WHERE id = 1") == [(70,)]
+    written = await writer.run("UPDATE line SET product = 2, amount = 20")
+    assert (await writer.refused(written.undo())).code == "outcome_differs"

@@ -275,9 +275,7 @@ async def test_a_cascade_fires_no_trigger_and_the_undo_cancels_the_total_that_it
     )
     deleted = await writer.run("DELETE FROM note")
     assert (deleted.result.data["deleted"], deleted.result.notice, my.read("SELECT n FROM total")) == (3, "", [(2,)])
-    undo = await deleted.undo()
-    assert "stored_differently" not in undo.result.data
-    assert my.read("SELECT n FROM total") == [(2,)]
+    assert (await writer.refused(deleted.undo())).code == "outcome_differs"
 
 
 async def test_a_table_behind_a_trigger_that_became_myisam_after_the_approval_is_not_written(my):
