@@ -60,7 +60,7 @@ class Counted:
 class Assessment:
     """What was read. A move has two `writes`. `samples` has the ordinary forecast of a few rows of each.
 
-    `previewed` has the memo's entries that tell later which rows have been edited.
+    `previewed` has the memo's entries that tell later which rows have been edited. `ignored` is from `Retest`.
     """
 
     moment: datetime
@@ -70,6 +70,7 @@ class Assessment:
     notes: Sequence[str]
     scope: TriggerScope
     previewed: Mapping[str, str]
+    ignored: Sequence[str]
 
     @property
     def target(self) -> Target:
@@ -144,7 +145,7 @@ async def _assess(database: Database, requested: Requested, ignored: Sequence[st
         scope = await _writers_scope(database, writes)
     findings = Findings()
     findings.add(RiskKind.UNNOTICED_EDITS, *choice_warnings(feedback, retest))
-    return Assessment(moment, writes, samples, findings, notes, scope, previewed)
+    return Assessment(moment, writes, samples, findings, notes, scope, previewed, retest.ignored)
 
 
 async def _writers_scope(database: Database, writes: Sequence[Counted]) -> TriggerScope:

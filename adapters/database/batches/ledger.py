@@ -19,6 +19,7 @@ class Tally:
         done: For a write, the statement's own rows. For an undo, the rows that it has restored or left.
         updated: The rows that a write has updated, also through foreign keys. `deleted` and `inserted` are alike.
         skipped: The chosen rows that a write has not changed, because someone else had.
+        stale: Those of them that had changed between the agent's read and the preview.
         gone: Those of a DELETE that no longer existed. `unmatched` were unedited, and no longer met its conditions.
         edited: The columns, as `table.column`, for whose edits a DELETE has skipped rows or an undo has left some.
         gained: The labels of the tables in which the skipped rows of a DELETE have gained children.
@@ -56,6 +57,7 @@ class Tally:
     gained: Sequence[str] = ()
     decisive: Sequence[str] = ()
     action: str = ""
+    stale: int = 0
 
 
 @dataclass

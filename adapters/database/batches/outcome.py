@@ -42,7 +42,11 @@ def write_shortfall(tally: Tally, *, has_names: bool = False) -> dict[str, Any] 
 
 def skipped_note(tally: Tally, named: int = 0) -> str:
     """Say why a write has skipped rows, and how many of them its result names."""
-    sentences = [f"It skipped {rows(tally.skipped)} because of changes after the preview."]
+    sentences = []
+    if tally.stale:
+        sentences.append(f"It skipped {rows(tally.stale)} because of changes since the agent's read.")
+    if tally.skipped > tally.stale:
+        sentences.append(f"It skipped {rows(tally.skipped - tally.stale)} because of changes after the preview.")
     if tally.edited:
         sentences.append(edited_note(tally.edited))
     if tally.gained:

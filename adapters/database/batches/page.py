@@ -7,9 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, replace
+from functools import partial
 from typing import Any, Final
 
 from adapters.database.batches.assessment import Assessment, Counted, assess
+from adapters.database.batches.choice.stale_rows import replacements_in_batches
 from adapters.database.batches.other_runs import Run, repeat_warning, runs_of, statement_digest
 from adapters.database.batches.terms import Terms, called_code_digest, schema_digest, with_margin
 from adapters.database.batches.undo_outlook import keyless_insert_obstacle, obstacle, space_note
@@ -101,6 +103,7 @@ async def _describe(
         in_batches=True,
         undo_limits="" if reason else findings.undo_limits,
         memo={**BATCHES_GUARD.memo(found.scope), **found.previewed},
+        replacements=partial(replacements_in_batches, database, target, effect.rows, found.ignored),
         timeout_s=_attempt_timeout_s(database, effect.rows),
     )
     unrestored = "" if reason else found.scope.unrestored_note(dialect, effect.events)

@@ -16,6 +16,7 @@ from adapters.database.batches.choice.inputs import SUM_TIMEOUT_S, sum_of_all_ro
 from adapters.database.batches.choice.narrowing import Narrowing
 from adapters.database.batches.choice.previewed import note_edited_rows
 from adapters.database.batches.choice.retest import Retest, plan_retest
+from adapters.database.batches.choice.stale_rows import without_stale_rows
 from adapters.database.batches.choice.step import change_chosen
 from adapters.database.batches.choice.storage import Portion, Spool, clear_portion, read_portion
 from adapters.database.batches.choice.trees import tree_keys
@@ -210,7 +211,8 @@ class WriteJob(Job):
         position = self._position
         chosen = self._next_rows()
         with without_hidden_values(target.source.catalog.loaded(), target.source.dialect.kind):
-            groups = await change_chosen(target, self._retest, chosen if self._matching is None else self._matching)
+            wanted = without_stale_rows(target, chosen if self._matching is None else self._matching, self.call.memo)
+            groups = await change_chosen(target, self._retest, wanted)
             unchanged = len(chosen) - self._count(groups)
             if unchanged:
                 await self._note_skipped(chosen, groups, unchanged)
@@ -252,6 +254,18 @@ class WriteJob(Job):
         return own
 
     async def _note_skipped(self, chosen: Portion, groups: Sequence[Group], unchanged: int) -> None:
+        tally = self.tally
+        fresh = without_stale_rows(self._target, chosen, self.call.memo)
+        if stale := len(chosen) - len(fresh):
+            tally.stale += stale
+            tally.skipped += stale
+            fresh_keys = set(map(tuple, keys_of(self._target, fresh)))
+            self._name_skipped(key for key in keys_of(self._target, chosen) if tuple(key) not in fresh_keys)
+        if unchanged > stale:
+            await self._note_changed(fresh, groups, unchanged - stale)
+
+    async def _note_changed(self, chosen: Portion, groups: Sequence[Group], unchanged: int) -> None:
+        """Count and name the rows that were skipped for changes after the preview."""
         tally = self.tally
         narrowing = Narrowing(self._target, self._retest)
         if not self._retest.family:  # an UPDATE, or a DELETE whose rows release 0.7.0 has chosen

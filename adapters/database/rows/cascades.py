@@ -57,6 +57,7 @@ class Cascade:
         blind: The cascades that could not be followed.
         guarded: The tables that cascades reach in which row security may hide rows.
         repeats: How often a table's rows are reached again, which the database may count as further updates.
+        parents: For each row that a cascade reaches, the rows that lead to it. Both are keys of `changes`.
     """
 
     changes: dict[tuple[str, RowId], RowChange] = field(default_factory=dict)
@@ -64,6 +65,17 @@ class Cascade:
     blind: list[Link] = field(default_factory=list)
     guarded: list[Table] = field(default_factory=list)
     repeats: Counter[str] = field(default_factory=Counter)
+    parents: dict[tuple[str, RowId], list[tuple[str, RowId]]] = field(default_factory=dict)
+
+    def with_causes(self, rows: Sequence[tuple[str, RowId]]) -> set[tuple[str, RowId]]:
+        """Return these keys of `changes`, and those of all the rows whose changes lead to them."""
+        found = set(rows)
+        pending = list(rows)
+        while pending:
+            new = set(self.parents.get(pending.pop(), ())) - found
+            found |= new
+            pending += new
+        return found
 
 
 async def follow(source: RowSource, direct: Sequence[RowChange], *, follows_hidden: bool = False) -> Cascade:
@@ -131,6 +143,7 @@ def _spread(
     for match in matches:
         if link.rule == "cascade" and (parent := keyed[match.values].after):
             assigned = dict(zip(link.key.columns, pick(parent, link.key.parent_columns), strict=True))
+        cascade.parents.setdefault((child.root, match.id), []).append((link.parent.root, keyed[match.values].id))
         earlier = cascade.changes.get((child.root, match.id))
         cascade.repeats[child.root] += earlier is not None
         if earlier is not None and not _still_refers(link, earlier):

@@ -39,12 +39,14 @@ class Outcome:
     Attributes:
         current: The session knows their present state.
         changed: They have changed since it read them, or may have.
+        unattributed: Those of `changed` for which only a result that does not name their row says so.
         partly_read: It has read only their beginnings.
         departed: The rows that no longer meet the condition of a read, each with the columns that may be the reason.
     """
 
     current: list[CheckedValue] = field(default_factory=list)
     changed: list[CheckedValue] = field(default_factory=list)
+    unattributed: list[CheckedValue] = field(default_factory=list)
     partly_read: list[CheckedValue] = field(default_factory=list)
     departed: dict[WrittenRow, list[str]] = field(default_factory=dict)
 
@@ -89,7 +91,7 @@ class TableComparison:
             await self._judge(checked, evidence)
             if number % _VALUES_PER_TURN == 0:
                 await asyncio.sleep(0)
-        refused = {checked.row for checked in self._outcome.changed}
+        refused = {checked.row for checked in {*self._outcome.changed}.difference(self._outcome.unattributed)}
         for written, reading in self._newest.items():
             if written not in refused and (columns := await self._departure(written, reading)):
                 self._outcome.departed[written] = columns
@@ -154,6 +156,7 @@ class TableComparison:
             is_seen |= difference.is_by_name and reading.selects(checked.column)
         if not is_seen and await self._has_changed_unnamed(checked, evidence):
             outcome.changed.append(checked)
+            outcome.unattributed.append(checked)
         elif not (plain or evidence.is_present) and is_partly_shown(checked.replaced_text or "", texts):
             outcome.partly_read.append(checked)
         elif evidence.queries:

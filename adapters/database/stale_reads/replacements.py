@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, Literal
 
 from adapters.database.connection.client import Database
 from adapters.database.preview.forecast import Forecast
 from adapters.database.preview.prediction import Effect, Mode
-from adapters.database.rows.catalog import Table
+from adapters.database.rows.catalog import Catalog, Table
 from adapters.database.rows.changes import Row, RowChange, known, pick
+from adapters.database.rows.dialect import Dialect
 from adapters.database.stale_reads import spelling
 from adapters.database.stale_reads.assignments import (
     checked_columns,
@@ -45,11 +46,34 @@ _UNLISTED_ADVICE: Final = "Change fewer rows, which must have a key, or leave ou
 
 def replacements_of(database: Database, found: Forecast) -> Replacements:
     """Return what the forecast's statements replace."""
-    changes = _Changes(found)
-    for effect in found.effects:
+    return replacements_of_effects(database, found.catalog, found.dialect, found.effects)
+
+
+def replacements_of_effects(
+    database: Database,
+    catalog: Catalog,
+    dialect: Dialect,
+    effects: Sequence[Effect],
+    *,
+    ignored: Collection[str] = (),
+    is_partial: bool = False,
+    skip: Callable[[Collection[str]], Mapping[str, str] | None] | None = None,
+) -> Replacements:
+    """For a change in batches, `ignored` has columns as `table.column`, and `skip` takes results of `object_of`.
+
+    is_partial: the effects have only some of the statement's rows.
+    """
+    changes = _Changes(dialect, ignored, is_complete=not is_partial)
+    for effect in effects:
         changes.add(effect)
     changes.add_members()
-    check = ReadCheck(database, found.catalog, changes.values)
+    check = ReadCheck(database, catalog, changes.values, can_skip=skip is not None, is_partial=is_partial)
+
+    def skip_rows(changed: Collection[ReplacedValue]) -> Mapping[str, str] | None:
+        if skip is None or not check.unattributed.isdisjoint(changed):
+            return None
+        return skip({each.object for each in changed})
+
     return Replacements(
         values=list(changes.values),
         name=check.name,
@@ -59,7 +83,13 @@ def replacements_of(database: Database, found: Forecast) -> Replacements:
         is_complete=changes.is_complete,
         tested=[each for each in changes.computed if each.how == "edits"],
         present=changes.present_texts,
+        skip=skip_rows if skip else None,
     )
+
+
+def object_of(table: Table, key: Key) -> str:
+    """Return the `ReplacedValue.object` of the row with these values in its key."""
+    return ascii((table.root, key))
 
 
 @dataclass(frozen=True)
@@ -79,7 +109,8 @@ class _Assignments:
 
 @dataclass
 class _Changes:
-    found: Forecast
+    dialect: Dialect
+    ignored: Collection[str]
     is_complete: bool = True
     values: dict[ReplacedValue, CheckedValue] = field(default_factory=dict)
     computed: dict[ReplacedValue, None] = field(default_factory=dict)
@@ -104,13 +135,13 @@ class _Changes:
             kept = [name for name in names if is_small or name in guarded]
             if kept:
                 self._add_row(change, kept, assignments, effect.adjusted)
-        selecting = selecting_key(self.found.dialect, effect.screened.statement, effect.table)
+        selecting = selecting_key(self.dialect, effect.screened.statement, effect.table)
         if selecting and effect.table.sql in self._tables:
             self._tables[effect.table.sql].selecting_keys.append(selecting)
 
     def _own_assignments(self, effect: Effect) -> _Assignments:
         """In a table without a key, the columns by which the statement chooses a row identify it."""
-        dialect = self.found.dialect
+        dialect = self.dialect
         statement = effect.screened.statement
         table = effect.table
         checked = checked_columns(dialect, statement, table)
@@ -144,9 +175,9 @@ class _Changes:
         key = known(pick(row, assignments.key))
         if not key:
             return
-        row_id = ascii((table.root, key))
+        row_id = object_of(table, key)
         if table.sql not in self._tables:
-            self._tables[table.sql] = WrittenTable(self.found.dialect, table)
+            self._tables[table.sql] = WrittenTable(self.dialect, table)
         written_table = self._tables[table.sql]
         written = self._rows.get(row_id)
         if written is None:
@@ -156,7 +187,7 @@ class _Changes:
         for name in filter(written_table.is_readable, names):
             is_masked = table.columns[name].is_hidden
             how: Literal["sets", "removes", "edits"] = "edits"
-            if name in assignments.checked:
+            if name in assignments.checked and f"{table.label}.{name}" not in self.ignored:
                 how = "removes" if change.after is None else "sets"
             after = ReplacedValue.UNKNOWN if name in adjusted or is_masked else self._value(table, change.after, name)
             value = written.values.get(name)
@@ -183,7 +214,7 @@ class _Changes:
             return NO_ROW
         if name not in row:
             return ReplacedValue.UNKNOWN
-        return spelling.of_stored(self.found.dialect, table.columns[name], row[name])
+        return spelling.of_stored(self.dialect, table.columns[name], row[name])
 
 
 def _other_assignments(change: RowChange, selection: Selection) -> _Assignments:

@@ -38,11 +38,19 @@ _DOUBT: Final = (
 
 @dataclass
 class ReadCheck:
-    """Compares the values of one preview with the reads of any session. `values` has all that can be checked."""
+    """Compares the values of one preview with the reads of any session. `values` has all that can be checked.
+
+    can_skip: the write can leave out single rows, which then need no query that settles them.
+    is_partial: the write has further rows, so no query settles it.
+    unattributed: the values that count as changed only because of a result that does not name their rows.
+    """
 
     database: Database
     catalog: Catalog
     values: Mapping[ReplacedValue, CheckedValue]
+    can_skip: bool = False
+    is_partial: bool = False
+    unattributed: set[ReplacedValue] = field(default_factory=set)
     _rows: dict[ReplacedValue, tuple[WrittenTable, WrittenRow]] = field(default_factory=dict)
 
     def name(self, value: ReplacedValue) -> str:
@@ -68,7 +76,11 @@ class ReadCheck:
             stopped += [self._row_value(table, written) for written in outcome.departed]
             if not stopped:
                 continue
-            query = self._settling_query(table, group, outcome)
+            query = None if self.is_partial else self._settling_query(table, group, outcome)
+            self.unattributed.update(each.value for each in outcome.unattributed)
+            if query is None and self.can_skip:
+                changed += [each for each in stopped if each not in self.unattributed]
+                stopped = [each for each in stopped if each in self.unattributed]
             if query is None:
                 doubted += stopped
                 continue

@@ -184,6 +184,11 @@ class Replacements:
             results that are older than an hour.
         compare: Judges some values by one history, in place of `shown_by`, `hinted_by` and `read_again`. Remit calls
             it for the write's session, and then with the unseen values for each session that this one inherits from.
+        listed: For a write whose values take long to list. It gets the agent's reads of the tools in `reads`, and
+            returns the `Replacements` that take the place of these.
+        skip: For a write in batches. It gets the values that have changed, and returns entries for the preview's memo
+            that make `apply` leave out their objects. If it returns None, the write is refused.
+        doubt: A sentence on why some values cannot be compared. A person then decides, and no rule approves.
     """
 
     values: Sequence[ReplacedValue] = ()
@@ -200,6 +205,9 @@ class Replacements:
     tested: Sequence[ReplacedValue] = ()
     present: Any = dataclass_field(default=None, repr=False)
     compare: Callable[[ReadHistory, Sequence[ReplacedValue]], Awaitable[ReadVerdict]] | None = None
+    listed: Callable[[AsyncIterator[AgentRead]], Awaitable[Replacements]] | None = None
+    skip: Callable[[Collection[ReplacedValue]], Mapping[str, str] | None] | None = None
+    doubt: str = ""
 
 
 _REPORTED: Final = ContextVar[list[Replacements] | None]("replacements", default=None)

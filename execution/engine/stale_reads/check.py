@@ -1,7 +1,7 @@
 """Refuses a previewed write that would replace what has changed since its agent read it, or adds a warning.
 
     The write
-    sets or deletes a value that has changed       Refused
+    sets or deletes a value that has changed       Refused, or a write in batches skips its object
     may have missed such a change                  A person decides, or it is refused if it is `based_on` a read
     acts on an object that has changed             Note
 
@@ -10,7 +10,7 @@ A preview that a person has asked for is never refused. That person gets the war
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Final
 from execution.catalog import CatalogEntry
 from execution.core.calls.attachments import opened_receipt, seal_receipt
 from execution.core.calls.check_fields import PreviewData
+from execution.core.calls.packed_memos import memo_of, pack_memo
 from execution.core.calls.refusals import BASED_ON_UNUSABLE, CHANGED_SINCE_READ, READ_AGAIN, based_on
 from execution.core.command import Command, StepContext
 from execution.core.definition import CheckFinding, CheckGate
@@ -64,6 +65,15 @@ class _Objection:
     advice: str = ""
 
 
+@dataclass(frozen=True, slots=True)
+class _Skipped:
+    """The objects that a write in batches leaves out, by the entries of `memo`."""
+
+    objects: set[str]
+    memo: Mapping[str, str]
+    note: str
+
+
 class ReadCheck:
     """Checks the preview of one command, or those of a plan's calls in their order.
 
@@ -80,6 +90,7 @@ class ReadCheck:
         self._based_on = based_on(root)
         self._written: set[tuple[str, str, str]] = set()
         self._planned: dict[tuple[str, str], PlannedWrites] = {}
+        self._skipped: _Skipped | None = None
 
     async def run(self, intent: CatalogEntry, gate: CheckGate[Ports], context: StepContext) -> CheckResult:
         """Run a check, and `apply` this one to its result."""
@@ -95,7 +106,9 @@ class ReadCheck:
             return result
         if intent.grant not in self._env.catalog.servers:  # agents cannot read a custom intent's system
             return result
-        replacements = reported[-1]
+        replacements = await self._listed(intent.grant, context, reported[-1])
+        if isinstance(replacements, CannotTell):
+            return replacements
         objection = await self._env.performer.read(self._objection(intent.grant, context, replacements), context)
         if isinstance(objection, CannotTell) and objection.code == _RAISED:  # a retry would meet the same read
             objection = _Objection(_NOT_COMPARED, BASED_ON_UNUSABLE if self._based_on else "")
@@ -121,8 +134,22 @@ class ReadCheck:
             stale_note=note if isinstance(note, str) else None,
             is_held_as_stale=(objection is not None) or None,
         )
+        if skipped := self._skipped:  # never a call of a plan
+            written = [each for each in replacements.values if each.object not in skipped.objects]
+            data = replace(
+                data,
+                packed_values=pack_changes(written),
+                packed_memo=pack_memo({**memo_of(opened.data), **skipped.memo}),
+                stale_note=skipped.note,
+            )
         updated = replace(opened, data=data.stored())
         return seal_receipt(updated, context.params) if result.sealed else updated
+
+    async def _listed(self, system: str, context: StepContext, reported: Replacements) -> Replacements | CannotTell:
+        if reported.listed is None:
+            return reported
+        search = await self._search(system, context, reported, await self._named_reads())
+        return await self._env.performer.read(reported.listed(search.reads()), context)
 
     async def _is_based_on_reads(self, intent: CatalogEntry, replacements: Replacements) -> bool:
         """Only the writes of wrapped servers can follow their agent's earlier ones without a new preview."""
@@ -140,14 +167,29 @@ class ReadCheck:
         named = await self._named_reads()
         if named is not None and (problem := self._problem_with_named_reads(named, replacements)):
             return problem
-        warning = None
+        findings = []
         for comparison in comparisons:
             search = await self._search(system, context, comparison.replacements, named)
-            objection = self._judge(await search.run(comparison.values), comparison.values, comparison.replacements)
+            findings.append(await search.run(comparison.values))
+        self._skip_changed(findings, replacements)
+        warning = _Objection(replacements.doubt) if replacements.doubt else None
+        for comparison, found in zip(comparisons, findings, strict=True):
+            objection = self._judge(found, comparison.values, comparison.replacements)
             if objection is not None and objection.code:
                 return objection
             warning = warning or objection
         return warning
+
+    def _skip_changed(self, findings: Sequence[Findings], replacements: Replacements) -> None:
+        """Take the changed values out of the findings, if the write can leave out their objects."""
+        changed = [value for found in findings for value in found.changed]
+        memo = replacements.skip(changed) if changed and replacements.skip else None
+        if memo is None:
+            return
+        note = f"Changed since the agent read it: {_names(changed, replacements)}. This call skips those rows."
+        self._skipped = _Skipped({each.object for each in changed}, memo, note)
+        for found in findings:
+            found.changed.clear()
 
     async def _note(self, system: str, context: StepContext, replacements: Replacements) -> str | None:
         """An object that an earlier call of the plan changes is no longer as it is stored."""

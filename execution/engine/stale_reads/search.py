@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -60,13 +60,24 @@ class ReadSearch:
         verdict = await self._compare(self._own, list(values))
         found.add_objections(verdict)
         found.forget(verdict.current)
-        if not (found.changed or self._own.is_named):
+        if not (self._is_refused(found) or self._own.is_named):
             # Whoever has read an object and deletes it need not have read every field.
             read_objects = {each.object for each in verdict.current}
             unread = [each for each in found.unseen if each.how == "sets" or each.object not in read_objects]
             await self._add_inherited_objections(found, unread)
         found.is_cut_short = self._agent.is_cut_short
         return found
+
+    async def reads(self) -> AsyncIterator[AgentRead]:
+        """Yield all the reads that `run` can consult."""
+        inherited = () if self._own.is_named else await self._agent.inherited()
+        for history in (self._own, *inherited):
+            async for read in history.reads():
+                yield read
+
+    def _is_refused(self, found: Findings) -> bool:
+        """One changed value ends the search, unless the write can skip each."""
+        return bool(found.changed) and self._replacements.skip is None
 
     async def _add_inherited_objections(self, found: Findings, values: Sequence[ReplacedValue]) -> None:
         """Any other session may be the one that the agent remembers, so each can stop a write, and none clears it."""
@@ -80,7 +91,7 @@ class ReadSearch:
             if self._replacements.claims_read:  # the call itself says which read it was made from
                 found.forget(verdict.current)
             values = [each for each in values if each in found.unseen]
-            if found.changed or not values:
+            if self._is_refused(found) or not values:
                 return
 
     async def _compare(self, history: SessionHistory, values: Sequence[ReplacedValue]) -> ReadVerdict:

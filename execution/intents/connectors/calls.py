@@ -25,6 +25,7 @@ from execution.core.calls.batches import BATCHES_IN_PLAN, BATCHES_IN_PLAN_MESSAG
 from execution.core.calls.changes import ChangeList
 from execution.core.calls.check_fields import PreviewData, WarningKind
 from execution.core.calls.findings import Finding, findings_to_json, warning_without
+from execution.core.calls.packed_memos import memo_of, pack_memo
 from execution.core.calls.preview_limit import TOO_LARGE
 from execution.core.calls.read_back import DIFFERS, PARTIAL, READ_BACK, UNCHANGED
 from execution.core.calls.readings import STATE_UNCLEAR, Reading, Readings, from_document, to_document
@@ -66,7 +67,7 @@ from execution.intents.connectors.definition import (
     Write,
     with_setup_name,
 )
-from execution.intents.connectors.memos import memo_of, pack_memo, result_in_plan
+from execution.intents.connectors.memos import result_in_plan
 from execution.intents.connectors.partial_writes import as_completed, partial_receipt, run_completion
 from execution.intents.connectors.slow_previews import preview_while_system_is_up
 from execution.intents.excerpts import excerpt
@@ -323,7 +324,8 @@ class ConnectorBinding(BoundIntent):
         if preview.state_parts:
             data = replace(data, state_parts_json=canonical(dict(preview.state_parts)))
         if preview.memo:
-            data = replace(data, packed_memo=pack_memo(preview.memo, secrets))
+            masked = {name: mask_secrets(text, secrets) for name, text in preview.memo.items()}
+            data = replace(data, packed_memo=pack_memo(masked))
         if preview.difference:
             data = replace(data, difference=mask_secrets(preview.difference, secrets))
         data = self._with_warnings(data, call, preview)

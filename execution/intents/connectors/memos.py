@@ -2,36 +2,13 @@
 
 from __future__ import annotations
 
-import base64
-import json
-import zlib
-from collections.abc import Collection, Mapping
-from typing import Any
-
-from execution.core.calls.check_fields import PreviewData
 from execution.core.command import parse_params, receipt_from_json
-from execution.core.events import canonical
 from execution.core.outcomes import Receipt
 from execution.core.plans.groups import call_link_of, progress_of
-from execution.intents.redaction import mask_secrets
 from execution.store.commands import registry
 from execution.store.commands.groups import load_document
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound
-
-
-def pack_memo(memo: Mapping[str, str], secrets: Collection[str]) -> str:
-    """Return the text that is stored in the check's result."""
-    masked = {name: mask_secrets(text, secrets) for name, text in memo.items()}
-    return base64.b64encode(zlib.compress(canonical(masked).encode())).decode()
-
-
-def memo_of(data: Mapping[str, Any]) -> dict[str, str]:
-    """Return the memo in a check's result. It is empty if the preview left none."""
-    packed = PreviewData.of(data).packed_memo
-    if packed is None:
-        return {}
-    return dict(json.loads(zlib.decompress(base64.b64decode(packed))))
 
 
 def result_in_plan(root_id: str, gate: str, conn: Connection) -> Receipt | None:
