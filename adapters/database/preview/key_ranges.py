@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
@@ -19,6 +19,7 @@ from adapters.database.rows.catalog import Table
 from adapters.database.rows.changes import Overlay
 from adapters.database.rows.dialect import Dialect
 from adapters.database.statement.clauses import Statement
+from adapters.database.statement.conditions import conjuncts
 from adapters.database.statement.text import Fragment
 from remit import Rejected
 
@@ -26,7 +27,6 @@ _INTEGER_TYPE: Final = re.compile(r"(tiny|small|medium|big)?int(eger|[248])?\b",
 _NUMBER: Final = r"((?:- )?[0-9]{1,20})"
 _COMPARISON: Final = re.compile(rf"(<|<=|=|>=|>) {_NUMBER}")
 _BETWEEN: Final = re.compile(rf"between {_NUMBER} and {_NUMBER}")
-_NO_CONJUNCTION: Final = ("or", "xor", "||", "case", ":=")
 
 
 class KeyRange(NamedTuple):
@@ -90,23 +90,8 @@ def _matched_range(statement: Statement, table: Table, dialect: Dialect) -> KeyR
 
 def range_of(condition: Fragment, key: str) -> KeyRange:
     """Return the range to which a condition on one table confines an integer column."""
-    ranges = [KeyRange(), *(_tested_range(test, key) for test in _required_tests(condition))]
+    ranges = [KeyRange(), *(_tested_range(test, key) for test in conjuncts(condition))]
     return KeyRange(max(each.low for each in ranges), min(each.high for each in ranges))
-
-
-def _required_tests(condition: Fragment) -> Iterator[Fragment]:
-    """Split a condition at AND. Yield nothing if a row can match without passing each part."""
-    if condition.find(*_NO_CONJUNCTION) < len(condition):
-        return
-    start = 0
-    while start < len(condition):
-        end = condition.find("and", start=start)
-        if condition.find("between", start=start) < end:
-            end = condition.find("and", start=end + 1)
-        test = condition[start:end]
-        inner = test.inside()
-        yield from _required_tests(inner) if inner else [test]
-        start = end + 1
 
 
 def _tested_range(test: Fragment, key: str) -> KeyRange:

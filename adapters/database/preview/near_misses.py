@@ -22,6 +22,7 @@ from adapters.database.rows.catalog import Table
 from adapters.database.rows.dialect import column_list
 from adapters.database.rows.source import RowSource
 from adapters.database.settings import quoted
+from adapters.database.statement.conditions import conjuncts
 from adapters.database.statement.text import Fragment
 from remit import Rejected
 
@@ -87,7 +88,7 @@ def _columns_in(source: RowSource, table: Table, text: Fragment) -> list[str]:
 def _misses(search: SearchDerivation) -> Iterator[tuple[str, str]]:
     """Yield a description and a condition for each way to fail only the tests of one column."""
     where = search.statement.where
-    tests = _conjuncts(where)
+    tests = conjuncts(where)
     if len(tests) > _TESTS_MAX:
         return
     for name in _columns_in(search.source, search.table, where):
@@ -100,22 +101,6 @@ def _misses(search: SearchDerivation) -> Iterator[tuple[str, str]]:
         if not search.table.columns[name].is_required and any(each.find(*_EXCLUDING) < len(each) for each in own):
             others = (f"({each})" for each in tests if each not in own)
             yield f"{name} null", " AND ".join([f"{column} IS NULL", *others, f"({where}) IS NULL"])
-
-
-def _conjuncts(where: Fragment) -> list[Fragment]:
-    """Return the tests that every row must pass."""
-    if inner := where.inside():
-        return [where] if inner.at(0) in ("select", "with") else _conjuncts(inner)
-    if where.find("or", "xor", "||", "&&", "case") < len(where):
-        return [where]
-    tests = []
-    while where:
-        end = where.find("and")
-        if where.find("between") < end:
-            end = where.find("and", start=end + 1)
-        tests += _conjuncts(where[:end]) if where[:end].inside() else [where[:end]]
-        where = where[end + 1 :]
-    return tests
 
 
 def _at_bound(test: Fragment, name: str, column: str) -> Iterator[tuple[str, str]]:

@@ -6,12 +6,12 @@ unknown, which no rule approves. Only the write, after a person's approval, show
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
 from adapters.database.preview.screening import Screened
 from adapters.database.rows.source import RowSource
+from adapters.database.statement.conditions import conjuncts
 from adapters.database.statement.text import Fragment
 
 _ANY_CONDITION: Final = "((SELECT 1) = 1)"
@@ -27,9 +27,7 @@ def without_secret_conditions(source: RowSource, screened: Screened) -> tuple[Sc
     statement = screened.statement
     if statement.action == "insert" or statement.joined or statement.ctes:
         return screened, ""
-    compared = [
-        (test, name) for test in _conjuncts(statement.where) if (name := _secret_column(source, screened, test))
-    ]
+    compared = [(test, name) for test in conjuncts(statement.where) if (name := _secret_column(source, screened, test))]
     if not compared:
         return screened, ""
     rest = source.dialect.parse(statement.text.substituting((test, _ANY_CONDITION) for test, _ in compared))
@@ -38,17 +36,6 @@ def without_secret_conditions(source: RowSource, screened: Screened) -> tuple[Sc
         "gave. The result will tell the agent whether that value is right"
     )
     return replace(screened, statement=rest), reason
-
-
-def _conjuncts(where: Fragment) -> Iterator[Fragment]:
-    """Yield the conditions that every row must meet. Beside these words, AND may not divide the whole clause."""
-    if where.find("or", "xor", "||", "between", "case") < len(where):
-        return
-    start = 0
-    while start < len(where):
-        end = where.find("and", start=start)
-        yield where[start:end].inside() or where[start:end]
-        start = end + 1
 
 
 def _secret_column(source: RowSource, screened: Screened, test: Fragment) -> str:

@@ -6,31 +6,22 @@ import re
 from functools import lru_cache
 from typing import Any, Final
 
-from sqlglot import exp, parse
-from sqlglot.errors import SqlglotError
+from sqlglot import exp
 
 from adapters.database.privacy.origins import Origins
 from adapters.database.privacy.secret_names import is_secret_key
+from adapters.database.statement.syntax import parse, syntax_of
 from remit import may_name_secret
 
 EXTRACTIONS: Final = (exp.JSONExtract, exp.JSONExtractScalar, exp.JSONBExtract, exp.JSONBExtractScalar, exp.Bracket)
 KEY_WORD: Final = re.compile(r"\w[\w-]*")
-_PARSERS: Final = {"postgresql": "postgres"}
 _CONSTANT_PATH: Final = re.compile(r"'[$.{]*[A-Za-z_][\w.,]*\}?'")
 _VAGUE_KEY: Final = re.compile(r"value|community|ur[il]", re.I)
 
 
-def parser_dialect(kind: str) -> str:
-    """Return the parser's name for a kind of database."""
-    return _PARSERS.get(kind, kind)
-
-
-def may_copy_secrets(sql: str, dialect: str, position: int, origins: Origins) -> bool:
+def may_copy_secrets(sql: str, kind: str, position: int, origins: Origins) -> bool:
     """Return False if a result's column uses only columns without secrets, or ordinary keys as in `c ->> 'role'`."""
-    try:
-        query = parse(sql, dialect=dialect)[0]
-    except SqlglotError, RecursionError:
-        return True
+    query = parse(sql, kind, origins.sources)
     if not (isinstance(query, exp.Select) and origins.reach and origins.reach.is_direct) or query.is_star:
         return True
     if len(list(query.find_all(exp.Select))) > 1 or any(each.columns for each in query.find_all(exp.TableAlias)):
@@ -51,16 +42,15 @@ def may_write_secrets(table: str, column: str, origins: Origins) -> bool:
         return True
     if column.lower() in sources or reach.mentions("table"):  # `TABLE name` selects every column
         return True
-    return _may_write_secrets(reach.sql, parser_dialect(reach.kind), _plain_columns(origins), sources)
+    return _may_write_secrets(reach.sql, reach.kind, _plain_columns(origins), sources)
 
 
 @lru_cache(maxsize=4)  # every changed row asks
-def _may_write_secrets(sql: str, dialect: str, plain: frozenset[str], sources: frozenset[str]) -> bool:
-    try:
-        statements = list(filter(None, parse(sql, dialect=dialect)))
-    except SqlglotError, RecursionError:
+def _may_write_secrets(sql: str, kind: str, plain: frozenset[str], sources: frozenset[str]) -> bool:
+    syntax = syntax_of(sql, kind)
+    if syntax is None or sources & syntax.lost_names:
         return True
-    return any(_statement_uses_secrets(statement, plain, sources) for statement in statements)
+    return any(_statement_uses_secrets(statement, plain, sources) for statement in syntax.trees)
 
 
 def _statement_uses_secrets(statement: Any, plain: frozenset[str], sources: frozenset[str]) -> bool:

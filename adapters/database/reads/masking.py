@@ -14,7 +14,7 @@ from adapters.database.privacy.credentials import Masker
 from adapters.database.privacy.origins import Origins
 from adapters.database.privacy.secret_names import looks_secret
 from adapters.database.privacy.settings_tables import name_columns, settings_tables_in
-from adapters.database.privacy.value_flow import may_copy_secrets, parser_dialect
+from adapters.database.privacy.value_flow import may_copy_secrets
 from adapters.database.reads.results import CUT, DATABASE_WARNED, Result, listed_result, with_notes
 from adapters.database.reads.setting_values import SettingValues, extracted_keys, setting_values
 from adapters.database.rows.php_serialized import SERIALIZED_ADVICE
@@ -48,9 +48,7 @@ async def without_credentials(
         else:
             own = masker if is_plan else _masker_for(masker, columns[position], is_named=bool(names))
         if own.may_be_copy and own.known.may_be_in("\0".join(filter(None, values))):
-            own = replace(
-                own, may_be_copy=may_copy_secrets(sql, parser_dialect(settings.kind), position, masker.known.origins)
-            )
+            own = replace(own, may_be_copy=may_copy_secrets(sql, settings.kind, position, masker.known.origins))
         masked.append(_masked_column(values, names, own))
     if masked == original:
         return result
@@ -76,16 +74,15 @@ def _masker_for(masker: Masker, column: str, *, is_named: bool) -> Masker:
 
 
 def _setting_values(sql: str, settings: Settings, columns: Sequence[str], origins: Origins) -> list[SettingValues]:
-    dialect = parser_dialect(settings.kind)
     recorded = settings_tables_in(settings, sql)
-    found = [setting_values(sql, dialect, table, columns) for table in recorded]
+    found = [setting_values(sql, settings.kind, table, columns) for table in recorded]
     for table in origins.settings_tables:
         if table not in recorded:
             with suppress(Rejected):  # without their names, its secrets are masked as known values
-                found.append(setting_values(sql, dialect, table, columns))
+                found.append(setting_values(sql, settings.kind, table, columns))
     for value, name in name_columns(columns).items():
         found.append(SettingValues({columns.index(value)}, {columns.index(name)}))
-    return found + extracted_keys(sql, dialect, columns)
+    return found + extracted_keys(sql, settings.kind, columns)
 
 
 def _included_columns(settings: Settings, sql: str) -> set[str]:

@@ -10,12 +10,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from sqlglot import exp, parse
-from sqlglot.errors import SqlglotError
+from sqlglot import exp
 
 from adapters.database.privacy.secret_names import is_secret_key
 from adapters.database.privacy.settings_tables import SettingsTable
 from adapters.database.privacy.value_flow import EXTRACTIONS, KEY_WORD
+from adapters.database.statement.syntax import parse
 from remit import ErrorCode, Rejected
 
 _WITHOUT_TEXT: Final = (exp.Count, exp.Length, exp.Sum, exp.Avg, exp.Predicate, exp.Where, exp.Join, exp.Order)
@@ -31,12 +31,9 @@ class SettingValues:
     asked: list[str] = field(default_factory=list)
 
 
-def setting_values(sql: str, dialect: str, table: SettingsTable, columns: Sequence[str]) -> SettingValues:
+def setting_values(sql: str, kind: str, table: SettingsTable, columns: Sequence[str]) -> SettingValues:
     """Trace one table's values. Raises Rejected if the result has some, and nothing tells their names."""
-    try:
-        query = parse(sql, dialect=dialect)[0]
-    except SqlglotError, RecursionError:
-        query = None
+    query = parse(sql, kind, [table.table, table.value])
     if isinstance(query, exp.Query):
         found = _traced(query, table, columns)
     else:  # any column may have a value
@@ -52,14 +49,11 @@ def setting_values(sql: str, dialect: str, table: SettingsTable, columns: Sequen
     return found
 
 
-def extracted_keys(sql: str, dialect: str, columns: Sequence[str]) -> list[SettingValues]:
+def extracted_keys(sql: str, kind: str, columns: Sequence[str]) -> list[SettingValues]:
     """Find the columns that are taken from a document by a key that is named like a secret, as in `c ->> 'token'`."""
     if not (_EXTRACTS.search(sql) and any(map(is_secret_key, KEY_WORD.findall(sql)))):
         return []
-    try:
-        query = parse(sql, dialect=dialect)[0]
-    except SqlglotError, RecursionError:
-        return []
+    query = parse(sql, kind)
     if not isinstance(query, exp.Query):
         return []
     aliases: dict[str, list[str]] = {}

@@ -5,20 +5,19 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
-from sqlglot import ErrorLevel, exp
+from sqlglot import exp
 from sqlglot.errors import SqlglotError
 
 from adapters.database.preview.bookkeeping import bookkeeping_columns
 from adapters.database.preview.clock import reads_clock
-from adapters.database.privacy.value_flow import parser_dialect
 from adapters.database.rows.catalog import Table
 from adapters.database.rows.dialect import Dialect
 from adapters.database.stale_reads import spelling
 from adapters.database.stale_reads.conditions import equalities, selecting_columns
 from adapters.database.stale_reads.member_edits import Edits, MemberEdits
-from adapters.database.stale_reads.syntax import Node, name_of, parse
 from adapters.database.stale_reads.written import Selection, is_small, words_of
 from adapters.database.statement.clauses import Assignment, OnConflict, Statement
+from adapters.database.statement.syntax import Node, name_of, parse, sql_of
 from adapters.database.statement.text import Fragment, tokenize
 from remit import Rejected
 
@@ -123,7 +122,7 @@ def _builds_on_column(dialect: Dialect, statement: Statement, assignment: Assign
         return True
     if name not in assignment.value.names:
         return False
-    tree = parse(f"SELECT {assignment.value}", dialect.kind)
+    tree = parse(f"SELECT {assignment.value}", dialect.kind, [name])
     if tree is None:
         return True
     for column in tree.find_all(exp.Column):
@@ -144,7 +143,7 @@ def _tested_columns(dialect: Dialect, statement: Statement, table: Table) -> set
 def _is_supplied_member(dialect: Dialect, statement: Statement, table: Table, column: str, node: Node) -> bool:
     """The current time is bookkeeping in a document too."""
     try:
-        value = tokenize(node.sql(parser_dialect(dialect.kind), unsupported_level=ErrorLevel.IGNORE), dialect.kind)
+        value = tokenize(sql_of(node, dialect.kind), dialect.kind)
     except SqlglotError, ValueError, Rejected:
         return False
     return not reads_clock(value) and _is_supplied(dialect, statement, table, Assignment(column, value))

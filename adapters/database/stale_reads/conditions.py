@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from adapters.database.statement.conditions import conjuncts
 from adapters.database.statement.text import Fragment
 
 
@@ -17,7 +18,7 @@ class Equality(NamedTuple):
 def equalities(where: Fragment) -> list[Equality]:
     """Return the conditions that a column equals a literal, or is NULL, which no OR can bypass."""
     found = []
-    for condition in _conjuncts(where):
+    for condition in conjuncts(where):
         operator_at = condition.find("=", "==", "<=>", "is", "in")
         left = condition[:operator_at]
         right = condition[operator_at + 1 :]
@@ -35,7 +36,7 @@ def equalities(where: Fragment) -> list[Equality]:
 def selecting_columns(where: Fragment) -> list[Equality]:
     """Return the columns of a condition that only compares columns with literals or lists of them, or else nothing."""
     found = []
-    for condition in _conjuncts(where):
+    for condition in conjuncts(where):
         operator_at = condition.find("=", "==", "in")
         name = _column_name(condition[:operator_at])
         right = condition[operator_at + 1 :]
@@ -43,22 +44,6 @@ def selecting_columns(where: Fragment) -> list[Equality]:
             return []
         found.append(Equality(*name))
     return found
-
-
-def _conjuncts(where: Fragment) -> list[Fragment]:
-    where = where.inside() or where
-    if where.find("or", "xor", "||", "case") < len(where):
-        return [where[:0]]
-    parts = []
-    start = 0
-    while start < len(where):
-        end = where.find("and", start=start)
-        if where.find("between", start=start) < end:
-            end = where.find("and", start=end + 1)
-        part = where[start:end]
-        parts += _conjuncts(part) if part.inside() else [part]
-        start = end + 1
-    return parts
 
 
 def _dotted_names(text: Fragment) -> list[str] | None:

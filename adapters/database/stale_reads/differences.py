@@ -13,7 +13,6 @@ from adapters.database.reads.results import CUT
 from adapters.database.stale_reads import spelling
 from adapters.database.stale_reads.documents import (
     NOT_JSON,
-    Path,
     form_of,
     is_container,
     is_within,
@@ -22,6 +21,7 @@ from adapters.database.stale_reads.documents import (
 )
 from adapters.database.stale_reads.readings import Cells, Matches, Reading
 from adapters.database.stale_reads.written import CheckedValue, is_small, words_of
+from adapters.database.statement.json_paths import Path
 from remit import ReplacedValue
 
 _LATER_MASK: Final = re.compile(r"\[redacted\]|\[withheld:[^\]]*\]")

@@ -12,8 +12,8 @@ from functools import lru_cache
 from typing import Any, Final
 
 from adapters.database.stale_reads import spelling
+from adapters.database.statement.json_paths import Path
 
-Path = tuple[str, ...]
 NOT_JSON: Final = object()
 _DEPTH_MAX: Final = 100
 

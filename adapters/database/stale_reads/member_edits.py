@@ -8,20 +8,11 @@ from typing import Final, Literal
 
 from sqlglot import exp
 
-from adapters.database.stale_reads.documents import Path, is_within, parse_document
-from adapters.database.stale_reads.syntax import (
-    Node,
-    conjuncts,
-    constant_of,
-    function_call,
-    name_of,
-    parse,
-    path_of,
-    path_of_steps,
-    uncast,
-)
+from adapters.database.stale_reads.documents import is_within, parse_document
 from adapters.database.stale_reads.views import View, operand_of, view_of, view_through
 from adapters.database.statement.clauses import Assignment
+from adapters.database.statement.json_paths import Path, path_of, path_of_steps
+from adapters.database.statement.syntax import Node, conjuncts, constant_of, function_call, name_of, parse, uncast
 from adapters.database.statement.text import Fragment
 
 Edits = dict[Path, Literal["sets", "removes"]]

@@ -8,7 +8,6 @@ from typing import Any, Final, Literal
 from adapters.database.rows.catalog import Table
 from adapters.database.stale_reads.documents import (
     NOT_JSON,
-    Path,
     changed_paths,
     form_of,
     is_container,
@@ -17,6 +16,7 @@ from adapters.database.stale_reads.documents import (
     parse_document,
 )
 from adapters.database.stale_reads.member_edits import Edits
+from adapters.database.statement.json_paths import Path
 from remit import CREDENTIAL_MASK, ReplacedValue
 
 _CHANGED_MAX: Final = 200

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from sqlglot import exp
 
-from adapters.database.stale_reads.syntax import Node
+from adapters.database.statement.syntax import Node
 
 
 class Origin(NamedTuple):

@@ -15,8 +15,8 @@ from sqlglot import exp
 from adapters.database.rows.catalog import Table
 from adapters.database.rows.dialect import Dialect
 from adapters.database.stale_reads import spelling
-from adapters.database.stale_reads.syntax import Node, conjuncts, constant_of, name_of
 from adapters.database.stale_reads.views import View, view_of
+from adapters.database.statement.syntax import Node, conjuncts, constant_of, name_of
 
 _OVER_MANY_ROWS: Final = (exp.AggFunc, exp.Window, exp.Query, exp.Anonymous)
 """An unknown function may be an aggregate."""

@@ -12,7 +12,7 @@ from adapters.database.connection.rounds import ask, ask_all, both
 from adapters.database.privacy.relations import SecretSources
 from adapters.database.privacy.statement_reach import Reach
 from adapters.database.rows.catalog import Catalog
-from adapters.database.stale_reads.syntax import parse
+from adapters.database.statement.syntax import parse
 from remit import Rejected
 
 _VIEW_DEPTH_MAX: Final = 8

@@ -13,10 +13,8 @@ from sqlglot import exp
 
 from adapters.database.privacy.statement_reach import Reach
 from adapters.database.stale_reads import spelling
-from adapters.database.stale_reads.documents import Path
 from adapters.database.stale_reads.origins import Origin, Origins
 from adapters.database.stale_reads.outline import Outline, outline_of
-from adapters.database.stale_reads.syntax import Node, parse
 from adapters.database.stale_reads.written import (
     CheckedValue,
     Name,
@@ -26,6 +24,8 @@ from adapters.database.stale_reads.written import (
     plain_label,
     words_of,
 )
+from adapters.database.statement.json_paths import Path
+from adapters.database.statement.syntax import Node, parse
 from remit import AgentRead
 
 Cells = Sequence[str | None]
@@ -303,7 +303,7 @@ class Reading:
 
     @cached_property
     def _tree(self) -> Node | None:
-        return parse(self.sql, self.table.dialect.kind)
+        return parse(self.sql, self.table.dialect.kind, self.table.table.columns)
 
     @cached_property
     def _origins(self) -> Origins:

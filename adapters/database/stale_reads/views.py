@@ -8,8 +8,8 @@ from typing import Final
 
 from sqlglot import exp
 
-from adapters.database.stale_reads.documents import Path
-from adapters.database.stale_reads.syntax import Constant, Node, constant_of, function_call, path_of, path_of_steps
+from adapters.database.statement.json_paths import Path, path_of, path_of_steps
+from adapters.database.statement.syntax import Constant, Node, constant_of, function_call
 
 _Type: Final = exp.DataType.Type
 _TEXTS: Final = frozenset({_Type.TEXT, _Type.VARCHAR, _Type.NVARCHAR, _Type.CHARACTER_SET})

@@ -17,8 +17,9 @@ from adapters.database.rows.changes import Row
 from adapters.database.rows.dialect import Dialect
 from adapters.database.rows.timestamps import holds_times
 from adapters.database.stale_reads import spelling
-from adapters.database.stale_reads.documents import Path, is_container
+from adapters.database.stale_reads.documents import is_container
 from adapters.database.stale_reads.member_edits import Edits
+from adapters.database.statement.json_paths import Path
 from remit import ReplacedValue
 
 NO_ROW: Final = {"row": None}

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from adapters.database.statement.clauses import ACTIONS, Action
+from adapters.database.statement.conditions import conjuncts
 from adapters.database.statement.text import Fragment
 
 _BEFORE_OTHER_UPDATE: Final = ("for", "key", "do")
@@ -96,14 +97,10 @@ def _assigned_columns(statement: Fragment) -> Iterator[str]:
 
 
 def _matched_columns(statement: Fragment) -> Iterator[str]:
-    condition = statement[statement.find("where") + 1 :]
-    condition = condition.inside() or condition
-    has_join = statement.find("from") < len(statement)
-    if has_join or condition.find("or", "between", "case") < len(condition):
+    if statement.find("from") < len(statement):  # a join
         return
-    while condition:
-        end = condition.find("and")
-        match [token.text for token in condition[:end].tokens if token.kind != "string"]:
+    for test in conjuncts(statement[statement.find("where") + 1 :]):
+        match [token.text for token in test.tokens if token.kind != "string"]:
             case [column, "=" | "==", "new" | "old", ".", field] if column == field:
                 yield column.lower()
             case ["new" | "old", ".", field, "=" | "==", column] if column == field:
@@ -111,4 +108,3 @@ def _matched_columns(statement: Fragment) -> Iterator[str]:
             case [table, ".", column, "=", "new" | "old", ".", field] if column == field:
                 if table not in ("new", "old"):
                     yield column.lower()
-        condition = condition[end + 1 :]

@@ -1,10 +1,11 @@
-"""Tells the parts of a statement that choose its rows from those that compute the values to store."""
+"""Finds the conditions among a statement's tokens, and splits one into the parts that must all hold."""
 
 from __future__ import annotations
 
 from typing import Final
 
-from adapters.database.statement.clauses import Statement
+from adapters.database.statement.clauses import QUERY_WORDS, Statement
+from adapters.database.statement.text import Fragment
 
 _OPENING: Final = ("(", "[", "case")
 _STARTING: Final = ("where", "having", "on", "when", "order")
@@ -12,6 +13,46 @@ _ENDING: Final = ("select", "set", "update", "join", "then", "else")
 _KEYWORDS: Final = frozenset(
     {"null", "true", "false", "and", "or", "not", "is", "as", "interval", "current_timestamp", "current_date"}
 )
+
+
+def conjuncts(condition: Fragment) -> list[Fragment]:
+    """Split a condition into the parts that must all hold."""
+    if not condition:
+        return []
+    inside = condition.inside()
+    if inside and inside.find(*QUERY_WORDS[:-1], "union", "except", "intersect", "order", "limit") == len(inside):
+        return conjuncts(inside)
+    ends = _and_positions(condition)
+    if not ends:
+        return [condition]
+    bounds = zip([-1, *ends], [*ends, len(condition)], strict=True)
+    return [part for previous, end in bounds for part in conjuncts(condition[previous + 1 : end])]
+
+
+def _and_positions(condition: Fragment) -> list[int]:
+    """Return the positions of AND, unless a weaker operator stands beside them."""
+    weaker = ("or", "xor", "||", ":=") if condition.kind == "mysql" else ("or",)
+    conjunctions = ("and", "&&") if condition.kind == "mysql" else ("and",)
+    positions = []
+    open_cases = 0
+    open_betweens = 0
+    for index, token in enumerate(condition.tokens):
+        if token.depth != condition.tokens[0].depth or condition.at(index - 1) == ".":
+            continue
+        word = condition.at(index)
+        if word == "case":
+            open_cases += 1
+        elif open_cases:
+            open_cases -= word == "end"
+        elif word in weaker:
+            return []
+        elif word == "between":
+            open_betweens += 1
+        elif word == "and" and open_betweens:
+            open_betweens -= 1
+        elif word in conjunctions:
+            positions.append(index)
+    return positions
 
 
 def condition_positions(statement: Statement) -> set[int]:

@@ -6,10 +6,10 @@ from typing import Final
 
 from adapters.database.batches.choice.previewed import guarded_columns
 from adapters.database.batches.choice.retest import Retest, replaced_columns
-from adapters.database.batches.choice.syntax import conjuncts
 from adapters.database.batches.feedback import Feedback
 from adapters.database.batches.target import Target
 from adapters.database.rows.display import joined, shortened
+from adapters.database.statement.conditions import conjuncts
 
 _CONDITION_CHARS_MAX: Final = 120
 

@@ -16,13 +16,14 @@ from adapters.database.batches.choice.previewed import row_checksum
 from adapters.database.batches.choice.retest import Retest
 from adapters.database.batches.choice.skipped import Skipped
 from adapters.database.batches.choice.storage import Portion
-from adapters.database.batches.choice.syntax import conjuncts, placeholder, spliced
+from adapters.database.batches.choice.syntax import placeholder, spliced
 from adapters.database.batches.choice.trees import equal, referring_rows, tree_keys
 from adapters.database.batches.target import Target
 from adapters.database.preview.inserts import derive
 from adapters.database.preview.screening import Screened, writable_column
 from adapters.database.sets.storage import column_types, storage_of
 from adapters.database.statement.clauses import Statement
+from adapters.database.statement.conditions import conjuncts
 
 
 class Narrowing:

@@ -13,13 +13,14 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from adapters.database.batches.choice.ignored import ignored_columns
-from adapters.database.batches.choice.syntax import conjuncts, tests_absence
+from adapters.database.batches.choice.syntax import tests_absence
 from adapters.database.batches.choice.watching import Watched, Watching
 from adapters.database.batches.feedback import Feedback, Reads
 from adapters.database.batches.target import Target, not_in_batches
 from adapters.database.rows.dialect import SEQUENCE_FUNCTIONS
 from adapters.database.stale_reads.assignments import checked_columns, checked_members, computed_columns
 from adapters.database.statement.clauses import Assignment
+from adapters.database.statement.conditions import conjuncts
 from adapters.database.statement.text import Fragment
 
 _SUMMARIZING: Final = frozenset({"group", "over", "recursive", "count", "sum", "min", "max", "avg"})

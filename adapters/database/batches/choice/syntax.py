@@ -1,4 +1,4 @@
-"""Takes a statement's conditions apart, and puts long lists of values into a statement."""
+"""Recognizes a test for absent rows, and puts long lists of values into a statement."""
 
 from __future__ import annotations
 
@@ -6,52 +6,13 @@ import hashlib
 from dataclasses import replace
 from typing import Any, Final, TypeVar
 
-from adapters.database.statement.clauses import QUERY_WORDS, Assignment, Statement
+from adapters.database.statement.clauses import Assignment, Statement
 from adapters.database.statement.text import Fragment, Token
 
 _NOT_A_PLAIN_SEARCH: Final = frozenset(
     {"group", "having", "limit", "offset", "fetch", "left", "right", "full", "except", "table", "with"}
 )
 _Parsed = TypeVar("_Parsed", Statement, Assignment)
-
-
-def conjuncts(condition: Fragment) -> list[Fragment]:
-    """Split a condition into the parts that must all hold."""
-    if not condition:
-        return []
-    inside = condition.inside()
-    if inside and inside.find(*QUERY_WORDS[:-1], "union", "except", "intersect", "order", "limit") == len(inside):
-        return conjuncts(inside)
-    ends = _and_positions(condition)
-    if not ends:
-        return [condition]
-    bounds = zip([-1, *ends], [*ends, len(condition)], strict=True)
-    return [part for previous, end in bounds for part in conjuncts(condition[previous + 1 : end])]
-
-
-def _and_positions(condition: Fragment) -> list[int]:
-    """Return the positions of AND, unless a weaker operator stands beside them."""
-    weaker = ("or", "xor", "||") if condition.kind == "mysql" else ("or",)
-    positions = []
-    open_cases = 0
-    open_betweens = 0
-    for index, token in enumerate(condition.tokens):
-        if token.depth != condition.tokens[0].depth or condition.at(index - 1) == ".":
-            continue
-        word = condition.at(index)
-        if word == "case":
-            open_cases += 1
-        elif open_cases:
-            open_cases -= word == "end"
-        elif word in weaker:
-            return []
-        elif word == "between":
-            open_betweens += 1
-        elif word == "and" and open_betweens:
-            open_betweens -= 1
-        elif word == "and":
-            positions.append(index)
-    return positions
 
 
 def tests_absence(condition: Fragment) -> bool:

@@ -9,6 +9,7 @@ from sqlglot import exp
 
 from adapters.database.privacy.probes.references import Reference
 from adapters.database.privacy.probes.uses import is_assignment
+from adapters.database.statement.syntax import conjuncts, sql_of
 
 # None of these is true for the NULLs of an outer join, so a row that fails one has no effect on the result.
 _STRICT: Final = (exp.EQ, exp.NEQ, exp.GT, exp.GTE, exp.LT, exp.LTE, exp.In, exp.Between, exp.Like, exp.ILike)
@@ -16,7 +17,7 @@ _CONNECTIVES: Final = (exp.And, exp.Or, exp.Not, exp.Paren)
 _OPERANDS: Final = (exp.Literal, exp.Boolean, exp.Neg, exp.Identifier)
 
 
-def row_condition(trees: Sequence[Any], reference: Reference, usable: Mapping[str, str], dialect: str) -> str:
+def row_condition(trees: Sequence[Any], reference: Reference, usable: Mapping[str, str], kind: str) -> str:
     """Return the statement's plain tests of some columns as one condition, which may be empty.
 
     `usable` has the names of those columns by their lower case.
@@ -34,26 +35,15 @@ def row_condition(trees: Sequence[Any], reference: Reference, usable: Mapping[st
     if isinstance(reference.scope, exp.Insert):
         tests = _conflicting_rows(reference.scope, usable)
     else:
-        tests = [test for test in _conjuncts(reference) if _is_plain(test, own)]
-    return " AND ".join(f"({test.transform(unqualified).sql(dialect, comments=False)})" for test in tests)
+        tests = [test for test in _required_tests(reference) if _is_plain(test, own)]
+    return " AND ".join(f"({sql_of(test.transform(unqualified), kind)})" for test in tests)
 
 
-def _conjuncts(reference: Reference) -> Iterator[Any]:
-    yield from required_tests(reference.scope.args.get("where"))
+def _required_tests(reference: Reference) -> Iterator[Any]:
+    yield from conjuncts(reference.scope.args.get("where"))
     join = reference.node.parent
     if isinstance(join, exp.Join) and join.side in ("", "LEFT"):
-        yield from required_tests(join.args.get("on"))
-
-
-def required_tests(condition: Any) -> Iterator[Any]:
-    """Yield the tests that AND joins in a condition or a WHERE clause, which may be None."""
-    pending = [condition.this if isinstance(condition, exp.Where) else condition] if condition else []
-    while pending:
-        test = pending.pop()
-        if isinstance(test, exp.And | exp.Paren):
-            pending += test.iter_expressions()
-        else:
-            yield test
+        yield from conjuncts(join.args.get("on"))
 
 
 def _is_plain(test: Any, columns: set[int]) -> bool:

@@ -8,10 +8,9 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, Final
 
-from sqlglot import exp, parse
-from sqlglot.errors import SqlglotError
+from sqlglot import exp
 
-from adapters.database.privacy.value_flow import parser_dialect
+from adapters.database.statement.syntax import syntax_of
 
 _SCOPES: Final = (exp.Select, exp.Update, exp.Delete, exp.Insert)
 _NEVER_RUN: Final = (exp.Create, exp.Alter, exp.Drop, exp.TruncateTable, exp.Merge, exp.Command)
@@ -52,11 +51,10 @@ def parsed(statements: Sequence[str], kind: str) -> list[Any] | None:
 
     Other statements than queries and writes never run, so they are omitted.
     """
-    try:
-        trees = [tree for sql in statements for tree in parse(sql, dialect=parser_dialect(kind))]
-    except SqlglotError, RecursionError:
+    syntaxes = [syntax_of(sql, kind) for sql in statements]
+    if not all(syntaxes):
         return None
-    found = [tree for tree in trees if tree and not isinstance(tree, exp.Semicolon)]
+    found = [tree for syntax in syntaxes if syntax for tree in syntax.trees]
     found = [tree for tree in found if not isinstance(tree, _NEVER_RUN)]
     return found if all(isinstance(tree, (exp.Query, exp.Values, *_SCOPES)) for tree in found) else None
 

@@ -7,11 +7,11 @@ from typing import Any, Final
 
 from sqlglot import exp
 
-from adapters.database.privacy.probes.conditions import required_tests
 from adapters.database.privacy.probes.search import ColumnName, Inspected, Probe, SecretValue
 from adapters.database.privacy.probes.uses import Depth, function_name, is_probed
 from adapters.database.privacy.relations import Reached
 from adapters.database.privacy.statement_reach import Reach
+from adapters.database.statement.syntax import conjuncts
 from remit import CREDENTIAL_MASK, Rejected
 
 _CODE: Final = "masked_value"
@@ -72,7 +72,7 @@ def _may_describe(statistic: Any, held: Sequence[ColumnName]) -> bool:
     select = statistic.parent_select
     if select is None or len(list(select.find_all(exp.Table, exp.Subquery))) != 1:
         return True
-    tests = (test for test in required_tests(select.args.get("where")) if isinstance(test, exp.EQ))
+    tests = (test for test in conjuncts(select.args.get("where")) if isinstance(test, exp.EQ))
     chosen = {test.expression.name for test in tests if test.this.name == "tablename" and test.expression.is_string}
     return chosen <= {table for _, table, _ in held}
 

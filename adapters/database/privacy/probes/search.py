@@ -22,7 +22,6 @@ from adapters.database.privacy.probes.sql import ProbeSql
 from adapters.database.privacy.probes.uses import Depth, Path, Use, uses_of
 from adapters.database.privacy.query_rounds import QueryRounds
 from adapters.database.privacy.relations import Reached, StoredTable
-from adapters.database.privacy.value_flow import parser_dialect
 from adapters.database.settings import Settings, quoted
 from adapters.database.verdicts import Verdicts
 
@@ -240,7 +239,7 @@ class ProbeSearch:
             for name in self._readable(table)
             if name not in closed and (*table.name, name) not in holders and (is_wide or name in table.keys)
         }
-        return row_condition(inspected.trees, probe.reference, usable, parser_dialect(self._settings.kind))
+        return row_condition(inspected.trees, probe.reference, usable, self._settings.kind)
 
     def _read(self, rounds: QueryRounds, probe: Probe, *, is_suspect: bool) -> None:
         if probe.condition and rounds.has_failed(self._query(probe)):

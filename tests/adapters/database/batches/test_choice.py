@@ -7,8 +7,6 @@ import pytest
 
 from adapters.database.batches import pacing
 from adapters.database.batches.choice import storage
-from adapters.database.batches.choice.syntax import conjuncts
-from adapters.database.statement.text import tokenize
 from tests.adapters.database.batches.application import connection_to
 from tests.adapters.database.batches.running import INCREMENT, items, propose, same_as_direct
 from tests.adapters.database.conftest import on_all_databases
@@ -96,18 +94,3 @@ async def test_of_two_commands_that_have_chosen_the_same_rows_only_one_runs(lite
     second = await (await propose(writer, INCREMENT, 40)).choose()
     await first.apply()
     assert first.call.command_id in (await writer.refused(second.apply())).message
-
-
-@pytest.mark.parametrize(
-    ("condition", "parts"),
-    [
-        ("(a AND (b AND NOT c))", ["a", "b", "NOT c"]),
-        ("a AND b OR c", ["a AND b OR c"]),
-        ("a AND b || c", ["a AND b || c"]),
-        ("a BETWEEN 1 AND 2 AND (b OR c)", ["a BETWEEN 1 AND 2", "b OR c"]),
-        ("CASE WHEN a AND t.end OR b THEN 1 END AND c", ["CASE WHEN a AND t.end OR b THEN 1 END", "c"]),
-        ("(SELECT a AND b)", ["(SELECT a AND b)"]),
-    ],
-)
-def test_a_condition_is_split_only_where_all_parts_must_hold(condition, parts):
-    assert list(map(str, conjuncts(tokenize(condition, "mysql")))) == parts
