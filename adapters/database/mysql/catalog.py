@@ -11,6 +11,7 @@ from typing import Final, Self
 from adapters.database.connection.client import Database
 from adapters.database.connection.session import Row, Rows, Session
 from adapters.database.mysql.dialect import MysqlDialect
+from adapters.database.mysql.effects import WITH_EFFECTS
 from adapters.database.mysql.inspection.cascades import CASCADE_VARIABLES, CascadeRules
 from adapters.database.mysql.inspection.inventory import Inventories, Inventory, unreadable
 from adapters.database.mysql.inspection.privileges import Privileges
@@ -47,8 +48,8 @@ from remit import ErrorCode, Rejected
 # InnoDB checks NO ACTION at once, and does not carry out SET DEFAULT.
 _RULES: Final[dict[str, Referential]] = {"CASCADE": "cascade", "SET NULL": "set null"}
 _UNSAFE_FUNCTIONS: Final = re.compile(
-    r"sleep|benchmark|load_file|(get|release|release_all|is_free|is_used)_locks?|row_count|found_rows|rownum"
-    r"|(next|last|set)val|(master|source)_\w+_wait|wait_for_executed_gtid_set|sys_(exec|eval)"
+    r"sleep|benchmark|load_file|(release|release_all|is_free|is_used)_locks?|row_count|found_rows|rownum"
+    rf"|(next|last|set)val|(master|source)_\w+_wait|wait_for_executed_gtid_set|{WITH_EFFECTS}"
 )
 _INEXACT_DEFAULT: Final = "its default"
 

@@ -1,7 +1,7 @@
 """An agent's reads on MySQL and MariaDB.
 
 The reader's grants and its read-only session keep a read from writing. This module refuses what those two allow: other
-statements than queries, locks on rows, and output to a variable or a file.
+statements than queries, locks, and output to a variable or a file.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from typing import Final
 from asyncmy.constants import FIELD_TYPE
 
 from adapters.database.connection.session import Row, Session
+from adapters.database.mysql.effects import require_no_effects
 from adapters.database.mysql.errors import error_number
 from adapters.database.mysql.inspection.readable_columns import keywords_of
 from adapters.database.mysql.session import MysqlSession
@@ -130,7 +131,9 @@ class MysqlReader(Reader):
 
     async def _result(self, session: Session, sql: str, *, is_screened: bool = False) -> Result:
         assert isinstance(session, MysqlSession)
-        _refuse_locks_and_output(tokenize(sql, "mysql"))
+        text = tokenize(sql, "mysql")
+        _refuse_locks_and_output(text)
+        require_no_effects(text)
         if not is_screened:
             await require_screened(session, sql)
         return await bounded_result(_rows(session, sql), self.settings)

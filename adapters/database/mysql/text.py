@@ -19,6 +19,7 @@ _PIECE: Final = re.compile(
       | "(?P<string> (?>[^"\\]|\\.|"")*+ )"
       | (?P<executable> /\*(?:M?!|\+) )
       | (?P<comment> /\*.*?\*/ | (?:\#|--(?=[\x00-\x20\x7f]|$))[^\n]* )
+      | (?P<exponent> (?<![\w$]) (?: \d++\. | \.\d ) \d*+ [eE] (?![-+]?\d) )
       | (?P<minus> -(?=-) )
       | ['"`] | /\*""",
     re.S | re.X,
@@ -70,6 +71,8 @@ def _normalized_piece(piece: re.Match[str]) -> str:
             return " "
         case "minus":
             return "- "
+        case "exponent":  # MySQL skips it like a space, so that `name 1.e(` is a call
+            raise Rejected(ErrorCode.INVALID_SQL, f"The number {piece[0]} has no exponent.")
         case "executable":
             message = f"Remove the comment that starts with {piece[0]}. The server would execute what it contains."
             raise Rejected(ErrorCode.UNSUPPORTED_STATEMENT, message)

@@ -13,6 +13,7 @@ from weakref import WeakKeyDictionary
 from adapters.database.connection.client import Database
 from adapters.database.connection.rounds import together
 from adapters.database.connection.session import Session
+from adapters.database.postgresql.effects import RUNS_TEXT
 from adapters.database.postgresql.trigger_code import readable_code, searched_schemas
 from adapters.database.rows.catalog import (
     Catalog,
@@ -229,14 +230,15 @@ WITH RECURSIVE used(class, oid) AS (
 SELECT nspname, proname FROM used
 JOIN pg_proc p ON class = 'pg_proc'::regclass AND p.oid = used.oid JOIN pg_namespace n ON n.oid = pronamespace
 """
-_UNSAFE_FUNCTIONS: Final = """
+_UNSAFE_FUNCTIONS: Final = f"""
 SELECT DISTINCT proname, lanname IN ('c', 'internal') OR nspname = 'pg_catalog'
 FROM json_array_elements($1::json) given
 JOIN pg_proc p ON proname = (given ->> 1)::name
 JOIN pg_namespace n ON n.oid = pronamespace JOIN pg_language l ON l.oid = prolang
 WHERE (pg_function_is_visible(p.oid) OR nspname = (given ->> 0)::name) AND prorettype <> 'trigger'::regtype
   AND ((given ->> 2)::boolean OR (pronargs >= 1 AND pronargs - pronargdefaults <= 1))
-  AND (provolatile = 'v' OR provolatile = 's' AND CASE nspname
+  AND (provolatile = 'v' OR {RUNS_TEXT}
+       OR provolatile = 's' AND CASE nspname
        WHEN 'pg_catalog' THEN proname ~ '^pg_|_to_xml' ELSE lanname NOT IN ('c', 'internal') END)
 ORDER BY 1
 """

@@ -5,14 +5,12 @@
 from __future__ import annotations
 
 import re
-from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from sqlglot import Dialect, TokenType
-from sqlglot.errors import SqlglotError
-
+from adapters.database.connection.rounds import ask_all, both
 from adapters.database.connection.session import Session
+from adapters.database.postgresql.effects import require_no_effects
 from adapters.database.postgresql.hidden_statistics import RESTRICTED_VIEWS, statistics_notes
 from adapters.database.postgresql.read_policies import NARROWED, naming_failed_policies, row_security_notes
 from adapters.database.postgresql.secret_columns import planning, secrets_in_plan
@@ -26,7 +24,7 @@ from adapters.database.reads.diagnostics import (
     split_explain,
     writers_plan,
 )
-from adapters.database.reads.reader import Reader
+from adapters.database.reads.reader import ONLY_QUERIES, Reader
 from adapters.database.reads.results import (
     RESULT_BYTES_MAX,
     VALUE_CHARS_MAX,
@@ -34,7 +32,7 @@ from adapters.database.reads.results import (
     listed_result,
     with_notes,
 )
-from adapters.database.statement.text import tokenize
+from adapters.database.statement.text import tokenize, tokenize_request
 from remit import ErrorCode, Rejected
 
 _RUNNING_OPTION: Final = re.compile(r"analy[sz]e\b(?!\s+(false|off|0)$)")
@@ -55,6 +53,8 @@ class PostgresqlReader(Reader):
 
     async def show(self, sql: str) -> Result:
         """Return the settings, and a note on those that Remit sets for its own transactions."""
+        if tokenize_request(sql, "postgresql").at(0) != "show":  # the word was in a nested comment
+            raise Rejected(ErrorCode.INVALID_SQL, f"Remove the comment before the statement. {ONLY_QUERIES}")
         wanted = shown_name(sql) or ""
         if "." in wanted and looks_secret(wanted):
             raise Rejected(ErrorCode.LEFT_OUT, f"The setting {wanted} looks like a secret, so it is not shown.")
@@ -79,10 +79,10 @@ class PostgresqlReader(Reader):
             if explain is None or explain.runs_statement:
                 await session.defer(f"DECLARE checked NO SCROLL CURSOR FOR {sql}")
             if explain:
-                await require_screened(session, sql)
+                await both(session, require_screened(session, sql), require_no_effects(session, sql))
                 found, narrowed, restricted = await session.finish([explain.of(sql), NARROWED, RESTRICTED_VIEWS])
             else:
-                columns = await _screened_columns(session, sql)
+                columns, _ = await both(session, _screened_columns(session, sql), require_no_effects(session, sql))
                 bounded = _bounded_query(sql, len(columns), self.settings.read_rows_max + 1)
                 await session.defer(f"DECLARE bounded NO SCROLL CURSOR FOR {bounded}")
                 found, narrowed, restricted = await session.finish(
@@ -95,7 +95,7 @@ class PostgresqlReader(Reader):
 
 async def _screened_columns(session: Session, sql: str) -> tuple[str, ...]:
     """Return the column names of the cursor `checked`, without running its query. Raises Rejected."""
-    described, *planned = await session.run_all(["FETCH 0 FROM checked", *planning(sql)])
+    described, *planned = await ask_all(session, ["FETCH 0 FROM checked", *planning(sql)])
     refuse_secrets(await secrets_in_plan(session, sql, planned))
     if not described.columns:
         raise Rejected(ErrorCode.INVALID_SQL, "The query returns no columns.")
@@ -121,8 +121,7 @@ def _bounded_query(sql: str, column_count: int, rows_max: int) -> str:
 
 def _without_semicolon(sql: str) -> str:
     """PostgreSQL has accepted the text as one statement, so only comments can follow its first semicolon."""
-    if ";" in sql:
-        with suppress(SqlglotError):
-            tokens = Dialect.get_or_raise("postgres").tokenize(sql)
-            return next((sql[: token.start] for token in tokens if token.token_type is TokenType.SEMICOLON), sql)
-    return sql.rstrip("; \t\r\n")
+    if ";" not in sql:
+        return sql
+    text = tokenize(sql, "postgresql")
+    return str(text[: text.find(";")])

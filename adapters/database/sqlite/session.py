@@ -34,7 +34,8 @@ _READER_PRAGMAS: Final = frozenset(
     {"table_list", "table_info", "table_xinfo", "foreign_key_list", "index_list", "index_info", "index_xinfo"}
     | {"data_version"}  # full-text search reads it
 )
-_FORBIDDEN_FUNCTIONS: Final = frozenset({"load_extension", "fts3_tokenizer"})
+_FORBIDDEN_FUNCTIONS: Final = frozenset({"load_extension", "fts3_tokenizer", "sqlite_log", "geopoly_debug"})
+"""Those that SQLite marks as DIRECTONLY, because they have effects outside the file."""
 _TABLES_WITH_RAW_VALUES: Final = frozenset({"sqlite_dbpage", "sqlite_stat3", "sqlite_stat4"})
 
 

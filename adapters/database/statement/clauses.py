@@ -173,7 +173,7 @@ def _require_one_statement(text: Fragment) -> None:
     # The two databases and the tokenizer disagree on whether a carriage return ends a comment.
     if re.search(r"--[^\n]*\r(?!\n|$)", text.source):
         raise Rejected(ErrorCode.INVALID_SQL, "A comment contains a carriage return. End its line with a line feed.")
-    for index, token in enumerate(text.tokens):
+    for index in range(len(text)):
         if text.at(index) == ";":
             raise Rejected("several_statements", "Give each statement its own entry in `statements`, with its `rows`.")
         is_cte = text.at(index) == "(" and text.at(index - 1) in ("as", "materialized")
@@ -186,8 +186,6 @@ def _require_one_statement(text: Fragment) -> None:
                 "Drop the locking clause, such as FOR UPDATE SKIP LOCKED. A preview cannot lock rows, "
                 "and Remit itself locks the approved rows when it writes them.",
             )
-        if token.kind == "name" and re.search('u&"', text.source[max(token.start - 2, 0) : token.start + 3], re.I):
-            raise Rejected(ErrorCode.UNSUPPORTED_STATEMENT, 'Write the name without U&"..." escapes.')
 
 
 def _parse_target(statement: Statement, rest: Fragment) -> tuple[Statement, Fragment]:

@@ -33,6 +33,9 @@ class Lexer(Part):
     def tokenizer(self) -> Tokenizer:
         """Return a tokenizer without COMMANDS, or it reads everything after a word such as CALL as one string."""
 
+    def require_unambiguous(self, text: Fragment) -> None:
+        """Raises Rejected if the database may see other names in an agent's statement than these tokens have."""
+
 
 def fold(name: str) -> str:
     """Lower the case of a name as the databases do, in ASCII only."""
@@ -166,6 +169,7 @@ def tokenize_request(sql: str, kind: str) -> Fragment:
     text = _overly_nested_start(sql, kind) or tokenize(sql, kind)
     if any(token.depth > NESTING_MAX for token in text.tokens):
         raise Rejected(ErrorCode.UNSUPPORTED_STATEMENT, f"Nest brackets at most {NESTING_MAX} levels deep.")
+    Lexer.of(kind)().require_unambiguous(text)
     return text
 
 

@@ -113,8 +113,8 @@ class RowSecurity:
             notes.append(f"Row security limits the rows of {_labels(self._filtered)} that Remit can read and change.")
         if self._settings.policy_settings:
             notes.append(
-                f"Each transaction sets {name_list(self._settings.policy_settings)}. A query can choose another value "
-                "with set_config, so that keeps agents from mistakes, not from other tenants' rows."
+                f"Each transaction sets {name_list(self._settings.policy_settings)}. A query cannot change that, "
+                "unless it can call a function or view of yours that does."
             )
         if unset := self._unset_settings():
             notes.append(f"Its policies read {name_list(unset)}. To fix a value, add --setting {unset[0]}=VALUE.")

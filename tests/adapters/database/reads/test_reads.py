@@ -8,6 +8,11 @@ from tests.adapters.database.conftest import on_all_databases
 from tests.support.database.reads import COUNTING, USERS, endless, query, refusal, schema
 from tests.support.sampling import sampled
 
+SESSION_FUNCTIONS = """
+CREATE FUNCTION choose(text, text) RETURNS text LANGUAGE sql AS 'SELECT set_config($1, $2, false)';
+CREATE FUNCTION hold(bigint) RETURNS void LANGUAGE sql AS 'SELECT pg_advisory_lock($1)';
+"""
+
 
 @on_all_databases
 async def test_queries_are_sent_as_people_write_them(db):
@@ -48,10 +53,11 @@ async def test_a_read_cannot_write(db, tmp_path):
 
 
 async def test_a_function_with_its_owners_rights_cannot_write_in_a_read(pg):
-    pg.sql(USERS + "CREATE FUNCTION wipe() RETURNS void LANGUAGE sql SECURITY DEFINER AS 'DELETE FROM users'")
+    pg.sql(USERS + SESSION_FUNCTIONS)
+    pg.sql("CREATE FUNCTION wipe() RETURNS void LANGUAGE sql SECURITY DEFINER AS 'DELETE FROM users'")
     client = pg.connect()
     assert (await refusal(client, "SELECT wipe()")).code == "read_only"
-    await refusal(client, "SELECT set_config('transaction_read_only', 'off', true), wipe()")
+    await refusal(client, "SELECT choose('transaction_read_only', 'off'), wipe()")
     assert pg.sql("SELECT count(*) FROM users") == [(1,)]
 
 
@@ -128,7 +134,8 @@ async def test_an_endless_query_is_stopped(db):
     client = db.connect(read_timeout_s=0.3)
     assert (await refusal(client, endless(db) + "SELECT sum(i) FROM n")).code == "timeout"
     if db.is_postgresql:
-        lifted = "SELECT set_config('statement_timeout', '0', false), pg_sleep(600)"
+        db.sql(SESSION_FUNCTIONS)
+        lifted = "SELECT choose('statement_timeout', '0'), pg_sleep(600)"
         assert (await refusal(client, lifted)).code == "timeout"
         assert running_queries(db) == 0
 
@@ -139,12 +146,12 @@ def running_queries(pg):
 
 
 async def test_a_pooled_session_keeps_nothing_of_a_read(pg):
-    pg.sql(USERS)
+    pg.sql(USERS + SESSION_FUNCTIONS)
     with pg.pooled() as url:
         client = pg.connect(url=url)
-        await query(client, "SELECT pg_advisory_lock(1), set_config('work_mem', '77MB', false)")
-        await refusal(client, "SELECT pg_advisory_lock(2), 1 / (id - 1) FROM users")
-        sleeping = asyncio.create_task(query(client, "SELECT pg_advisory_lock(3), pg_sleep(600)"))
+        await query(client, "SELECT hold(1), choose('work_mem', '77MB')")
+        await refusal(client, "SELECT hold(2), 1 / (id - 1) FROM users")
+        sleeping = asyncio.create_task(query(client, "SELECT hold(3), pg_sleep(600)"))
         while not await asyncio.to_thread(running_queries, pg):
             assert not sleeping.done()
         sleeping.cancel()

@@ -135,7 +135,9 @@ async def test_joins_and_histograms_do_not_get_around_the_grants_on_columns(my, 
 
 async def test_a_read_leaves_no_lock_or_variable(my):
     client = my.connect()
-    assert (await query(client, "SELECT GET_LOCK(DATABASE(), 0), @kept := 7"))["rows"] == [["1", "7"]]
+    my.sql("CREATE FUNCTION hold() RETURNS integer READS SQL DATA RETURN GET_LOCK(DATABASE(), 0)")
+    my.sql(f"GRANT EXECUTE ON FUNCTION hold TO '{client.settings.reader}'")
+    assert (await query(client, "SELECT hold(), @kept := 7"))["rows"] == [["1", "7"]]
     assert my.sql("SELECT IS_FREE_LOCK(DATABASE())") == [(1,)]
     results = await asyncio.gather(*(query(client, "SELECT @kept") for _ in range(12)))
     assert [result["rows"] for result in results] == [[[None]]] * 12
