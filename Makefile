@@ -24,7 +24,7 @@ POSTGRESQL_TESTS := \
   $(addprefix tests/adapters/database/connection/test_,connection.py silent_connections.py) \
   $(addprefix tests/adapters/database/setup/test_,setup.py setup_roles.py) \
   $(addprefix tests/adapters/database/write/test_,write_postgresql.py write_statements.py) \
-  tests/adapters/database/reads/test_reads.py \
+  $(addprefix tests/adapters/database/reads/test_,effects.py reads.py) \
   $(addprefix tests/faults/recovery/test_,move_to_postgresql.py postgresql_restore.py) \
   $(addprefix tests/server/runtime/connections/test_,password_rotation.py postgresql_home.py) \
   $(addprefix tests/system/conformance/test_,bus.py shared_limits.py store.py)
