@@ -49,6 +49,7 @@ class ErrorCode(StrEnum):
     CHANGED_SINCE = "changed_since"
     CHANGED_SINCE_READ = "changed_since_read"
     CHECK_DEADLINE = "check_deadline"
+    CHOICE_NEEDED = "choice_needed"
     CLOCK_SKEW = "clock_skew"
     COMPENSATION_UNCONFIRMED = "compensation_unconfirmed"
     CONFLICT = "conflict"

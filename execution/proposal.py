@@ -19,6 +19,7 @@ from execution.core.plans.selection import Selected
 from execution.text.phrases import join_phrases, phrase
 
 if TYPE_CHECKING:
+    from execution.core.calls.choices import Choice
     from execution.core.calls.risk_kinds import Risk
     from execution.core.command import Command
 
@@ -418,6 +419,8 @@ class CallView:
     """Its intent has described it without a diff, as that of a message does."""
     packed_changes: tuple[str, ...] = field(default=(), repr=False)
     """The compressed lists that also have the objects which `changes` only counts."""
+    choices: tuple[Choice, ...] = field(default=(), repr=False)
+    """What the system changes by itself during this undo. Only approvers get it."""
 
     @property
     def is_undone_on_request(self) -> bool:

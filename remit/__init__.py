@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from adapters.site_settings import SiteSettings
     from execution.core.calls.batches import Progress
     from execution.core.calls.changes import Change, ChangeAction, ChangeList, DecimalText, Headline
+    from execution.core.calls.choices import Choice
     from execution.core.calls.findings import Finding
     from execution.core.calls.footprint import FieldUse, Footprint
     from execution.core.calls.refusals import CREDENTIAL_MASK
@@ -113,6 +114,7 @@ __all__ = [
     "ChangeAction",
     "ChangeList",
     "Check",
+    "Choice",
     "Compensation",
     "Conflict",
     "Connector",
@@ -206,6 +208,7 @@ _MODULES = (
     "execution.intents.connectors.definition",
     "execution.core.calls.changes",
     "execution.core.calls.findings",
+    "execution.core.calls.choices",
     "execution.core.calls.written_values",
     "execution.core.plans.readiness",
     "execution.secrets.credentials",

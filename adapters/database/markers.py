@@ -118,6 +118,13 @@ class Marker:
         """Store a payload in a row of the marker table that stands for no write. It expires like the others."""
         await self._table.store(key, "{}", payload)
 
+    async def store_document(self, document: Mapping[str, Any]) -> None:
+        """Like `store`, under this marker's key and for `document` to read."""
+        await self._table.store(self.key, "{}", self._encrypted(document))
+
+    def _encrypted(self, document: Mapping[str, Any]) -> bytes | None:
+        return Fernet(self.secret).encrypt(zlib.compress(json.dumps(document).encode(), 1)) if self.secret else None
+
     async def mark_undone(self, record: Record) -> None:
         """Record that the write no longer stands."""
         await self._table.defer(
@@ -126,7 +133,7 @@ class Marker:
 
     async def write(self, record: Record, document: Mapping[str, Any]) -> int:
         """Fill in the marker, and return the size of its payload."""
-        payload = Fernet(self.secret).encrypt(zlib.compress(json.dumps(document).encode(), 1)) if self.secret else None
+        payload = self._encrypted(document)
         await self._table.store(self.key, record.summary, payload)
         return len(payload or b"")
 

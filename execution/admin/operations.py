@@ -20,7 +20,7 @@ from execution.core.calls.batches import is_amid_batches, runs_in_batches
 from execution.core.command import Approval, Command, DueSaga, Review, SagaState
 from execution.core.decisions.apply import is_aborting, void_approvals, withdraw_approval
 from execution.core.decisions.schedules import request_deadline_ms
-from execution.core.decisions.stale_approvals import OUTDATED, WAIVED, is_untouched
+from execution.core.decisions.stale_approvals import OUTDATED, is_untouched
 from execution.core.events import FactType
 from execution.core.next_action import open_review, release_held_steps, review_only_context
 from execution.core.pause_points import clear_pause_point, has_pause_point, set_pause_point
@@ -179,11 +179,11 @@ class Operations:
         return saga.approvals[-1]
 
     async def discard_preview(
-        self, command_id: str, *, approval_id: str, operator: str, beside: Beside, waive: bool = False
+        self, command_id: str, *, approval_id: str, operator: str, beside: Beside, reason: str = OUTDATED
     ) -> None:
         """Void a pending request with any signatures that it has. A worker previews the call and asks again.
 
-        With `waive`, the new preview of a whole object does not guard the fields that have changed.
+        `reason` says how the new preview differs: it can also be `WAIVED`, or a `put_back_reason`.
         """
 
         def journal_discard(saga: SagaState, draft: UnitOfWork) -> None:
@@ -194,7 +194,7 @@ class Operations:
                 raise OperationRefused("approval_expired")
             if not is_untouched(saga):
                 raise OperationRefused(ErrorCode.TOO_LATE, describe_progress(saga))
-            void_approvals(draft, WAIVED if waive else OUTDATED, by=operator)
+            void_approvals(draft, reason, by=operator)
             draft.unblock(Blocker.AWAITING_APPROVAL)
 
         await self._commit_change(command_id, operator, journal_discard, beside)

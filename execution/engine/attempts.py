@@ -81,6 +81,7 @@ from execution.engine.approval.revisions import void_if_revised
 from execution.engine.approval.rule_approval import verify_rule_approval
 from execution.engine.approval.two_approvers import check_second_approver
 from execution.engine.approval.undo_authority import has_persons_authority
+from execution.engine.approval.undo_choices import ask_for_choice, can_ask_for_choice
 from execution.engine.approval.write_limits import OutsideAccess, command_limit_problem
 from execution.engine.conflict_diff import conflict_facts, with_facts
 from execution.engine.context_switches import end_waiting_for_write
@@ -768,6 +769,7 @@ async def _record_response(leased: LeasedSaga, attempt: Attempt, outcome: WriteO
         ids = {"root_id": attempt.root_id, "command_id": command_id, "attempt_id": attempt.attempt_id}
         _LOG.warning("answer_lost", extra={"code": outcome.code, **ids})
     conflict = await conflict_facts(leased, command_id, outcome)
+    can_ask = await can_ask_for_choice(leased, outcome)
 
     def journal_result(draft: UnitOfWork) -> None:
         batch = reported_progress(outcome)
@@ -776,6 +778,9 @@ async def _record_response(leased: LeasedSaga, attempt: Attempt, outcome: WriteO
             queue_next_batch(draft, command_id)
             return
         settle_attempt(draft, current_attempt(draft, attempt, late_s), outcome)
+        if can_ask and is_untouched(draft.saga):
+            ask_for_choice(leased, draft, command_id)
+            return
         state = leased.step_state(draft.saga, command_id, but=attempt.attempt_id)
         if state.refusal is not None and state.repeat is ResendPolicy.NEVER:
             # The system may have applied the write despite its error, so a retry waits until a lookup would show it.

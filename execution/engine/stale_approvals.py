@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 
+from execution.core.calls.choices import choosing
 from execution.core.calls.waivers import waiving
 from execution.core.command import receipt_json
 from execution.core.decisions.apply import gate_of, record_message, record_receipt, void_approvals
@@ -59,6 +60,11 @@ async def preview_again(leased: LeasedSaga, step_id: str) -> Next | None:
     """Replace an outdated preview. Return None if the approval can be requested now."""
     if not (needs_new_preview(leased.saga) and _is_approved_by_preview(leased, step_id)):
         return None
+    with choosing(leased.saga):
+        return await _replace_previews(leased, step_id)
+
+
+async def _replace_previews(leased: LeasedSaga, step_id: str) -> Next | None:
     if leased.saga.kind is Kind.PLAN:
         return await leased.env.hooks.composite.preview_again(leased, step_id)
     async with leased.throttle_permit(step_id, urgent=False):

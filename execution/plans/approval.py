@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.admission.groups import StoredCall, argument_pointer
 from execution.admission.history import load_object_history
 from execution.catalog import Catalog, PreviousVersion
@@ -124,6 +125,8 @@ def has_lost_switch(leased: LeasedSaga, evidence: CallEvidence) -> bool:
 def _why_asked_again(saga: SagaState) -> str | None:
     if outdated_by(saga):
         return _OWN_CHANGE
+    if any(approval.reason == ErrorCode.CHOICE_NEEDED for approval in saga.approvals):
+        return "triggers change values that the plan's page did not show"
     if saga.approvals:
         return "its own approval was withdrawn"
     return None

@@ -176,6 +176,8 @@ def render_advice(work: WorkUndo) -> Iterator[RenderableType]:
         sentences.append(f"Rules that approved these changes are still active: {', '.join(work.active_rules)}.")
     if work.rest is not None:
         opening = "For the rest" if work.stage is Stage.STOPPED else "Older changes did not fit. Once this has ended"
+        if work.needs_choice:
+            opening = "To see what triggers change, and choose once for all"
         sentences.append(f"{opening}, run `{rest_command(work.rest)}`.")
     yield from (text_line(advice_with_home(sentence), "yellow") for sentence in sentences)
 

@@ -53,7 +53,7 @@ async def test_no_undo_deletes_an_overwritten_row_without_a_warning(release, db,
         "undoing": "changed_since",
         "waiting": "current_value_changed",
         "undoing with a plain key": "SUCCESS",
-        "undoing a deletion": "SUCCESS",
+        "undoing a deletion": "AWAITING_APPROVAL",
         "waiting for a new row": "SUCCESS",
     }
     assert db.sql("SELECT shop, cents FROM takings ORDER BY 1") == [
@@ -62,4 +62,4 @@ async def test_no_undo_deletes_an_overwritten_row_without_a_warning(release, db,
         ("undoing", 4500),
         ("waiting", 100),
     ]
-    assert db.sql("SELECT stock, (SELECT count(*) FROM line) FROM product") == [(70, 1)]
+    assert db.sql("SELECT stock, (SELECT count(*) FROM line) FROM product") == [(70, 0)]

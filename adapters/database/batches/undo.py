@@ -15,13 +15,13 @@ from adapters.database.batches.job import Job
 from adapters.database.batches.ledger import Position, read_position
 from adapters.database.batches.outcome import SHORTFALL, edited_note, removal_advice, undo_shortfall
 from adapters.database.batches.pending import PendingRows, pending_chunks
-from adapters.database.batches.restoring import Restoration, restore_families
+from adapters.database.batches.restoring import NEEDS_CHOICE, Restoration, restore_families
 from adapters.database.batches.trigger_check import FAMILIES_MAX, TriggerCheck
 from adapters.database.connection.client import Database
 from adapters.database.markers import Marker, Record
 from adapters.database.preview.trigger_guard import UNDO_GUARD, undo_scope
 from adapters.database.review.summary import rows
-from adapters.database.rows.changes import CHANGED_SINCE
+from adapters.database.rows.changes import CHANGED_SINCE, RowChange
 from adapters.database.rows.display import joined, row_name
 from adapters.database.rows.hidden_errors import without_hidden_values
 from adapters.database.rows.source import RowSource
@@ -29,7 +29,8 @@ from adapters.database.sets.judgement import Judgement
 from adapters.database.sets.row_set import RowSet
 from adapters.database.sets.storage import storage_of
 from adapters.database.undo.transaction import original_marker, require_record
-from remit import Call, Rejected, Result
+from adapters.database.undo.trigger_choices import ChoiceNeeded, remembering_cells, store_cells
+from remit import Batch, Call, Rejected, Result
 
 LEFT_CHARS_MAX: Final = 40_000
 """The room for the names of rows that are left. A result's output is cut at 64 KiB."""
@@ -49,6 +50,11 @@ class UndoJob(Job):
         assert call.original is not None
         super().__init__(replace(call, saved=call.original.saved))  # erasing the write makes both unreadable
         self._left: dict[str, list[str]] = {}
+        self._cells: list[RowChange] = []
+
+    async def apply(self) -> Result | Batch:
+        async with remembering_cells(self.call):
+            return await super().apply()
 
     async def _load(self, marker: Marker, record: Record | None) -> None:
         self._left = (record and await marker.document()) or {}
@@ -100,15 +106,14 @@ class UndoJob(Job):
             return 0
         families = ahead[: self.pace.share_of(len(ahead))]
         saved = pending.rows(families)
-        check = await TriggerCheck.start(self.call.client, self._source, saved)
+        check = await TriggerCheck.start(self.call, self._source, saved)
         if check:
             families = families[:FAMILIES_MAX]
             saved = pending.rows(families)
         judgement = await self._judge(saved)
-        outcome = await restore_families(self._source, judgement, families, until_s)
+        outcome = await restore_families(self._source, judgement, families, until_s, check)
+        self._cells = outcome.cells
         self._require_some_accepted(outcome)
-        if check:
-            await check.finish(outcome.restored)
         handled = families[: outcome.handled]
         left = judgement.left_from(handled[-1])
         self._note_left_rows(left)
@@ -133,7 +138,11 @@ class UndoJob(Job):
 
     def _require_some_accepted(self, outcome: Restoration) -> None:
         """If a trigger refuses all the first rows, its own message helps more than trying each of the others."""
-        if not self._record.is_undone and len(outcome.refusals) == outcome.handled:
+        if len(outcome.refusals) < outcome.handled:
+            return
+        if outcome.cells and not self.tally.done:
+            raise ChoiceNeeded(outcome.cells)
+        if not self._record.is_undone:
             raise outcome.refusals[0]
 
     def _require_some_restored(self) -> None:
@@ -141,6 +150,8 @@ class UndoJob(Job):
         tally = self.tally
         if not tally.left or tally.left < tally.done:
             return
+        if self._cells:
+            raise ChoiceNeeded(self._cells)
         sentences = [f"None of the {rows(tally.left)} can be restored now ({'; '.join(self._left)})."]
         if tally.edited:
             sentences.append(edited_note(tally.edited))
@@ -158,6 +169,8 @@ class UndoJob(Job):
                     room -= len(name) + _QUOTING_CHARS
 
     async def _commit(self, marker: Marker, record: Record) -> None:
+        if self._cells:
+            await store_cells(marker.session, self.call, self._cells)
         await marker.commit(record, self._left)
 
     def _result(self) -> Result:
@@ -168,13 +181,18 @@ class UndoJob(Job):
             listed = sum(map(len, self._left.values()))
             which = "each one" if listed == tally.left else f"the first {listed:,}"
             cause = "row security or later changes" if FORBIDDEN in self._left else "later changes"
+            if NEEDS_CHOICE in self._left:
+                cause = "what triggers would change" + (f", or {cause}" if len(self._left) > 1 else "")
             sentences.append(f"It left {rows(tally.left)} because of {cause}. `left_rows` lists {which}.")
         if tally.left and tally.edited:
             sentences.append(edited_note(tally.edited))
         if tally.left and tally.is_finished:
             data[SHORTFALL] = undo_shortfall(tally)
+        if NEEDS_CHOICE in self._left:
+            sentences.append("Another undo shows what triggers change, and its approver keeps that or has it put back.")
         if tally.remaining:
             data["left_for_later"] = tally.remaining
+        if tally.remaining and self._left.keys() != {NEEDS_CHOICE}:
             sentences.append("Another undo of the same command can restore them once nothing is in their way.")
         if tally.kept_times:
             sentences.append(f"It kept a newer timestamp in {rows(tally.kept_times)}.")

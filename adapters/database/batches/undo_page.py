@@ -10,7 +10,6 @@ from typing import Any, Final, cast
 from adapters.database.batches.ledger import read_chunk, read_position
 from adapters.database.batches.page import NOT_ATOMIC, trigger_note
 from adapters.database.batches.pending import PendingRows, pending_chunks
-from adapters.database.batches.trigger_check import cancellation_notes
 from adapters.database.batches.undo_survey import UndoSurvey
 from adapters.database.connection.client import Database
 from adapters.database.preview.findings import Findings
@@ -31,6 +30,7 @@ from adapters.database.sets.storage import storage_of
 from adapters.database.statement.clauses import Action
 from adapters.database.undo.reversal import reversed_changes
 from adapters.database.undo.transaction import original_marker, page_relatives, require_record
+from adapters.database.undo.trigger_choices import ChoicePage, choice_note
 from remit import Call, Change, ErrorCode, Preview, Rejected, RiskKind
 
 _LEFT: Final = (
@@ -60,6 +60,7 @@ async def preview(call: Call[Any, Database]) -> Preview:
         saved = pending.rows(pending.families[:SAMPLE_ROWS])
         sample = await _sample(source, saved, position.bookkeeping)
         salt = await page_salt(session, sample)
+        choice = await ChoicePage.read(source, call, (), is_by_column=True)
     remember_secrets(source.dialect, ((each, row) for each in sample for row in (each.before, each.after)))
     survey = UndoSurvey(call, catalog, position)
     await survey.compare()
@@ -76,7 +77,8 @@ async def preview(call: Call[Any, Database]) -> Preview:
     listed = list_changes([Part(as_stored(source.dialect, sample), is_sample=True)], relatives, is_proposal=False)
     counts = Counter({_reversed_event(event): count for event, count in position.saved.items()})
     rest = counts - Counter((change.table.label, change.action) for change in sample)
-    notes = [_LEFT, *trigger_note(scope.others), *cancellation_notes(scope), *migration.renamed, *listed.notes]
+    notes = [_LEFT, *trigger_note(scope.others), *migration.renamed, *listed.notes]
+    notes += filter(None, [choice_note(scope.updated, is_in_batches=True)])
     notes += overwrite_notes(source.dialect, (table for table, action, _ in events if action == "insert"))
     columns = {f"{table.label}.{name}" for table, _, written in events for name in written if name in table.visible}
     page = Preview(
@@ -88,10 +90,11 @@ async def preview(call: Call[Any, Database]) -> Preview:
             all_changes=(),
         ),
         state={"rows": counts.total(), "lost": migration.lost, "assumed": migration.assumed, "salt": salt},
-        findings=tuple(_findings(obstacles, migration.warning)),
+        findings=tuple(_findings(obstacles, migration.warning, choice.warning)),
         facts=display.facts(counts, columns, counts.total()),
         in_batches=True,
-        memo=UNDO_GUARD.memo(scope),
+        memo=UNDO_GUARD.memo(scope) | choice.memo,
+        choices=choice.choices(),
     )
     unrestored = scope.unrestored_note(source.dialect, ((table, REVERSE[action]) for table, action, _ in events))
     return replace(page, changes=scope.applied_to(page.changes, unrestored))
@@ -118,9 +121,10 @@ def _counted(label: str, action: Action, count: int) -> Change:
     return Change(kind="row", name=f"{label}: {rows(count)} not shown", action=display.ACTIONS[action], count=count)
 
 
-def _findings(obstacles: str, after_migration: str) -> Findings:
+def _findings(obstacles: str, after_migration: str, of_triggers: str) -> Findings:
     findings = Findings()
     findings.add(RiskKind.WARNING, obstacles)
     findings.add(RiskKind.NOT_ATOMIC, NOT_ATOMIC)
     findings.add(RiskKind.WARNING, after_migration)
+    findings.add(RiskKind.WARNING, of_triggers)
     return findings

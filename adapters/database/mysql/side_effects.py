@@ -42,6 +42,9 @@ class MysqlMonitor(Monitor):
     async def start(cls, writer: RowSource, database: Database, tables: Collection[Table], *, keeps_rows: bool) -> Self:
         return cls(writer, database, tables, await _handler_counts(writer.session))
 
+    async def restarted(self) -> Self:
+        return replace(self, baseline=await _handler_counts(self.writer.session), found=Counts())
+
     async def read(self, listed: Sequence[RowChange], expected: Counts) -> list[TableEffect]:
         unlisted = expected - Counter((change.table.root, change.action) for change in listed)
         events = {(change.table, change.action) for change in listed}

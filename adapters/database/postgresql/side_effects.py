@@ -66,6 +66,9 @@ class PostgresqlMonitor(Monitor):
     async def start(cls, writer: RowSource, database: Database, tables: Collection[Table], *, keeps_rows: bool) -> Self:
         return cls(writer, database, await RowCounter.start(writer))
 
+    async def restarted(self) -> Self:
+        return replace(self, counter=await RowCounter.start(self.writer))
+
     @staticmethod
     async def counters(session: Session) -> Counters:
         rows = (await ask(session, _COUNTERS)).rows

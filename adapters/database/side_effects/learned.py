@@ -30,7 +30,12 @@ def _key(found: Forecast) -> str:
         for statement in [effect.screened.statement]
     }
     triggers = {(table.root, each.name, each.code, each.called_code) for each, table in found.triggers.items()}
-    return _PREFIX + hashlib.sha256(ascii((sorted(statements), sorted(triggers))).encode()).hexdigest()[:32]
+    return key_of((sorted(statements), sorted(triggers)))
+
+
+def key_of(subject: object) -> str:
+    """Return the key of the marker table's row that holds what was learned about a call or an undo."""
+    return _PREFIX + hashlib.sha256(ascii(subject).encode()).hexdigest()[:32]
 
 
 def _rows(effect: Effect) -> int:

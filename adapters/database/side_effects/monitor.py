@@ -28,6 +28,10 @@ class Monitor(Part):
         """Start before the first statement. `tables` are those that the statements and their cascades change."""
 
     @abstractmethod
+    async def restarted(self) -> Self:
+        """Return a monitor that counts from now on. Its rows may still start with the transaction."""
+
+    @abstractmethod
     async def read(self, listed: Sequence[RowChange], expected: Counts) -> list[TableEffect]:
         """Return the tables with more changes than expected. Their counts are the excess, but `rows` has all rows."""
 

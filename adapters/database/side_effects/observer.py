@@ -43,6 +43,10 @@ class Observer:
         monitor = Monitor.of(database.settings.kind)
         return cls(writer, await monitor.start(writer, database, tables, keeps_rows=keeps_rows), is_undo)
 
+    async def restarted(self) -> Observer:
+        """Return an observer that no longer counts the transaction's changes so far."""
+        return replace(self, monitor=await self.monitor.restarted()) if self.monitor else self
+
     async def stored_rows(self, listed: Sequence[RowChange]) -> StoredRows:
         """Read the `stored` rows of `side_effects` beforehand, in a round trip that is made anyway."""
         compared = (each for each in listed if self.monitor and each.after and "select" in each.table.rights)

@@ -1,22 +1,22 @@
 """Finds the values that an undo's triggers have changed without reversing what the write's triggers did.
 
-A trigger that takes stock for each new order line takes it again when an undo restores a deleted line. Timestamps,
-version counters, totals that are computed afresh from other rows, and inserted rows are expected to move on.
+A trigger that takes stock for each new order line takes it again when an undo restores a deleted line. One that
+computes a total afresh is right, and Remit cannot always tell the two apart, so a person decides. A guess from a name,
+a type or the code only ever leaves a value alone: timestamps, version counters, aggregates and inserted rows move on.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
 from decimal import Decimal, InvalidOperation
 from typing import Final
 
 from adapters.database.preview.trigger_adjustments import assigned_values, settable_columns
 from adapters.database.rows.catalog import Table, Trigger
-from adapters.database.rows.changes import CHANGED_SINCE, RowChange, Value, pick
+from adapters.database.rows.changes import RowChange, Value, pick
 from adapters.database.rows.dialect import Dialect
-from adapters.database.rows.display import row_name
 from adapters.database.rows.timestamps import carries_meaning, holds_times, words
 from adapters.database.side_effects.leftovers import is_timestamp, paired
 from adapters.database.side_effects.model import TableEffect
@@ -38,6 +38,8 @@ class TriggerComparison:
         own_changes: The undo's own changes.
         has_first_values: No trigger of the write changed a value before one of its statements did. Only then does the
             undo know what its own rows held at the start.
+        unmeasured: For a write that did not measure its side effects, the columns that it may have changed, by a
+            table's `root`. The other columns of those tables are still compared.
     """
 
     dialect: Dialect
@@ -45,36 +47,40 @@ class TriggerComparison:
     triggers: Collection[Trigger]
     own_changes: Sequence[RowChange]
     has_first_values: bool
+    unmeasured: Mapping[str, Collection[str]] = field(default_factory=dict)
 
     def require_readable(self, of_undo: Sequence[TableEffect]) -> None:
         """Raises Rejected if only the undo's triggers have updated a table, and Remit cannot tell which rows."""
         for write, undo in paired(self.of_write, of_undo):
             is_unread = undo.has_unread_updates and not undo.changes("update")
             if is_unread and not (write.counts or write.may_have_more or self._only_keeps_books(undo.table)):
-                raise not_reversed(f"rows of {undo.table.label} that Remit cannot read")
+                raise Rejected(
+                    ErrorCode.OUTCOME_DIFFERS,
+                    f"The undo's triggers would change rows of {undo.table.label}, which does not reverse what the "
+                    "command did. Remit cannot read those rows to show them, so the undo was rolled back.",
+                )
 
-    def cancellations(self, of_undo: Sequence[TableEffect]) -> list[RowChange]:
-        """Return the updates that take such values back to just before the undo. Raises Rejected if it must not."""
+    def unreversed(self, of_undo: Sequence[TableEffect]) -> list[RowChange]:
+        """Return each such cell as a change of one column, from just before the undo to now."""
         own = {(each.table.root, pick(each.row, each.table.key)) for each in self.own_changes}
         found = []
         for write, undo in paired(self.of_write, of_undo):
             table = undo.table
-            if write.has_unread_updates or (write.may_have_more and not write.rows):
+            is_unread = write.has_unread_updates or (write.may_have_more and not write.rows)
+            if is_unread and table.root not in self.unmeasured:
                 continue  # the result reports that these could not be compared
             earlier = {change.id: change for change in write.rows}
             columns = {name for change in undo.changes("update") for name in change.written}
+            columns.difference_update(self.unmeasured.get(table.root, ()))
             compared = {name for name in columns if not self._moves_on(name, write, undo)}
             adjusted = self._adjusted_columns(table)
             for change in undo.changes("update"):
                 names = compared - adjusted if (table.root, change.id) in own else compared
-                wrong = tuple(
-                    name
+                found += [
+                    _cell(change, name)
                     for name in change.written
-                    if name in names and self._must_cancel(earlier.get(change.id), change, name)
-                )
-                if wrong:
-                    old = {name: (change.before or {})[name] for name in wrong}
-                    found.append(RowChange(table, change.id, change.row, {**change.row, **old}, wrong))
+                    if name in names and self._is_unreversed(earlier.get(change.id), change, name)
+                ]
         return found
 
     def _adjusted_columns(self, table: Table) -> set[str]:
@@ -118,8 +124,8 @@ class TriggerComparison:
         )
         if is_timestamp(self.dialect, table, name, of_undo[0].row[name]) and not carries_meaning(table.columns[name]):
             return True
-        first = self._difference(of_write, name)
-        second = self._difference(of_undo, name)
+        first = difference(self.dialect, of_write, name)
+        second = difference(self.dialect, of_undo, name)
         if not (first and second):
             return False
         values = self._assigned(table, name)
@@ -140,7 +146,7 @@ class TriggerComparison:
             if key.parent == (parent.schema, parent.name)
         )
 
-    def _must_cancel(self, write: RowChange | None, undo: RowChange, name: str) -> bool:
+    def _is_unreversed(self, write: RowChange | None, undo: RowChange, name: str) -> bool:
         if write is not None and write.action != "update":
             return False  # the write's triggers made the row, so it has no earlier value
         if write is None or name not in write.written:
@@ -148,46 +154,35 @@ class TriggerComparison:
         is_untouched = (undo.before or {})[name] == write.row[name]
         if is_untouched and undo.row[name] == (write.before or {})[name]:
             return False
-        if _are_opposite(self._difference([write], name), self._difference([undo], name)):
-            return False
-        if is_untouched:
-            return True
-        table = undo.table
-        subject = row_name(self.dialect, table, undo.row) if table.visible_key else f"A row of {table.label}"
-        raise Rejected(
-            CHANGED_SINCE,
-            f"{subject} was changed ({name}) after this command, and the undo's triggers would overwrite that value. "
-            "The undo was rolled back.",
-        )
+        return not _are_opposite(difference(self.dialect, [write], name), difference(self.dialect, [undo], name))
 
-    def _difference(self, changes: Sequence[RowChange], name: str) -> Decimal | None:
-        """Return how much these updates add to a column, or None unless it holds numbers."""
-        total = Decimal(0)
-        try:
-            for change in changes:
-                total += self._number(change.table, name, change.row[name])
-                total -= self._number(change.table, name, (change.before or {})[name])
-        except InvalidOperation:
-            return None
-        return total if total.is_finite() else None
 
-    def _number(self, table: Table, name: str, value: Value) -> Decimal:
-        """Raises InvalidOperation. A total can start as null."""
-        column = table.columns[name]
-        text = str(self.dialect.show(value, column)) if isinstance(value, str) else "0"
-        return Decimal(re.sub(r"[^\d-]", "", text) if column.base == "money" else text)
+def _cell(change: RowChange, name: str) -> RowChange:
+    names = (*change.table.key, name)
+    before, after = ({each: row[each] for each in names} for row in (change.before or {}, change.row))
+    return RowChange(change.table, change.id, before, after, (name,))
+
+
+def difference(dialect: Dialect, changes: Sequence[RowChange], name: str) -> Decimal | None:
+    """Return how much these updates add to a column, or None unless it holds numbers."""
+    total = Decimal(0)
+    try:
+        for change in changes:
+            total += _number(dialect, change.table, name, change.row[name])
+            total -= _number(dialect, change.table, name, (change.before or {})[name])
+    except InvalidOperation:
+        return None
+    return total if total.is_finite() else None
+
+
+def _number(dialect: Dialect, table: Table, name: str, value: Value) -> Decimal:
+    """Raises InvalidOperation. A total can start as null."""
+    column = table.columns[name]
+    text = str(dialect.show(value, column)) if isinstance(value, str) else "0"
+    return Decimal(re.sub(r"[^\d-]", "", text) if column.base == "money" else text)
 
 
 def _are_opposite(first: Decimal | None, second: Decimal | None) -> bool:
     if first is None or second is None:
         return False
     return abs(first + second) <= min(abs(first) * _ROUNDING, _ROUNDING)
-
-
-def not_reversed(what: str) -> Rejected:
-    """Return the refusal of an undo whose triggers have an effect that Remit cannot cancel."""
-    return Rejected(
-        ErrorCode.OUTCOME_DIFFERS,
-        f"The undo's triggers would change {what}, which does not reverse what the command did. Remit cannot cancel "
-        "that, so the undo was rolled back.",
-    )

@@ -103,6 +103,11 @@ class SqliteMonitor(Monitor):
             await _create(writer, logs[-1])
         return cls(writer, logs)
 
+    async def restarted(self) -> Self:
+        for log in self.logs:
+            await self.writer.session.run(f"DELETE FROM {log.name}")
+        return self
+
     @staticmethod
     async def counters(session: Session) -> Counters:
         return {WHOLE_DATABASE: (0, (await session.run("SELECT total_changes()")).rows[0][0], 0)}

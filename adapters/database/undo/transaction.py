@@ -35,11 +35,12 @@ from adapters.database.side_effects.counters import RowCounter
 from adapters.database.side_effects.model import Counts
 from adapters.database.side_effects.observer import Observer
 from adapters.database.side_effects.unreversed import TriggerComparison
-from adapters.database.undo.cancelling import cancel_unreversed, cancellation_note
 from adapters.database.undo.edited_values import EditedRow, report_edited_row
 from adapters.database.undo.restoring import restore
 from adapters.database.undo.reversal import Reversal, plan_reversal
 from adapters.database.undo.saved_rows import Saved, load
+from adapters.database.undo.trigger_choices import ChoicePage, SignedChoice, choice_note, remembering_cells
+from adapters.database.undo.trigger_results import Settled, settle
 from adapters.database.undo.unchecked_upserts import STATE_SUFFIX, existing_rows_warning
 from adapters.database.undo.unseen_rows import unseen_rows_warning
 from remit import Call, ChangeList, Preview, Rejected, Result, RiskKind
@@ -88,6 +89,7 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
         scope = await undo_scope(source, events_of(reversal.changes))
         UNDO_GUARD.require_approved(scope, call.memo)
         unseen_warning = await unseen_rows_warning(source, reversal.changes)
+        choice = await _choice_page(source, call, scope, reversal.changes)
     effects = saved.side_effects or ()
     call.planned["undone"] = overlay
     call.planned["side_effects"] = [*planned_effects, saved.side_effects]
@@ -100,7 +102,7 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
     notes = tuple(display.trigger_notes(scope.others, is_undo=True))
     notes += tuple(report.undo_notes(source.dialect, report.in_other_rows(effects, changes)))
     if saved.side_effects is not None:
-        notes += tuple(filter(None, [cancellation_note(scope)]))
+        notes += tuple(filter(None, [choice_note(None if scope.unknown else scope.tables)]))
     notes += tuple(overwrite_notes(source.dialect, (change.table for change in changes if change.before is None)))
     notes += tuple(filter(None, (*saved.migration.renamed, reversal.newer.notice)))
     findings = Findings()
@@ -110,11 +112,13 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
     findings.add(RiskKind.POSSIBLE_LOSS, may_have_existed)
     warned = STATE_SUFFIX if may_have_existed else ""
     findings.add(RiskKind.WARNING, saved.migration.warning)
+    findings.add(RiskKind.WARNING, choice.warning)
     findings.add(RiskKind.MAY_FAIL, unseen_warning)
     findings.add(RiskKind.DETAIL, *listed.notes)
     return Preview(
         scope.applied_to(replace(listed, notes=(*notes, *listed.notes)), unrestored),
-        state=original.key + salt + warned + saved.migration.state_suffix,  # the marker fixes the rows and their values
+        # The marker fixes the rows and their values.
+        state=original.key + salt + warned + choice.state_suffix + saved.migration.state_suffix,
         findings=tuple(findings),
         facts=display.facts(
             {(change.table.label, change.action) for change in changes},
@@ -122,9 +126,20 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
             len(changes),
         ),
         is_provisional=reversal.is_provisional,
-        memo=UNDO_GUARD.memo(scope),
+        memo=UNDO_GUARD.memo(scope) | choice.memo,
+        choices=choice.choices(effects),
         footprint=await asyncio.to_thread(undo_footprint, changes),
     )
+
+
+async def _choice_page(
+    source: RowSource, call: Call[Any, Database], scope: TriggerScope, changes: Sequence[RowChange]
+) -> ChoicePage:
+    """Only a preview that a person sees, or that must equal such a one, gets the cells. A rollback has no choice."""
+    is_shown = call.memo is None or call.stage in ("proposal", "turn")
+    if scope.fired and is_shown and not _is_rollback(call):
+        return await ChoicePage.read(source, call, changes)
+    return ChoicePage.unchanged(source.dialect, call)
 
 
 def _is_rollback(call: Call[Any, Database]) -> bool:
@@ -150,7 +165,7 @@ def _remember_secrets(dialect: Dialect, changes: Sequence[RowChange]) -> None:
 async def apply(call: Call[Any, Database]) -> Result:
     """Restore the rows in one transaction, once."""
     catalog = await open_catalog(call.client)
-    async with claimed(call) as (marker, earlier):
+    async with remembering_cells(call), claimed(call) as (marker, earlier):
         if result := await _earlier_result(call, marker, earlier):
             return result
         original = original_marker(marker.session, call)
@@ -185,24 +200,30 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
         await restore(source, reversal.steps)
     if reached := await counter.unexplained(reversal.cascades, only=_counted_tables(reversal)):
         raise Rejected(CHANGED_SINCE, f"The undo would also change rows in {reached[0]} that Remit cannot see.")
-    return await _settle_triggers(observer, marker, saved, reversal, scope, known_steps)
+    return await _settle_triggers(observer, marker, saved, reversal, scope, known_steps, SignedChoice.of(call))
 
 
 async def _settle_triggers(
-    observer: Observer, marker: Marker, saved: Saved, reversal: Reversal, scope: TriggerScope, known_steps: Attribution
+    observer: Observer,
+    marker: Marker,
+    saved: Saved,
+    reversal: Reversal,
+    scope: TriggerScope,
+    known_steps: Attribution,
+    choice: SignedChoice,
 ) -> dict[str, Any]:
     """Check what the undo's triggers have done, and return the document for its marker. Raises Rejected."""
     source = observer.writer
     document: dict[str, Any] = {"counts": {"rows": len(reversal.changes)}}
     if saved.side_effects is None:
-        effects = await observer.side_effects(reversal.own_changes, Counts())
-        cancelled = ""
+        settled = Settled(await observer.side_effects(reversal.own_changes, Counts()))
     else:
         fired = [trigger for trigger, _ in scope.fired]
         comparison = TriggerComparison(
             source.dialect, saved.side_effects, fired, reversal.own_changes, saved.has_first_values
         )
-        effects, cancelled = await cancel_unreversed(observer, comparison)
+        settled = await settle(observer, comparison, choice)
+    effects = settled.effects
     if effects:
         document["output"] = {"by_triggers": report.output(source.dialect, effects)}
     if saved.side_effects is None:
@@ -215,9 +236,9 @@ async def _settle_triggers(
     await attribution.record(marker, attribution.steps_of(left.causes))
     if left.rows:
         document.setdefault("output", {})["still_different"] = report.first_rows(source.dialect, left.rows)
-    if fields := left.wrong_fields(source.dialect, reversal.own_changes):
+    if fields := [name for name in left.wrong_fields(source.dialect, reversal.own_changes) if name not in settled.kept]:
         document["data"] = {"stored_differently": fields[: display.PARTS_MAX]}
-    notices = [saved.migration.loss, reversal.newer.notice, cancelled, left.notice]
+    notices = [saved.migration.loss, reversal.newer.notice, settled.notice, left.notice]
     return document | {"notice": " ".join(filter(None, notices))}
 
 

@@ -31,6 +31,8 @@ CAUTION_KIND_FIELD: Final = "remit_caution_kind"
 """The `RiskKind` of the cautions in the list of changes, unless it is the general one. Comparisons ignore it."""
 FINDINGS_FIELD: Final = "remit_findings"
 """The findings of a connector's preview as JSON. They give its warning's sentences a kind. Comparisons ignore them."""
+CHOICES_FIELD: Final = "remit_choices"
+"""What the system changes by itself during an undo, and whether that is kept or put back, as JSON."""
 LOST_TEXT_FIELD: Final = "remit_lost_text"
 """The texts of which the write removes much, as JSON: for each, where it is and how much it loses."""
 CUT_OFF_FIELD: Final = "remit_cut_off"
@@ -141,6 +143,7 @@ class PreviewData:
     doubt: str | None = _stored_as(DOUBT_FIELD)
     caution_kind: str | None = _stored_as(CAUTION_KIND_FIELD)
     findings_json: str | None = _stored_as(FINDINGS_FIELD)
+    choices_json: str | None = _stored_as(CHOICES_FIELD)
     changes_json: str | None = _stored_as(CHANGES_FIELD)
     packed_changes: str | None = _stored_as(ALL_CHANGES_FIELD)
     change_context_json: str | None = _stored_as(CHANGE_CONTEXT_FIELD)

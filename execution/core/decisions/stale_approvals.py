@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from _remit.error_codes import ErrorCode
+from execution.core.calls.choices import PUT_BACK
 from execution.core.calls.order import CHANGED_BY, SHIFTED_BY
 from execution.core.calls.risks import NEW_RISK
 from execution.core.command import SagaState
@@ -21,7 +23,7 @@ OUTDATED: Final = "outdated"
 """The reason with which an approver has a waiting request replaced, because its objects have changed."""
 WAIVED: Final = "waived"
 """The same, if the new preview need not guard the fields that have changed."""
-_OUTDATES_PREVIEW: Final = (STALE, OUTDATED, WAIVED, NEW_RISK, "policy", "run_time_missed")
+_OUTDATES_PREVIEW: Final = (STALE, OUTDATED, WAIVED, NEW_RISK, ErrorCode.CHOICE_NEEDED, "policy", "run_time_missed")
 
 
 def has_stale_approval(saga: SagaState, now_ms: int) -> bool:
@@ -42,7 +44,7 @@ def needs_new_preview(saga: SagaState) -> bool:
     if not saga.approvals or not is_untouched(saga):
         return False
     reason = saga.approvals[-1].reason or ""
-    if reason.startswith(SHIFTED_BY):
+    if reason.startswith((SHIFTED_BY, PUT_BACK)):
         return True
     # A single command stores its new preview in the commit that voids its approval.
     return reason in _OUTDATES_PREVIEW or (saga.kind is Kind.PLAN and reason.startswith(CHANGED_BY))

@@ -55,8 +55,10 @@ class StayReason(StrEnum):
     BLOCKED: a later command that wrote the same field, or may have, stays. WITH_PLAN: another call of its plan stays.
     OWN_UNDO: it ran in batches, cannot be checked for later changes, or its plan reaches beyond the chosen systems.
     NOT_ALLOWED: its undo takes a post down, which needs the `repair` role. HARMLESS: there is nothing to put back.
+    CHOICE_NEEDED: its undo was rolled back, and the next round's page shows what triggers did in it.
     """
 
+    CHOICE_NEEDED = "choice_needed"
     EDITED = "edited"
     BLOCKED = "blocked"
     WITH_PLAN = "with_plan"

@@ -10,6 +10,7 @@ from pydantic import BaseModel
 
 from execution.core.calls.batches import Progress
 from execution.core.calls.changes import ChangeList
+from execution.core.calls.choices import Choice
 from execution.core.calls.findings import Finding
 from execution.core.plans.readiness import Startup
 from execution.intents.model import ArgsT, ClientT, Context, DefinitionError, Result
@@ -68,6 +69,8 @@ class Call(Context[ArgsT, ClientT]):
         stage: Why a preview runs. All calls of a plan are previewed for the "proposal", for each "review" of its page,
             and at its "start" after the approval. A call is previewed by itself at its "turn", and again just before
             its "write", which is also the stage of every other function. That last preview must miss no change.
+        put_back: In an undo's preview, the names of the `choices` that the approver wants put back. It is None unless
+            the approver has asked for this preview, so keep them in the `memo`.
     """
 
     approved: Any = None
@@ -82,6 +85,7 @@ class Call(Context[ArgsT, ClientT]):
     timeout_s: float = 60.0
     plan_id: str = ""
     stage: Literal["proposal", "review", "start", "turn", "write"] = "write"
+    put_back: frozenset[str] | None = None
 
 
 @dataclass(frozen=True)
@@ -123,6 +127,8 @@ class Preview:
             same agent made within a day. Remit stores only digests. They are not needed at the stage "write".
         if_cut: Set it if the approver must see every value whole. Where the page would cut one, the call is refused
             with this advice for the agent.
+        choices: In an undo, what the system changes by itself. If `apply` meets such a change that the page did not
+            show, it rolls back and raises `Rejected("choice_needed")`. Remit then previews the undo and asks again.
     """
 
     changes: ChangeList
@@ -145,6 +151,7 @@ class Preview:
     findings: Sequence[Finding] = ()
     cumulative_effects: Sequence[str] = field(default=(), repr=False)
     if_cut: str = ""
+    choices: Sequence[Choice] = field(default=(), repr=False)
 
     def __post_init__(self) -> None:
         added = [each.text for each in self.findings if each.is_warning and each.text not in self.warning]

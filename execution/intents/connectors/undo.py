@@ -10,6 +10,7 @@ from typing import Any, Final
 from _remit.error_codes import ErrorCode
 from execution.catalog import CatalogEntry, UndoOutlook
 from execution.core.calls.check_fields import PreviewData
+from execution.core.calls.choices import choices_to_json, chosen_names
 from execution.core.calls.undo import CHANGED_SINCE, NOTHING_TO_UNDO, SAVED_DAYS
 from execution.core.calls.written_values import NOT_KEPT, WrittenValue, cannot_compare
 from execution.core.command import Command, SagaState, StepContext
@@ -28,11 +29,11 @@ from execution.intents.connectors.calls import (
     conditional_step,
     saved_value,
 )
-from execution.intents.connectors.definition import Call, ConditionalWrite, Done
+from execution.intents.connectors.definition import Call, ConditionalWrite, Done, Preview
 from execution.intents.connectors.readiness import with_readiness
 from execution.intents.connectors.reversal import was_reversed
 from execution.intents.excerpts import excerpt
-from execution.intents.model import Check, Intent
+from execution.intents.model import Check, Intent, Result
 from execution.intents.objects.saved_secrets import decrypted_values
 from execution.intents.redaction import mask_secrets, secrets_of
 from execution.intents.undo.compiler import (
@@ -113,8 +114,22 @@ class _UndoBinding(ConnectorBinding):
             attempt=context.attempt_number,
             is_resend=context.unproven > 0,
             original=done,
+            put_back=chosen_names(),
         )
         return await self._with_own_values(own, ports, context)
+
+    def _preview_result(self, call: Call[Any, Any], preview: Preview) -> Result:
+        result = super()._preview_result(call, preview)
+        if not preview.choices:
+            return result
+        secrets = secrets_of(call.settings)
+        choices = [
+            replace(choice, values=[[mask_secrets(text, secrets) for text in row] for row in choice.values])
+            for choice in preview.choices
+        ]
+        return replace(
+            result, data=replace(PreviewData.of(result.data), choices_json=choices_to_json(choices)).stored()
+        )
 
     async def read_written_values(
         self, ports: Ports, original: SagaState, installation: str, is_undone: bool

@@ -16,6 +16,7 @@ from execution.catalog import Catalog
 from execution.core.calls.attachments import unsealed_plan
 from execution.core.calls.call_risks import STATUS_WARNINGS, SignedCall, call_risks
 from execution.core.calls.check_fields import PreviewData
+from execution.core.calls.choices import choices_in
 from execution.core.calls.member_order import ordered_arguments
 from execution.core.calls.risk_kinds import Gravity, RiskKind, risks_of_kind
 from execution.core.calls.signed_changes import UNKNOWN
@@ -211,6 +212,7 @@ def _with_preview(call: CallView, preview: Preview) -> CallView:
         replaces_nothing=signed.changes == UNKNOWN and any(_describes_effect(each.data) for each in receipts.values()),
         may_ask_again=any(each.is_unseen for each in checked.values()),
         changes=signed.changes,
+        choices=choices_in(signed.results),
         packed_changes=tuple(each.packed_changes for each in checked.values() if each.packed_changes),
     )
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from _remit.error_codes import ErrorCode
 from execution.core.calls.attachments import full_subject
 from execution.core.calls.undo import CHANGED_SINCE, NOTHING_TO_UNDO
 from execution.core.command import SagaState
@@ -54,7 +55,12 @@ class Round:
     @property
     def rest(self) -> Selection | None:
         """What to undo next."""
-        return self.selected.selection if self.unreached else older_rest(self.selected)
+        return self.selected.selection if self.unreached or self.needs_choice else older_rest(self.selected)
+
+    @property
+    def needs_choice(self) -> bool:
+        """Whether an undo was rolled back for a choice, which the next round asks for."""
+        return any(stay.reason is StayReason.CHOICE_NEEDED for stay in self.stays)
 
 
 def older_rest(selected: Selected) -> Selection | None:
@@ -90,7 +96,7 @@ def load_round(conn: Connection, plan: SagaState) -> Round | None:
         undo_id = progress.command_at(position)
         undo = registry.load_saga(conn, undo_id) if undo_id else None
         refusals.append(_refusal(conn, writes[position - 1], code, undo))
-        if undo is not None and undo.attempts:
+        if undo is not None and undo.attempts and code != ErrorCode.CHOICE_NEEDED:
             rejected.add(writes[position - 1])
     stays = list(sorting.stays)
     if refusals:
@@ -116,6 +122,8 @@ def _refusal(conn: Connection, write: AgentWrite, code: str, undo: SagaState | N
         if undo is None or not undo.attempts:
             messages.insert(0, _EDITED_LATE)
         return Stay(write, StayReason.EDITED, " ".join(messages))
+    if code == ErrorCode.CHOICE_NEEDED:
+        return Stay(write, StayReason.CHOICE_NEEDED, " ".join(messages))
     return Stay(write, StayReason.REFUSED, " ".join(messages) or f"Its undo ended with {code}.")
 
 
@@ -144,7 +152,7 @@ def find_earlier_round(conn: Connection, tenant: str, selection: Selection) -> t
         if found is None:
             continue
         earlier = found.selected.earlier_stays
-        if found.selected.selection == selection and found.unreached:
+        if found.selected.selection == selection and (found.unreached or found.needs_choice):
             stays = [*earlier, *(stay for stay in found.stays if stay.write in found.rejected)]
         elif found.selected.selection == selection:
             stays = [stay for stay in earlier if stay.write.written_at_ms >= selection.until_ms]

@@ -53,6 +53,7 @@ from execution.views.results.undone import is_undone_as_shown
 from execution.views.titles import command_title
 
 REASONS: Final = {
+    StayReason.CHOICE_NEEDED: "In need of your choice about what triggers change",
     StayReason.EDITED: "Edited since",
     StayReason.BLOCKED: "Blocked by a later change that stays",
     StayReason.WITH_PLAN: "Part of a plan that stays",
@@ -196,6 +197,11 @@ class WorkUndo:
     def outlook(self) -> str:
         """What the approver must know about the run."""
         return f"{_GOES_ON if self.goes_past_refusals else _STOPS} {_IS_FINAL}"
+
+    @property
+    def needs_choice(self) -> bool:
+        """Whether the next round asks for a choice."""
+        return any(stay.reason is StayReason.CHOICE_NEEDED for stay in self.stays)
 
     @property
     def undone_count(self) -> int:

@@ -82,6 +82,18 @@ _UnguardOption = Annotated[
         "unless the call sets them.",
     ),
 ]
+_PutBackOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--put-back",
+        metavar="COLUMN",
+        help="In an undo, put back what triggers change in this column, and show the new page. Repeatable.",
+    ),
+]
+_KeepOption = Annotated[
+    list[str] | None,
+    typer.Option("--keep", metavar="COLUMN", help="Reverse an earlier --put-back, and show the new page. Repeatable."),
+]
 _HashesOption = Annotated[
     list[str] | None,
     typer.Option(
@@ -92,7 +104,7 @@ _HashesOption = Annotated[
     ),
 ]
 _APPROVE_SECTIONS: Final = {
-    "Read the proposal": "--show --full --preview-again --unguard-changed",
+    "Read the proposal": "--show --full --preview-again --unguard-changed --put-back --keep",
     "Approve it": "--hash --operator-key --at --allow-similar --allow-hour --under",
     "Approve several proposals": "--many --access --agent --site --limit",
 }
@@ -136,19 +148,16 @@ def approve(
     unguard_changed: _UnguardOption = False,
     allow_hour: _AllowHourOption = False,
     under: _UnderOption = None,
+    put_back: _PutBackOption = None,
+    keep: _KeepOption = None,
 ) -> None:
     """Show a proposal and approve it.
 
     In a terminal, this then waits a few seconds and prints the outcome. The exit code is that of the approval.
     """
-    if unguard_changed and not preview_again:
-        fix = "Run `remit approve COMMAND --preview-again --unguard-changed`."
-        raise CommandFailed(ErrorCode.USAGE, "--unguard-changed needs --preview-again.", fix, ExitCode.USAGE)
-    if preview_again and (command is None or hashes):
-        fix = "Run `remit approve COMMAND --preview-again`, which shows the new hash."
-        raise CommandFailed(
-            ErrorCode.USAGE, "--preview-again needs one command ID, and no --hash.", fix, ExitCode.USAGE
-        )
+    is_choice = bool(put_back or keep)
+    _check_preview_options(command, hashes, again=preview_again, unguards=unguard_changed, is_choice=is_choice)
+    preview_again = preview_again or is_choice
     if run_at is not None and command is None:
         raise CommandFailed(
             ErrorCode.USAGE, "--at needs one command ID.", "Approve each proposal by itself.", ExitCode.USAGE
@@ -163,7 +172,15 @@ def approve(
         fix = "The options --access, --agent, --site and a repeated --hash require --many."
         raise CommandFailed(ErrorCode.USAGE, "Specify either one command ID or --many.", fix, ExitCode.USAGE)
     if command is not None:
-        renew = partial(_preview_again, command, operator_key, as_json, waive=unguard_changed)
+        renew = partial(
+            _preview_again,
+            command,
+            operator_key,
+            as_json,
+            waive=unguard_changed,
+            put_back=put_back or [],
+            keep=keep or [],
+        )
         if preview_again and not with_installation(home, renew):
             return
         content_hash = next(iter(hashes or ()), None)
@@ -201,8 +218,33 @@ def approve(
     raise typer.Exit(with_installation(home, run_approve))
 
 
+def _check_preview_options(
+    command: str | None, hashes: list[str] | None, *, again: bool, unguards: bool, is_choice: bool
+) -> None:
+    if unguards and not again:
+        fix = "Run `remit approve COMMAND --preview-again --unguard-changed`."
+        raise CommandFailed(ErrorCode.USAGE, "--unguard-changed needs --preview-again.", fix, ExitCode.USAGE)
+    if again and (command is None or hashes):
+        fix = "Run `remit approve COMMAND --preview-again`, which shows the new hash."
+        raise CommandFailed(
+            ErrorCode.USAGE, "--preview-again needs one command ID, and no --hash.", fix, ExitCode.USAGE
+        )
+    if is_choice and (command is None or hashes):
+        fix = "Run `remit approve COMMAND --put-back COLUMN`, which shows the new hash."
+        raise CommandFailed(
+            ErrorCode.USAGE, "--put-back and --keep need one command ID, and no --hash.", fix, ExitCode.USAGE
+        )
+
+
 async def _preview_again(
-    command: str, operator_key: Path | None, as_json: bool, at: Installation, *, waive: bool
+    command: str,
+    operator_key: Path | None,
+    as_json: bool,
+    at: Installation,
+    *,
+    waive: bool,
+    put_back: list[str],
+    keep: list[str],
 ) -> bool:
     """Return whether the new preview is ready. Otherwise say what became of the command."""
     from server.operations.approvals.approvals import load_pending_approval
@@ -210,7 +252,8 @@ async def _preview_again(
     from server.operations.history.lookup import find_status
 
     operator = acting_operator(at, str(operator_key) if operator_key else None, OperatorVerb.APPROVE)
-    if await preview_again(at, await load_pending_approval(at, command), operator.key.name, waive=waive):
+    shown = await load_pending_approval(at, command)
+    if await preview_again(at, shown, operator.key.name, waive=waive, put_back=put_back, keep=keep):
         return True
     view = await find_status(at, command)
     if view.done:

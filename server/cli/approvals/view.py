@@ -28,6 +28,7 @@ from execution.views.results.change_lists import changes_of
 from execution.views.status import approval_view
 from server.cli.approvals import call_view
 from server.cli.approvals.allowing import Allowing
+from server.cli.options import advice_with_home
 from server.cli.output import render_fields, text_block, text_line
 from server.cli.quoting import quote_untrusted
 from server.cli.work_undo import describe_period, render_request
@@ -118,8 +119,9 @@ def render_approval(
         ),
         ("hash", approval.content_hash),
     ]
+    choices = list(_render_choices(shown))
     if work is not None:
-        return list(_render_work_undo(shown, work, facts, whole=whole))
+        return [*_render_work_undo(shown, work, facts, whole=whole), *choices, text_line("")]
     heading = f"{describe_proposer(shown.saga.root)} asks {_ASKS.get(does, f'for {does}')}:"
     hinted = [text_block(f"\n{hint.text}\n  `{hint.command}`\n{hint.remark}", "dim") for hint in hints]
     is_single_call = isinstance(shown, CustomApprovalScreen) and not isinstance(shown, PlanApprovalScreen)
@@ -128,7 +130,16 @@ def render_approval(
         parts = _render_call(shown, facts, descriptions or {})
         rest = _render_revision(revision, whole=False) if revision else ()
         notes = (text_line(note, "yellow") for note in shown.notes)
-        return [text_line(heading, "bold"), *parts, *hinted, *rest, *_render_call_risks(shown), *notes, text_line("")]
+        return [
+            text_line(heading, "bold"),
+            *parts,
+            *hinted,
+            *rest,
+            *_render_call_risks(shown),
+            *notes,
+            *choices,
+            text_line(""),
+        ]
     told = [part for name in shown.changes() for part in _render_changed_field(shown, name, whole=whole)]
     if isinstance(shown, CustomApprovalScreen):
         told += render_custom_intent(shown, now_ms)
@@ -146,6 +157,7 @@ def render_approval(
         *render_cautions(shown),
         *render_summary(shown),
         *(text_line(f"\n{note}", "yellow") for note in shown.notes),
+        *choices,
         text_line(""),
     ]
 
@@ -225,7 +237,19 @@ def _render_work_undo(
     yield from render_added_steps(shown.added_steps())
     yield from _render_headings(by_heading(shown.risks_beside_calls()))  # `work` has those of the single undos
     yield from (text_line(f"\n{note}", "yellow") for note in shown.notes)
-    yield text_line("")
+
+
+def _render_choices(shown: RequestScreen) -> Iterator[RenderableType]:
+    """These come last, next to the prompt. Names and values are the database's, so they are quoted."""
+    for choice in shown.choices():
+        outcome = "put back as they were before the undo" if choice.is_put_back else "kept as the triggers make them"
+        yield text_line(f"\nIf you approve, these values are {outcome}:", "bold yellow")
+        lines = [f"  {row}: before the undo {before}, by triggers {after}" for row, before, after in choice.values]
+        sample = ["  The choice covers this column in all other rows too."] if choice.is_sample else []
+        flag, other = ("--keep", "keep") if choice.is_put_back else ("--put-back", "put back")
+        command = shlex.join(["remit", "approve", shown.approval.root_id, flag, choice.name])
+        yield quote_untrusted([choice.name, *lines, *sample], {})
+        yield text_line(advice_with_home(f"To {other} these values instead, run `{command}`."))
 
 
 def _render_reason(subject: Mapping[str, Any]) -> Iterator[RenderableType]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from functools import cached_property
 from typing import Any, Final
 
@@ -12,6 +12,7 @@ from execution.core.calls.attachments import MEDIA
 from execution.core.calls.call_risks import CHECK_WARNINGS, SignedCall, call_risks
 from execution.core.calls.changes import ChangeList
 from execution.core.calls.check_fields import PreviewData
+from execution.core.calls.choices import Choice, choices_in
 from execution.core.calls.member_order import MEMBER_ORDER
 from execution.core.calls.risk_kinds import Lists, Risk, RiskKind, risks_of_kind
 from execution.core.calls.shown_values import is_on_request
@@ -59,6 +60,8 @@ class CustomApprovalScreen(RequestScreen):
             for each in self.recent
         ]
         document: dict[str, Any] = RequestScreen.document(self) | {"recent_calls": recent}
+        if choices := self.choices():
+            document["choices"] = list(map(asdict, choices))
         if order := approval_subject(self.approval).get(MEMBER_ORDER):  # the content's hash covers it
             document["subject"] = {**document["subject"], MEMBER_ORDER: order}
         return document
@@ -73,6 +76,9 @@ class CustomApprovalScreen(RequestScreen):
     def listed_changes(self) -> ChangeList:
         """Return the signed list of changes, with its context."""
         return self._signed_call.changes
+
+    def choices(self) -> list[Choice]:
+        return list(choices_in(self._signed_call.results))
 
     def signed_diffs(self) -> list[str]:
         """Return each check's unified diff."""

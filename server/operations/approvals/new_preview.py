@@ -7,11 +7,13 @@ can be written that a person has not seen and signed.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Collection
 from typing import Final
 
 from _remit.error_codes import ErrorCode
+from execution.core.calls.choices import put_back_reason
 from execution.core.calls.waivers import can_be_waived
-from execution.core.decisions.stale_approvals import is_untouched
+from execution.core.decisions.stale_approvals import OUTDATED, WAIVED, is_untouched
 from execution.core.person import responsible_person
 from execution.core.principals import PERSON
 from execution.core.states import ApprovalState
@@ -54,8 +56,33 @@ def can_unguard_changes(shown: RequestScreen) -> bool:
     return any(can_be_waived(result["data"]) for result in results)
 
 
-async def preview_again(at: Installation, shown: RequestScreen, operator: str, *, waive: bool = False) -> bool:
-    """Have a worker make a new preview, and return whether that now awaits approval. Raises CommandFailed."""
+def _reason_for_choice(shown: RequestScreen, put_back: Collection[str], keep: Collection[str]) -> str:
+    """The fields that the approver does not name stay as the page has them. Raises CommandFailed."""
+    choices = shown.choices()
+    offered = [choice.name for choice in choices]
+    for name in (*put_back, *keep):
+        if name not in offered:
+            fix = f"Use one of: {', '.join(offered)}." if offered else "Approve it without --put-back and --keep."
+            raise CommandFailed(ErrorCode.USAGE, f'The page has no choice for "{name}".', fix, ExitCode.USAGE)
+        if name in put_back and name in keep:
+            raise CommandFailed(ErrorCode.USAGE, f"{name} cannot be kept and put back.", "Choose one.", ExitCode.USAGE)
+    chosen = {choice.name for choice in choices if choice.is_put_back}
+    return put_back_reason(chosen.union(put_back).difference(keep))
+
+
+async def preview_again(
+    at: Installation,
+    shown: RequestScreen,
+    operator: str,
+    *,
+    waive: bool = False,
+    put_back: Collection[str] = (),
+    keep: Collection[str] = (),
+) -> bool:
+    """Have a worker make a new preview, and return whether that now awaits approval. Raises CommandFailed.
+
+    `put_back` and `keep` change the page's `choices`.
+    """
     command_id = shown.saga.root.command_id
     if operator not in approvers_for(at.config.settings, shown.saga.root):
         message = f"Operator {operator} cannot approve {command_id}, and so cannot preview it again."
@@ -66,6 +93,9 @@ async def preview_again(at: Installation, shown: RequestScreen, operator: str, *
     if waive and not can_unguard_changes(shown):
         message = "Only a single call that guards a whole object can leave changed fields unguarded."
         raise CommandFailed("not_previewed", message, f"Run `remit approve {command_id} --preview-again`.")
+    reason = WAIVED if waive else OUTDATED
+    if put_back or keep:
+        reason = _reason_for_choice(shown, put_back, keep)
     async with explain_refusals():
         await at.operations().discard_preview(
             command_id,
@@ -73,7 +103,7 @@ async def preview_again(at: Installation, shown: RequestScreen, operator: str, *
             operator=PERSON + operator,
             # The last comparison was with the old preview, and would mark the new one as outdated.
             beside=lambda conn: forget_recheck(conn, command_id),
-            waive=waive,
+            reason=reason,
         )
     for _ in range(int(_WAIT_S / _POLL_S)):
         await asyncio.sleep(_POLL_S)

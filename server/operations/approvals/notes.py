@@ -41,6 +41,7 @@ _ASKED_AGAIN: Final = {
     STALE: "That approval expired before the change could run, so Remit asks again.",
     OUTDATED: "That approval was for an earlier preview, so it no longer counts.",
     WAIVED: "That approval was for an earlier preview, so it no longer counts.",
+    ErrorCode.CHOICE_NEEDED: "Triggers then changed values that need your choice, so the undo was rolled back.",
     NEW_RISK: "A new warning came up after that approval, so Remit asks again.",
     REVISED: "The draft was changed in WordPress since then.",
     "withdrawn": "That approval was withdrawn.",

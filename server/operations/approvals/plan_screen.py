@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from capabilities.details import GrantAction
 from execution.core.calls.call_risks import STATUS_WARNINGS
+from execution.core.calls.choices import Choice, merged_choices
 from execution.core.calls.risk_kinds import Lists, Risk, RiskKind, risks_of_kind
 from execution.core.kinds import SEARCH_FIELD
 from execution.core.plans.selection import SELECTION, SORTING
@@ -56,12 +57,16 @@ class PlanApprovalScreen(CustomApprovalScreen):
         for call in calls:
             del call["risks"]  # the document lists them once, for the whole plan
             del call["packed_changes"]
+            del call["choices"]
         own = {"calls": calls, "point_of_no_return": self.group.pivot, "sum": plan_sum(self.group.calls)}
         return CustomApprovalScreen.document(self) | own
 
     def summary(self) -> PlanSummary:
         """Return what the screen opens with."""
         return summarize_plan(self.group.calls)
+
+    def choices(self) -> list[Choice]:
+        return merged_choices(choice for call in self.group.calls for choice in call.choices)
 
     def pictures(self) -> tuple[ShownPicture, ...]:
         return tuple(self.pictures_by_call().values())

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
+from execution.core.calls.choices import Choice
 from execution.core.calls.risk_kinds import Lists, Risk, RiskKind
 from execution.core.command import Approval, SagaState
 from execution.core.draft_state import DraftState
@@ -225,6 +226,10 @@ class RequestScreen:
     def card(self) -> ArticleCard:
         """Return what a list shows of the request, if it writes a post."""
         return ArticleCard()
+
+    def choices(self) -> list[Choice]:
+        """Return what triggers change during an undo, which the approver keeps or has put back."""
+        return []
 
     def added_steps(self) -> StepsView | None:
         """Return the steps that follow an article's write, if the site has any for it."""

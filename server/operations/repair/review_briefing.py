@@ -161,6 +161,11 @@ def _describe_response(case: ReviewCase, view: CommandView) -> str:
     cause = case.review.cause.replace("_", " ")
     if case.row.kind is CommandKind.GATE:
         return for_people(join_phrases(view.problems)) or f"Remit stopped here: {cause or 'see the evidence below'}."
+    if view.group and any(call.error_code == ErrorCode.CHOICE_NEEDED for call in view.group.calls):
+        return (
+            "The rollback stopped, because triggers change values that need a person's choice. Undo the plan to see "
+            "them, and keep them or have them put back."
+        )
     if case.review.kind is ReviewKind.LATE_FACT and cause:
         return f"Remit learned later: {cause}."
     attempts = shown_attempts(case.saga, case.row)

@@ -99,6 +99,15 @@ class Proposed:
     async def undo(self):
         return await (await self.propose_undo()).apply()
 
+    async def previewed_again(self, *put_back):
+        """Return an undo with the page that the engine makes after `choice_needed`, or for another choice."""
+        call = replace(self.call, approved=None, memo=None, progress=None, put_back=frozenset(put_back))
+        return type(self)(self.operation, replace(call, put_back=None), await self.operation.preview(call))
+
+    @property
+    def cells(self):
+        return {(each.name, row): tuple(values) for each in self.preview.choices for row, *values in each.values}
+
 
 class Writer:
     """Creates a schema and connects to it."""
@@ -141,6 +150,12 @@ class Writer:
         await proposed.undo()
         assert dump(self.db) == before
         return proposed
+
+    async def asked_again(self, written, *put_back):
+        """Require that the undo is rolled back for a choice, and return it with its second page."""
+        undo = await written.propose_undo()
+        assert (await self.refused(undo.apply())).code == "choice_needed"
+        return await undo.previewed_again(*put_back)
 
     async def refused(self, pending):
         """Require that an awaitable is rejected and changes nothing, and return the error."""

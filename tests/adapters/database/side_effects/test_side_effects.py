@@ -26,7 +26,7 @@ def forum(db):
 
 @pytest.mark.parametrize("is_large", [False, True])
 @on_all_databases
-async def test_a_total_follows_or_the_undo_cancels_its_own_effect(db, is_large, monkeypatch):
+async def test_a_total_follows_or_the_approver_has_it_put_back(db, is_large, monkeypatch):
     if is_large:
         monkeypatch.setattr("adapters.database.postgresql.side_effects.SCANNED_BYTES_MAX", 0)
         monkeypatch.setattr("adapters.database.mysql.writing.table_comparison.SCANNED_ROWS_MAX", 0)
@@ -40,8 +40,10 @@ async def test_a_total_follows_or_the_undo_cancels_its_own_effect(db, is_large, 
     assert "In author 1, triggers changed score from 3 to 4." in undo.preview.changes.notes
     assert (undo.result.notice, undo.result.data) == ("", {"rows": 1})
 
-    deleted = await writer.run("DELETE FROM note")
-    assert (await writer.refused(deleted.undo())).code == "outcome_differs"
+    undo = await (await writer.asked_again(await writer.run("DELETE FROM note"), "author.score")).apply()
+    assert db.sql("SELECT score FROM author") == [(4,)]
+    assert "stored_differently" not in undo.result.data
+    assert await undo.operation.lookup(undo.call) == undo.result
 
 
 @on_all_databases

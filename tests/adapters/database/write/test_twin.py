@@ -8,18 +8,22 @@ import os
 import random
 import re
 import sqlite3
+import uuid
 from collections import Counter
 from contextlib import closing
+from dataclasses import replace
 
 import psycopg
 import pytest
 
+from adapters.database.batches.restoring import NEEDS_CHOICE
 from remit import Rejected
 from tests.adapters.database.batches.running import propose as propose_in_batches
 from tests.adapters.database.beds import PostgresqlBed, SqliteBed
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.own_client import FAILURES
 from tests.adapters.database.write.drawing import FIRST_SERIAL, PREPARATION, draw_call, draw_schema
+from tests.adapters.database.write.trigger_drawing import COMPUTED, draw_edit, draw_shop, draw_write
 from tests.adapters.database.writing import Writer
 
 SCHEMAS = int(os.environ.get("DATABASE_SCHEMAS", "3"))
@@ -134,9 +138,34 @@ def require_true_page(proposed, before, after):
         assert not stored
 
 
+async def undo_without_taking_stock(written):
+    """Have the stock put back if the undo asks, or if its batches have skipped rows for that choice."""
+    undo = await written.propose_undo()
+    if not await needs_choice(undo):
+        return undo
+    undo = await asked_again(undo, "parent.stock")
+    return await undo.apply()
+
+
+async def needs_choice(undo):
+    try:
+        await undo.apply()
+    except Rejected as error:
+        if error.code != "choice_needed":
+            raise
+        return True
+    return NEEDS_CHOICE in (undo.result.output or {}).get("left_rows", ())
+
+
+async def asked_again(undo, *put_back):
+    again = await undo.previewed_again(*put_back)
+    again.call = replace(again.call, command_id=uuid.uuid4().hex)
+    return again
+
+
 async def require_true_undo(db, written, before, after):
     """Only stock that the write's own triggers moved may stay as they left it, and the result must say so."""
-    undo = await written.undo()
+    undo = await undo_without_taking_stock(written)
     restored = rows_of(db.read)
     if undo.result.data.get("stored_differently") != ["parent.stock"]:
         assert restored == before, undo.result
@@ -221,7 +250,7 @@ async def play_in_batches(db, writer, twin, statements):
     assert comparable(rows_of(db.read)) == comparable(expected)
     if proposed.irreversible or "An undo cannot restore" in proposed.text:
         return "in batches: no complete undo"
-    await proposed.undo()
+    await undo_without_taking_stock(proposed)
     restored = rows_of(db.read)
     if re.search(r"Triggers can write to [^.]*parent", proposed.text):
         restored["parent"] = before["parent"]
@@ -229,12 +258,17 @@ async def play_in_batches(db, writer, twin, statements):
     return "in batches: undone"
 
 
-@on_all_databases
-async def test_the_page_the_write_and_the_undo_agree_with_a_native_twin(db, twin):
+def grant_on_new_tables(db):
     if db.is_postgresql:
         grants = db.settings()
         db.sql(f"ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO {grants.reader}")
         db.sql(f"ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO {grants.writer}")
+
+
+@on_all_databases
+async def test_the_page_the_write_and_the_undo_agree_with_a_native_twin(db, twin):
+    grant_on_new_tables(db)
+    if db.is_postgresql:
         db.sql(PREPARATION)
         twin.sql(PREPARATION)
     writer = Writer(db, draw_schema(db, random.Random(0)).script)  # MySQL keeps the grants of a dropped table
@@ -261,3 +295,77 @@ async def test_the_page_the_write_and_the_undo_agree_with_a_native_twin(db, twin
     print(dict(outcomes))
     assert not failures, "\n".join(failures)
     assert outcomes["undone"]
+
+
+def cells_of(bed):
+    """Return the shop's values under the names that a page gives them."""
+    cells = {}
+    for table, names in (("product", ("stock", *COMPUTED)), ("line", ("product", "amount", "is_marked"))):
+        for key, *values in bed.read(f"SELECT id, {', '.join(names)} FROM {table}"):
+            cells |= {
+                (f"{table}.{name}", f"{table} {key}"): str(value) for name, value in zip(names, values, strict=True)
+            }
+    return cells
+
+
+def stock_change(before, after):
+    """Return by how much each product's stock has changed."""
+    return {cell: int(after[cell]) - int(value) for cell, value in before.items() if cell[0] == "product.stock"}
+
+
+async def play_with_triggers(db, writer, twin, draw):
+    """The twin runs the write, a colleague's edit of another row, and then the write's inverse."""
+    write = draw_write(draw)
+    is_in_batches = not write.sql.startswith("INSERT") and draw.random() < 0.25
+    start = cells_of(db)
+    proposing = propose_in_batches(writer, write.sql, 1) if is_in_batches else writer.propose(write.sql)
+    written = await (await proposing).apply()
+    twin.sql(write.sql)
+    taken = stock_change(start, cells_of(db))
+    edit = draw_edit(draw)
+    db.sql(edit)
+    twin.sql(edit)
+    before = cells_of(db)
+    twin.sql(write.inverse)
+    expected = cells_of(twin)
+
+    undo = await written.propose_undo()
+    if not await needs_choice(undo):
+        assert cells_of(db) == expected
+        moved = stock_change(before, expected)
+        assert all(amount in (0, -taken[cell]) for cell, amount in moved.items()), "stock moved unasked"
+        return "one approval"
+    undo = await asked_again(undo)
+    shown = undo.cells
+    if not is_in_batches:
+        assert cells_of(db) == before
+        for cell, (old, new) in shown.items():
+            assert new == expected[cell], cell
+            assert cell[0].startswith("line.") or old.split()[0] == before[cell], cell
+    is_needed = any(name == "product.stock" for name, _ in shown)
+    if is_needed and draw.random() < 0.5:
+        undo = await asked_again(undo, "product.stock")
+        expected |= {cell: before[cell] for cell in (before if is_in_batches else shown) if cell[0] == "product.stock"}
+    await undo.apply()
+    assert cells_of(db) == expected
+    return "asked about stock" if is_needed else "asked needlessly"
+
+
+@on_all_databases
+async def test_without_a_choice_an_undo_leaves_what_its_inverse_leaves_on_a_twin(db, twin):
+    grant_on_new_tables(db)
+    writer = Writer(db, draw_shop(db, random.Random(0)))
+    outcomes = Counter()
+    failures = []
+    for seed in range(FIRST_SEED * CALLS_PER_SCHEMA, (FIRST_SEED + SCHEMAS) * CALLS_PER_SCHEMA, 2):
+        draw = random.Random(seed)
+        script = draw_shop(db, draw)
+        db.sql(script)
+        twin.sql(script)
+        try:
+            outcomes[await play_with_triggers(db, writer, twin, draw)] += 1
+        except (AssertionError, Rejected) as error:
+            failures.append(f"seed {seed}: {getattr(error, 'message', error)}")
+    print(dict(outcomes))
+    assert not failures, "\n".join(failures)
+    assert outcomes.keys() == {"one approval", "asked about stock", "asked needlessly"}

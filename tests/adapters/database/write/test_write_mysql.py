@@ -264,7 +264,7 @@ async def test_trees_cycles_and_shifted_unique_values_are_restored(my):
     assert len((await writer.round_trip("DELETE FROM a")).changes) == 2
 
 
-async def test_a_cascade_fires_no_trigger_and_the_undo_cancels_the_total_that_it_raises(my):
+async def test_a_cascade_fires_no_trigger_and_the_approver_can_put_back_the_total_that_it_raises(my):
     writer = Writer(
         my,
         """CREATE TABLE note (id int PRIMARY KEY); CREATE TABLE total (id int PRIMARY KEY, n int);
@@ -275,7 +275,9 @@ async def test_a_cascade_fires_no_trigger_and_the_undo_cancels_the_total_that_it
     )
     deleted = await writer.run("DELETE FROM note")
     assert (deleted.result.data["deleted"], deleted.result.notice, my.read("SELECT n FROM total")) == (3, "", [(2,)])
-    assert (await writer.refused(deleted.undo())).code == "outcome_differs"
+    undo = await (await writer.asked_again(deleted, "total.n")).apply()
+    assert "stored_differently" not in undo.result.data
+    assert my.read("SELECT n FROM total") == [(2,)]
 
 
 async def test_a_table_behind_a_trigger_that_became_myisam_after_the_approval_is_not_written(my):
