@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from typing import Final
 
@@ -38,6 +38,8 @@ class Outcome(StrEnum):
     CANCELLED = "cancelled"
     SUPERSEDED = "superseded"
     FAILED = "failed"
+    ENDED = "ended"
+    """Stands for any ending that an agent without access may not learn."""
 
 
 _BY_ENDING: Final = {
@@ -79,6 +81,7 @@ class OutcomeEvent:
     """An event with its place among those of its request. `position` has the times of the event and of its command."""
 
     message: WebhookEvent
+    data: EventData
     position: tuple[int, int]
 
 
@@ -142,7 +145,29 @@ def build_event(
         data=asdict(data),
         at=format_timestamp(at_ms),
     )
-    return OutcomeEvent(message, (occurred_at_ms, view.created_at_ms))
+    return OutcomeEvent(message, data, (occurred_at_ms, view.created_at_ms))
+
+
+def without_outcome(event: OutcomeEvent, view: CommandView) -> OutcomeEvent:
+    """Return the event of an ended command for an agent that has lost its access.
+
+    That its revocation has cancelled a command which did nothing is no news to the agent, so that is still said.
+    """
+    whole = event.data
+    data = EventData(
+        command_id=view.command_id,
+        request_id=whole.request_id,
+        agent=whole.agent,
+        outcome=Outcome.ENDED,
+        done=True,
+        executed="unknown",
+        extent=Extent.UNKNOWN,
+        occurred_at_ms=whole.occurred_at_ms,
+    )
+    if view.ending == "revoked" and view.extent == Extent.WITHOUT_EFFECT:
+        data = replace(whole, comment=None, url=None, links={}, incomplete_steps={}, editor_changes=[])
+    message = replace(event.message, kind=f"remit.command.{data.outcome}", data=asdict(data))
+    return replace(event, message=message, data=data)
 
 
 def _article_url(conn: Connection, view: CommandView, saga: SagaState) -> str | None:

@@ -23,7 +23,7 @@ from execution.core.calls.refusals import READ_AGAIN
 from execution.core.plans.selection import is_work_undo
 from execution.core.principals import PERSON
 from execution.core.states import RejectionReason
-from execution.outcome_events.events import ConsoleLink, Outcome, OutcomeEvent, build_event, outcome_of
+from execution.outcome_events.events import ConsoleLink, Outcome, OutcomeEvent, build_event, outcome_of, without_outcome
 from execution.outcome_events.requests import QueuedRequests
 from execution.outcome_events.work_undos import Undone, undone_with
 from execution.ports import Clock, IdGenerator, WebhookEvent
@@ -75,6 +75,9 @@ class Receivers(Protocol):
 
     async def agents(self) -> Collection[str]:
         """Return the principals that have one now."""
+
+    async def has_lost_access(self, principal: str, command_id: str) -> bool:
+        """Whether the agent may no longer learn what becomes of this command."""
 
     async def post(self, principal: str, event: WebhookEvent) -> DeliveryFailure | None:
         """Send the event once, within `DEADLINE_S`. Return None if it was accepted."""
@@ -193,7 +196,10 @@ class OutcomeSender:
         event = await self.store.read(partial(build_event, view=view, outcome=outcome, link=self.link, comment=comment))
         if event.message.event_id == claim.sent_event_id:
             return _Report(claim, view)
-        return _Report(claim, view, event)
+        if not await self.receivers.has_lost_access(claim.principal, event.data.undoes or view.command_id):
+            return _Report(claim, view, event)
+        is_own_ending = view.done and not view.proposed_by.startswith(PERSON)
+        return _Report(claim, view, without_outcome(event, view) if is_own_ending else None)
 
     async def _outcome_to_report(self, view: CommandView) -> Outcome | None:
         """A plan reports for its calls. In the undo of an agent's work, it is the other way round."""

@@ -156,11 +156,8 @@ def reads_everything(person: Approver) -> bool:
     """Whether no command or read is hidden from the person."""
     if person.has_ended:
         return False
-    is_shared = person.self_approval is not None
-    approves_all = "approve" in person.may and person.intents is None and person.sites is None
-    return (
-        approves_all or not _SEEING_ALL.isdisjoint(person.may) or not (is_shared or person.may == {CONNECT_OWN_AGENT})
-    )
+    has_limits = (person.systems, person.intents, person.sites) != (None, None, None)
+    return ("approve" in person.may and not has_limits) or not _SEEING_ALL.isdisjoint(person.may)
 
 
 def _proposal_refusal(person: Approver, target: Command | Place) -> str | None:

@@ -1,28 +1,45 @@
-"""Ties the notification list of a phone to its owner, so that its alerts end when she is removed."""
+"""Ties the notification list of a phone to its owner, so that it gets only what she may see."""
 
 from __future__ import annotations
 
-from pathlib import Path
+import re
+from typing import Final
 
-from server.configuration.loader import ConfigError, load_config
+from server.configuration.loader import Config, ConfigError
 from server.configuration.removed_people import remembered
+
+TOPIC_PREFIX: Final = "remit-"
+_LIST_PREFIX: Final = "phone-"
+_CHOSEN_TOPIC: Final = re.compile(rf"/{TOPIC_PREFIX}[\w-]{{32}}(\?|$)")
+"""The end of a URL whose topic `remit people add-phone` has chosen."""
 
 
 def phone_list(person: str) -> str:
     """Return the name of the notification list for that person's phone."""
-    return f"phone-{person}"
+    return _LIST_PREFIX + person
 
 
-def is_phone_of_removed_person(home: Path, list_name: str) -> bool:
-    """Whether the list is the phone of someone who was removed.
+def may_be_phone(list_name: str) -> bool:
+    """Whether the list is named like a phone's."""
+    return list_name.startswith(_LIST_PREFIX)
 
-    A worker keeps the lists that it started with, and its remit.toml can be older than the removal.
+
+def phone_owner(config: Config, list_name: str) -> str | None:
+    """Return whose phone the list is, or None for a list that was set up for everyone.
+
+    The owner may have been removed, or may never have been confirmed. Only the topic then shows that it is a phone.
     """
-    for person, removed in remembered(home).by_name.items():
-        if removed.person_at_ms and phone_list(person) == list_name:
-            try:
-                settings = load_config(home).settings
-            except ConfigError:
-                return True
-            return person not in settings.operator or list_name not in settings.alerts.notify
-    return False
+    if not may_be_phone(list_name):
+        return None
+    person = list_name.removeprefix(_LIST_PREFIX)
+    if person in config.settings.operator or person in remembered(config.home).by_name:
+        return person
+    section = config.settings.notify.get(list_name)
+    if section is None:
+        return person
+    if section.format != "ntfy":
+        return None
+    try:
+        return person if _CHOSEN_TOPIC.search(config.webhook_url(list_name).value.strip()) else None
+    except ConfigError:
+        return person

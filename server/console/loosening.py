@@ -7,9 +7,8 @@ from typing import Final
 
 from execution.store.approvals import loosening_log
 from execution.store.approvals.loosening_log import Loosening
-from server.configuration.roles import OperatorRole
 from server.console.rendering import OperatorRequest
-from server.jobs.access_watch import NOTICE_KIND
+from server.jobs.loosening import sees_notice
 
 SHOWN_MS: Final = 7 * 86_400_000
 
@@ -28,12 +27,7 @@ async def load_loosening(visit: OperatorRequest) -> LooseningNotices:
     cleared = visit.request.cookies.get(name, "")
     is_valid = cleared.isascii() and cleared.isdecimal() and len(cleared) < 16 and int(cleared) <= visit.now_ms
     since_ms = max(visit.now_ms - SHOWN_MS, int(cleared) if is_valid else 0)
+    viewer = visit.viewer
     stored = await visit.at.store.read(loosening_log.load)
-    notices = tuple(each for each in reversed(stored) if each.at_ms > since_ms and _may_see(visit, each))
+    notices = tuple(each for each in reversed(stored) if each.at_ms > since_ms and sees_notice(viewer, each))
     return LooseningNotices(notices, f"{name}={max((each.at_ms for each in notices), default=0)}")
-
-
-def _may_see(visit: OperatorRequest, notice: Loosening) -> bool:
-    """Every approver learns who else can approve, and everyone learns of a passkey in their own name."""
-    is_approver = OperatorRole.APPROVE in visit.at.config.settings.operator[visit.operator].roles
-    return visit.viewer.sees_all or (notice.kind == NOTICE_KIND and (is_approver or notice.subject == visit.operator))

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from execution.core.principals import person_in_name
 from execution.policy.restrictions import ITSELF
 from execution.store.access import authority
 from execution.store.batches.lockstep import read_each
@@ -18,7 +17,6 @@ from execution.views.waits.no_worker import NO_WORKER_FIX, NO_WORKER_HEADLINE
 from server.configuration.roles import OperatorVerb
 from server.console.layout.wording import display_name, restriction_headline
 from server.console.rendering import OperatorRequest
-from server.console.visibility import visible_commands
 from server.jobs.alerts.reminders import (
     ACCESS_ENDING,
     EXPIRED,
@@ -26,6 +24,7 @@ from server.jobs.alerts.reminders import (
     RECONFIGURED,
     command_headline,
     load_reminders,
+    visible_reminders,
 )
 from server.jobs.alerts.waiting import describe_change
 from server.jobs.bot_status import list_bots
@@ -144,18 +143,16 @@ async def _ending_bots(visit: OperatorRequest) -> list[Notice]:
 async def _reminders(visit: OperatorRequest) -> list[Notice]:
     """Return the reminders for which the inbox has no other notice or row."""
     store = visit.at.store
-    viewer = visit.viewer
     reminders = await store.read(partial(load_reminders, visit.at.config.settings, visit.at.catalog, visit.now_ms))
+    if reminders and not visit.viewer.sees_all:
+        reminders = await store.read(partial(visible_reminders, visit.viewer, reminders))
     notices = [
         Notice(headline=each.headline, detail=each.fix)
         for each in reminders
         if each.kind in (ACCESS_ENDING, PERSON_ENDING) and not each.page
-        if viewer.sees_all or viewer.name in (each.subject, person_in_name(each.subject))
     ]
-    about_commands = [each for each in reminders if each.kind in (EXPIRED, RECONFIGURED)]
-    visible = set(await visible_commands(visit, [each.subject for each in about_commands]))
-    expired = [each for each in about_commands if each.kind == EXPIRED and each.subject in visible]
-    blocked = [each for each in about_commands if each.kind == RECONFIGURED and each.subject in visible]
+    expired = [each for each in reminders if each.kind == EXPIRED]
+    blocked = [each for each in reminders if each.kind == RECONFIGURED]
     shown = [*blocked, *expired[-_EXPIRED_SHOWN:]]
     if not shown:
         return notices

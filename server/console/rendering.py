@@ -79,7 +79,7 @@ class OperatorRequest:
     @property
     def viewer(self) -> Viewer:
         """What the operator may see."""
-        return Viewer.named(self.at.config.settings, self.operator)
+        return Viewer.named(self.at.config, self.operator)
 
     @property
     def verbs(self) -> frozenset[OperatorVerb]:

@@ -2,26 +2,21 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from enum import Enum, auto
 from functools import partial
-from itertools import compress
 from typing import Final
 
 from execution.store.approvals import pending
-from execution.store.batches.lockstep import read_each
-from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.text.phrases import Quotation, parts_of
 from server.configuration.roles import OperatorVerb
 from server.console.rendering import OperatorRequest
 from server.exits import CommandFailed
 from server.operations.approvals.approvals import RequestScreen
-from server.permissions.viewer import Viewer
+from server.permissions.viewer import COMMAND_ID, Viewer
 
-_COMMAND_ID: Final = re.compile(r"cmd_\w+")
 _HIDDEN_NOTE: Final = "Another proposal, which you cannot see, may change the same object."
 
 
@@ -56,15 +51,7 @@ async def visible_commands(visit: OperatorRequest, command_ids: Sequence[str]) -
     """Return those of the commands that the person may see."""
     if visit.viewer.sees_all or not command_ids:
         return list(command_ids)
-    return await visit.at.store.read(lambda conn: visible_among(visit, conn, command_ids))
-
-
-def visible_among(visit: OperatorRequest, conn: Connection, command_ids: Sequence[str]) -> list[str]:
-    """Like `visible_commands`, in a snapshot that is already open."""
-    viewer = visit.viewer
-    if viewer.sees_all:
-        return list(command_ids)
-    return list(compress(command_ids, read_each(conn, command_ids, partial(_sees_command, viewer))))
+    return await visit.at.store.read(lambda conn: visit.viewer.visible_among(conn, command_ids))
 
 
 async def without_hidden_commands(visit: OperatorRequest, shown: RequestScreen) -> RequestScreen:
@@ -82,14 +69,14 @@ def each_without_hidden_commands(
         return list(screens)
     named = {command_id for shown in screens for note in shown.notes for command_id in _commands_named(note)}
     named.update(each.command_id for shown in screens for each in shown.recent)
-    visible = set(visible_among(visit, conn, sorted(named)))
+    visible = set(visit.viewer.visible_among(conn, sorted(named)))
     return [_naming_only(visible, shown) for shown in screens]
 
 
 def _commands_named(note: str) -> list[str]:
     """Every ID counts unless it is marked as quoted, so a note that marks nothing reveals nothing."""
     own_words = " ".join(part for part in parts_of(note) if not isinstance(part, Quotation))
-    return _COMMAND_ID.findall(own_words)
+    return COMMAND_ID.findall(own_words)
 
 
 def _naming_only(visible: set[str], shown: RequestScreen) -> RequestScreen:
@@ -102,10 +89,5 @@ def sees_subject(viewer: Viewer, conn: Connection, named: Mapping[str, str]) -> 
     """Whether the person may see the command or review that a path's parameters name."""
     if "review_id" in named:
         review = pending.find_review(conn, named["review_id"]) if named["review_id"].isprintable() else None
-        return review is not None and _sees_command(viewer, conn, review.root_id)
-    return "command_id" not in named or _sees_command(viewer, conn, named["command_id"])
-
-
-def _sees_command(viewer: Viewer, conn: Connection, command_id: str) -> bool:
-    found = registry.find(conn, command_id) if _COMMAND_ID.fullmatch(command_id) else None
-    return found is not None and viewer.sees(registry.find(conn, found.root_id))
+        return review is not None and viewer.sees_id(conn, review.root_id)
+    return "command_id" not in named or viewer.sees_id(conn, named["command_id"])

@@ -122,7 +122,7 @@ def build_adapters(at: Installation, *, requires_scripts: bool = False) -> Exter
     }
     webhooks = {
         name: with_secret_rotation(
-            partial(_webhook_adapter, building, at.clock, name),
+            partial(webhook_adapter, building, at.clock, name),
             partial(config.webhook_url, name),
             partial(config.webhook_secret, name),
         )
@@ -173,7 +173,7 @@ def _alert_systems(config: Config, clock: Clock) -> ExternalSystems:
     """Build only the adapters that deliver alerts, which need no journal. Raises ConfigError."""
     settings = config.settings
     lists = {name: settings.notify[name] for name in settings.alerts.notify}
-    webhooks = {name: _webhook_adapter(config, clock, name) for name, found in lists.items() if found.is_webhook}
+    webhooks = {name: webhook_adapter(config, clock, name) for name, found in lists.items() if found.is_webhook}
     recipients = {name: found.recipients for name, found in lists.items() if found.recipients}
     ports = Ports(
         artifacts=cast(Artifacts, None),  # an alert has no stored content
@@ -387,7 +387,8 @@ def _monitoring_adapter(config: Config) -> SqlMonitoring | Healthchecks | None:
         raise ConfigError(f"{config.home / CONFIG_NAME}, [monitoring]", str(error), "Correct the URL.") from None
 
 
-def _webhook_adapter(config: Config, clock: Clock, name: str) -> WebhookEndpoint:
+def webhook_adapter(config: Config, clock: Clock, name: str) -> WebhookEndpoint:
+    """Return the receiver of a notification list, with its present URL and secret. Raises ConfigError."""
     section = config.settings.notify[name]
     bounds, secret = (
         configured_bounds(section, time_scale_of(config.settings, section)),

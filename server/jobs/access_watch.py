@@ -170,11 +170,14 @@ def _notice(edit: AccessEdit, subject: str, found: list[_Difference], now_ms: in
     added = [each.details for each in found if each.action == PASSKEY_ADD]
     details = "; ".join(each.details for each in found if each.action != PASSKEY_REMOVE)
     if found[0].action == _PEOPLE_ADD:
-        text, undo = f"{author} added {subject} ({details}).", f"run `remit people remove {subject}`"
+        text, undo = f"{author} added {subject} ({details}).", f"remit people remove {subject}"
     elif details == "; ".join(added):
         text = f"{author} added a way to log in and sign as {subject}: {details}."
-        undo = f"run `remit people remove {subject} --passkey {added[0].removeprefix(PASSKEY)}`"
+        undo = f"remit people remove {subject} --passkey {added[0].removeprefix(PASSKEY)}"
     else:
-        text, undo = f"{author} changed the access of {subject}: {details}.", "ask an administrator"
-    advice = f"If you did not expect this, {undo}."
+        text, undo = f"{author} changed the access of {subject}: {details}.", ""
+    # The command has a sentence of its own, because pages leave it out for someone without a terminal.
+    advice = "If you did not expect this, tell an administrator."
+    if undo:
+        advice += f" To reverse it, run `{undo}`."
     return loosening_log.Loosening(kind=NOTICE_KIND, subject=subject, at_ms=now_ms, text=text, advice=advice)

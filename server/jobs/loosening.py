@@ -15,6 +15,8 @@ from server.configuration.tool_modes import ToolMode, describe_loosening, tool_m
 from server.intents.loading import server_text
 from server.intents.wrapped.file import read_toml
 from server.jobs.access_watch import NOTICE_KIND
+from server.jobs.alerts.readers import divided
+from server.permissions.viewer import ADMINISTRATOR, Viewer
 from server.runtime.installation import Installation
 
 KIND: Final = "approval.loosened"
@@ -67,12 +69,23 @@ async def loosening_alerts(at: Installation) -> list[Alert]:
     notices = await at.store.transact(loosening_log.claim_unalerted, locks=loosening_log.LOCKS)
     access = [each for each in notices if each.kind == NOTICE_KIND]
     others = [each for each in notices if each.kind != NOTICE_KIND]
-    changes = "a change lets" if len(others) == 1 else f"{len(others)} changes let"
-    alerts = [
-        Alert(kind=ACCESS_KIND, summary="people, passkeys or rights were added", lines=_lines(access)),
-        Alert(kind=KIND, summary=f"{changes} agents do more", lines=_lines(others)),
-    ]
-    return [alert for alert in alerts if alert.lines]
+    alerts = []
+    if whole := _access_alert(access, ADMINISTRATOR):
+        alerts.append(divided(whole, partial(_access_alert, access)))
+    if others:
+        changes = "a change lets" if len(others) == 1 else f"{len(others)} changes let"
+        alerts.append(Alert(kind=KIND, summary=f"{changes} agents do more", lines=_lines(others)))
+    return alerts
+
+
+def sees_notice(viewer: Viewer, notice: Loosening) -> bool:
+    """Whether the person gets the notice, in the inbox or as an alert."""
+    return viewer.sees_access_of(notice.subject) if notice.kind == NOTICE_KIND else viewer.sees_all
+
+
+def _access_alert(notices: list[Loosening], viewer: Viewer) -> Alert | None:
+    lines = _lines([each for each in notices if sees_notice(viewer, each)])
+    return Alert(kind=ACCESS_KIND, summary="people, passkeys or rights were added", lines=lines) if lines else None
 
 
 def _lines(notices: list[Loosening]) -> tuple[str, ...]:

@@ -70,6 +70,12 @@ class ConfiguredReceivers:
                 await self._register(agents)
         return agents
 
+    async def has_lost_access(self, principal: str, command_id: str) -> bool:
+        from server.permissions.ended_agents import has_lost_access
+
+        now_ms = self._at.clock.now_ms()
+        return await self._at.store.read(partial(has_lost_access, self._settings, principal, command_id, now_ms))
+
     async def post(self, principal: str, event: WebhookEvent) -> DeliveryFailure | None:
         from server.jobs.outcome_posts import post_event
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable, Mapping
 from contextlib import aclosing
 from dataclasses import asdict, dataclass, field
 from functools import partial
@@ -29,6 +30,8 @@ from execution.store.objects import objects
 from execution.text.plurals import count_of
 from server.intents.ports import build_page_checker
 from server.jobs import schedule
+from server.jobs.alerts.readers import divided
+from server.permissions.viewer import Viewer
 from server.runtime.installation import Installation
 
 JOB: Final = "page_checks"
@@ -94,7 +97,7 @@ async def check_pages(at: Installation, ports: Ports, notifier: Notifier) -> Non
     monitoring: object = ports.monitoring
     error = await monitoring.report(report) if isinstance(monitoring, ReceivesReports) else None
     state = _PageCheckState(after=batch[-1] if batch else "", failing=failing, report_error=error)
-    for alert in _change_alerts(before, state):
+    for alert in _change_alerts(before, state, articles):
         await notifier.alert(alert)
     await at.store.transact(
         lambda conn: schedule.save_state(conn, STATE, asdict(state), at.clock.now_ms()), locks=schedule.LOCKS
@@ -144,24 +147,35 @@ def _load_state(conn: Connection) -> _PageCheckState:
     return _PageCheckState(**schedule.load_state(conn, STATE))
 
 
-def _change_alerts(before: _PageCheckState, now: _PageCheckState) -> list[Alert]:
-    alerts = []
-    if failed := [line for key, line in now.failing.items() if key not in before.failing]:
-        advice = "Check the site. `remit audit --command COMMAND` compares a post with the approved version."
-        alerts.append(
-            Alert(
-                kind="pages.failing", summary=f"{_format_page_count(failed)} failed the check", lines=(*failed, advice)
-            )
-        )
-    if fixed := [f"Resolved: {line}" for key, line in before.failing.items() if key not in now.failing]:
-        alerts.append(
-            Alert(kind="pages.recovered", summary=f"{_format_page_count(fixed)} recovered", lines=tuple(fixed))
-        )
+def _change_alerts(
+    before: _PageCheckState, now: _PageCheckState, articles: Mapping[str, objects.BusinessObject]
+) -> list[Alert]:
+    def build(describe: Callable[[list[str]], Alert], lines: dict[str, str], viewer: Viewer) -> Alert | None:
+        own = [line for key, line in lines.items() if key in articles and viewer.sees_site(articles[key].site)]
+        return describe(own) if own else None
+
+    failed = {key: line for key, line in now.failing.items() if key not in before.failing}
+    fixed = {key: line for key, line in before.failing.items() if key not in now.failing}
+    alerts = [
+        divided(describe(list(lines.values())), partial(build, describe, lines))
+        for describe, lines in ((_failure_alert, failed), (_recovery_alert, fixed))
+        if lines
+    ]
     if now.report_error and not before.report_error:
         summary = f"Healthchecks may not alert on failing pages: {now.report_error}"
         advice = "Run `remit doctor`, and check that the Healthchecks account has room for one more check."
         alerts.append(Alert(kind="monitoring.not_reported", summary=summary, lines=(advice,)))
     return alerts
+
+
+def _failure_alert(lines: list[str]) -> Alert:
+    advice = "Check the site. `remit audit --command COMMAND` compares a post with the approved version."
+    return Alert(kind="pages.failing", summary=f"{_format_page_count(lines)} failed the check", lines=(*lines, advice))
+
+
+def _recovery_alert(lines: list[str]) -> Alert:
+    resolved = tuple(f"Resolved: {line}" for line in lines)
+    return Alert(kind="pages.recovered", summary=f"{_format_page_count(lines)} recovered", lines=resolved)
 
 
 def _format_page_count(lines: list[str]) -> str:

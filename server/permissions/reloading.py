@@ -4,9 +4,18 @@ from __future__ import annotations
 
 from capabilities.file_cache import file_stamp
 from server.configuration.end_dates import without_ended_access
-from server.configuration.loader import CONFIG_NAME, Config, load_config
+from server.configuration.loader import CONFIG_NAME, Config, ConfigError, load_config
 from server.configuration.removed_people import remembered, without_removed
 from server.configuration.settings import Settings
+
+
+def with_current_people(config: Config) -> Settings:
+    """Return the settings that a process started with, but with the people that remit.toml has now if it is valid."""
+    try:
+        people = load_config(config.home).settings.operator
+    except ConfigError:
+        return config.settings
+    return config.settings.model_copy(update={"operator": people})
 
 
 class ReloadedSettings:

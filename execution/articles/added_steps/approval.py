@@ -169,10 +169,7 @@ def _load_evidence(conn: Connection, catalog: Catalog, saga: SagaState) -> _Evid
 
 
 async def _coverage_problem(leased: LeasedSaga, evidence: _Evidence, request: Approval) -> str | None:
-    """Return why the article's signatures do not cover the command, or None.
-
-    The approver's limits are those of the site. The operator who added the step made it a part of publishing there.
-    """
+    """Return why the article's signatures do not cover the command, or None."""
     env = leased.env
     saga = leased.saga
     listed = evidence.listed
@@ -181,6 +178,8 @@ async def _coverage_problem(leased: LeasedSaga, evidence: _Evidence, request: Ap
     needed = approvers_needed(replace(saga, approvals=(*saga.approvals, request)))
     if env.catalog.risk_minimum(saga.root).risk == "high" or len(listed.approval.given) < needed:
         return "its system asks for an approval of its own"
+    if sum(env.approvers[name].covers_command(saga.root) for name, _ in listed.approval.given) < needed:
+        return "its system is outside the limits of the article's approver"
     return await _difference_from_shown(leased, evidence)
 
 

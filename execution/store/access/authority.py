@@ -227,11 +227,6 @@ def roots_under(conn: Connection, scope: RevocationScope) -> tuple[str, ...]:
     return tuple(conn.execute(unfinished.order_by(c.created_at_ms + 0, c.command_id)).scalars())
 
 
-def agents_under(conn: Connection, scope: RevocationScope) -> list[str]:
-    """Return the principals that have proposed a command in the scope."""
-    return sorted(conn.scalars(select(_G.sub).where(*_grants_in_scope(scope)).distinct()))
-
-
 def is_known(conn: Connection, scope: RevocationScope) -> bool:
     """Whether the scope appears in any grant or, for agents and decisions, in any decision."""
     if conn.execute(select(_G.root_id).where(*_grants_in_scope(scope)).limit(1)).first() is not None:

@@ -91,6 +91,7 @@ class ReviewFilter:
     cause: see `Review.cause`.
     owner: with or without the `operator:` prefix.
     offers: only reviews without a ruling that offer this verdict.
+    among: only the reviews of these commands.
 
     The time range applies to the opening time, and excludes its start.
     """
@@ -103,6 +104,7 @@ class ReviewFilter:
     offers: Verdict | None = None
     opened_after_ms: int | None = None
     opened_until_ms: int | None = None
+    among: Collection[str] | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -141,6 +143,8 @@ def _filter_conditions(wanted: ReviewFilter) -> Conditions:
     exact = {Q.root_id: wanted.root_id, Q.kind: wanted.kind, _CAUSE: wanted.cause}
     conditions = [Q.tenant == wanted.tenant, Q.closed_at_ms.is_(None)]
     conditions += [column == value for column, value in exact.items() if value is not None]
+    if wanted.among is not None:
+        conditions.append(Q.root_id.in_(wanted.among))
     if wanted.owner is not None:
         conditions.append(Q.owner.in_((wanted.owner, PERSON + wanted.owner)))
     if wanted.offers is not None:
@@ -210,10 +214,24 @@ class ApprovalFilter:
     site: str | None = None
     requested_after_ms: int | None = None
     sites: tuple[str, ...] = ()
+    among: Collection[str] | None = None
 
 
-def group_pending(conn: Connection, tenant: str, *, after_ms: int, until_ms: int) -> tuple[PendingGroup, ...]:
-    """Group all pending items, longest waiting first. `fresh` counts those opened in the given period."""
+def pending_roots(conn: Connection, tenant: str) -> list[str]:
+    """Return the commands that have a pending approval or review, the latest to ask first."""
+    q = _ASKED.c
+    wanted = select(q.root_id).join_from(_ASKED, schema.COMMANDS, C.command_id == q.root_id)
+    wanted = wanted.where(_TENANT.in_([tenant])).group_by(q.root_id)
+    return list(conn.scalars(wanted.order_by(func.max(q.at_ms).desc())))
+
+
+def group_pending(
+    conn: Connection, tenant: str, *, after_ms: int, until_ms: int, among: Collection[str] | None = None
+) -> tuple[PendingGroup, ...]:
+    """Group the pending items, longest waiting first. `fresh` counts those opened in the given period.
+
+    `among` keeps only the items of these commands.
+    """
     q = _ASKED.c
     same = (q.asked, q.several, C.principal, C.decision_id, C.site, C.command_type.label("intent"))
     fresh = case((q.at_ms.between(after_ms + 1, until_ms), 1), else_=0)
@@ -233,6 +251,8 @@ def group_pending(conn: Connection, tenant: str, *, after_ms: int, until_ms: int
         .order_by(func.min(q.at_ms), func.min(q.root_id))
         .limit(ALIKE_MAX)
     )
+    if among is not None:
+        return tuple(PendingGroup(**row._mapping) for row in conn.execute(wanted.where(q.root_id.in_(among))))
     found = [PendingGroup(**row._mapping) for row in conn.execute(wanted)]
     return tuple(sorted((*found, *_group_orphans(conn, tenant, after_ms, until_ms)), key=lambda group: group.oldest_ms))
 
@@ -264,6 +284,7 @@ def awaiting_approval(conn: Connection, tenant: str, chosen: ApprovalFilter, lim
     named = {C.decision_id: chosen.decision_id, C.principal: chosen.principal, C.site: chosen.site}
     own = [column == name for column, name in named.items() if name is not None]
     own += [C.site.in_(chosen.sites)] if chosen.sites else []
+    own += [] if chosen.among is None else [C.command_id.in_(chosen.among)]
     wanted = select(C.command_id).join(schema.APPROVALS, A.root_id == C.command_id)
     wanted = wanted.outerjoin(schema.DECISIONS, D.decision_id == C.decision_id)
     wanted = wanted.where(_TENANT.in_([tenant]), _PENDING, C.ending.is_(None), *own)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
 from _remit.error_codes import ErrorCode
 from capabilities.resources import AGENT_PREFIX
-from capabilities.revocation import RevocationEffect, RevocationKind
+from capabilities.revocation import RevocationKind
 from execution.core.decisions.schedules import long_schedule_of
 from execution.core.states import Blocker
 from server.cli.access.freeze import note_existing_restriction
@@ -70,7 +71,8 @@ def revoke(
 
     For a token, decision (an ID from `remit access ls`), agent or client, commands are rolled back. Those past their
     point of no return finish the steps that need no new authorization, and a review opens for the rest. People can
-    still undo and withdraw the agent's changes.
+    still undo and withdraw the agent's changes. If an agent and a bot have the same name, both are revoked. To revoke
+    one, write agent:NAME or OWNER.bot.NAME.
 
     For a key or tenant, all affected commands pause, including rollbacks. `remit reauthorize` releases one of them, and
     `remit reinstate` all. Never reinstate a key that has leaked: replace it with `remit keys rotate`.
@@ -80,28 +82,35 @@ def revoke(
         from execution.store.access import authority
         from server.operations.approvals.approvals import explain_refusals
 
-        who, scope = acting_operator(at, operator, OperatorVerb.REVOKE), await _resolve_scope(at, kind, name)
-        by = await who.sign_and_record(authority.revocation_key(scope), reason=reason)
-        async with explain_refusals():
-            met = await at.operations().revoke(scope, operator=by, reason=reason)
+        who = acting_operator(at, operator, OperatorVerb.REVOKE)
+        scopes = _with_namesake_bot(at, await _resolve_scope(at, kind, name), name)
+        results = []
+        lines = []
+        for each, scope in scopes.items():
+            by = await who.sign_and_record(authority.revocation_key(scope), reason=reason)
+            async with explain_refusals():
+                met = await at.operations().revoke(scope, operator=by, reason=reason)
+            results.append(met)
+            before = await note_existing_restriction(who, authority.revocation_key(scope), reason)
+            sentences = (
+                _describe_revocation(met, kind, each),
+                _key_advice(at, met, each) if kind is RevocationKind.KEY else "",
+                ""
+                if each == name
+                else f" That is the bot {name}. If you did not mean it, run `remit reinstate {kind} {each}`.",
+            )
+            lines.append(text_line(f"{kind} {each} is revoked.{advice_with_home(''.join(sentences))}{before}"))
         data = {
             "kind": kind.value,
             "name": name,
             "revoked": True,
-            "fresh": met.fresh,
-            "stopped": list(met.stopped),
-            "past_publication": list(met.past_pivot),
-            "held": list(met.held),
+            "also_revoked": [each for each in scopes if each != name],
+            "fresh": any(met.fresh for met in results),
+            "stopped": [each for met in results for each in met.stopped],
+            "past_publication": [each for met in results for each in met.past_pivot],
+            "held": [each for met in results for each in met.held],
         }
-        before = await note_existing_restriction(who, authority.revocation_key(scope), reason)
-        sentences = (
-            _describe_revocation(met, kind, name),
-            _key_advice(at, met, name) if kind is RevocationKind.KEY else "",
-            _namesake_warning(at, scope, name),
-            await _webhook_advice(at, scope),
-        )
-        advice = advice_with_home("".join(sentences))
-        Output(as_json).show(data, text_line(f"{kind} {name} is revoked.{advice}{before}"))
+        Output(as_json).show(data, *lines)
 
     with_installation(home, run_revoke, urgent=True)
 
@@ -114,33 +123,20 @@ def _key_advice(at: Installation, met: RevocationResult, kid: str) -> str:
     return "".join(f" {step}" for step in steps)
 
 
-def _namesake_warning(at: Installation, scope: RevocationScope, name: str) -> str:
-    """Whoever meant the bot must not believe that it has stopped."""
+def _with_namesake_bot(at: Installation, scope: RevocationScope, name: str) -> dict[str, RevocationScope]:
+    """Return the scopes to revoke, by the names that reinstate them.
+
+    Whoever revokes a name that both an agent and a bot have may mean either, and must be able to rely on its stopping.
+    """
     from server.permissions.person_limits import bot_agent
 
     client = at.config.settings.client.get(name)
     if client is None or not client.owner or scope.value not in (AGENT_PREFIX + name, _CLIENT + name):
-        return ""
-    return f" That is not the bot {name}. To stop the bot, run `remit revoke agent {bot_agent(client.owner, name)}`."
-
-
-async def _webhook_advice(at: Installation, scope: RevocationScope) -> str:
-    """An operator chose the URL, and the program behind it must hear that its commands were stopped."""
-    from execution.store.access.authority import agents_under
-
-    webhooks = at.config.settings.webhook
-    if not webhooks or scope.effect is RevocationEffect.HOLD:
-        return ""
-    principals = [scope.value]
-    if scope.kind is not RevocationKind.AGENT:
-        principals = await at.store.read(lambda conn: agents_under(conn, scope))
-    agents = [each.removeprefix(AGENT_PREFIX) for each in principals]
-    return "".join(
-        f" Its webhook at {webhooks[agent].host} still hears how its commands end, and which are undone. "
-        f"To stop that, run `remit webhook remove {agent}`."
-        for agent in agents
-        if agent in webhooks
-    )
+        return {name: scope}
+    if scope.kind is RevocationKind.CLIENT:
+        return {name: scope, _REGISTERED_CLIENT + name: replace(scope, value=_REGISTERED_CLIENT + name)}
+    bot = bot_agent(client.owner, name)
+    return {name: scope, bot: replace(scope, value=AGENT_PREFIX + bot)}
 
 
 def reauthorize(
@@ -228,8 +224,8 @@ async def _resolve_scope(at: Installation, kind: RevocationKind, name: str) -> R
     scope = RevocationScope(tenant=at.tenant, kind=kind, value=await _scope_value(at, kind, name))
     if await _scope_exists(at, kind, scope):
         return scope
-    if kind is RevocationKind.CLIENT and name in at.config.settings.client:
-        return RevocationScope(tenant=at.tenant, kind=kind, value=_REGISTERED_CLIENT + name)
+    if kind is RevocationKind.CLIENT and (bare := name.removeprefix(_REGISTERED_CLIENT)) in at.config.settings.client:
+        return RevocationScope(tenant=at.tenant, kind=kind, value=_REGISTERED_CLIENT + bare)
     message = f'Unknown {kind} "{name}".'
     raise CommandFailed(f"unknown_{kind}", message, f"Nothing was changed. {_SEE[kind]}", ExitCode.USAGE)
 

@@ -50,7 +50,7 @@ def change(
     from server.configuration.system_limits import systems_key
     from server.operations.access.widening import person_gains
     from server.operations.people.invitations import invitations_of
-    from server.operations.people.role_changes import change_access, limit_keys, sign_out_excess_agents
+    from server.operations.people.role_changes import apply_access, limit_keys, sign_out_excess_agents
     from server.permissions.operators import named_operator
 
     if not name.removeprefix(PERSON):  # it would stand for the home's only administrator
@@ -77,7 +77,7 @@ def change(
         limits = systems_key(settings, distinct_values(system)) if system or all_systems else None
         keys = limit_keys(at, person, options, limits)
         await check_table_option(at, keys.get("tables"))
-        section = change_access(at.config.home, person, roles, limits, keys)
+        section = await apply_access(at, person, roles, limits, keys)
         signed_out = await sign_out_excess_agents(at, person)
         access = section.model_dump(mode="json", include={"roles", "systems", "intents", "sites", *LIMIT_KEYS})
         lines = _describe_change(settings, person, section, signed_out, needs_sign_in=bool(use) or limits is not None)

@@ -109,8 +109,6 @@ def invite(
 def _print_advice(settings: Settings, people: tuple[str, ...], replaced: list[str], home: HomeOption) -> None:
     for name in replaced:
         print(f"The earlier invitation for {name} no longer works, nor does a code from it.")
-    if not settings.team.is_shared:
-        print("They can read all commands, including those that they cannot approve.")
     if settings.console.public_url is None:
         advice = f"For a phone, run `remit people add-phone {people[0]} --approve` instead."
         print(with_home(f"The link works only on this machine. {advice}", home))

@@ -48,29 +48,38 @@ def add_phone(
     """
     from server.configuration.loader import load_config
     from server.configuration.phones import phone_list
+    from server.operations.people import invitations
+    from server.operations.people.operator_config import end_phone_alerts
 
     config, output = load_config(home), Output(as_json)
     who, section = _person(config, name, distinct_values(system), is_new=approve)
     if ntfy is not None:
         _check_ntfy_server(ntfy)
     public_url = _console_address(config, url, ask=not as_json)
-    if ntfy is None and not as_json and phone_list(who) not in config.settings.alerts.notify:
+    if section is not None and not invitations.is_invited(config.home, who):
+        end_phone_alerts(config.home, who)  # someone else of this name may know its topic
+        config = load_config(home)
+    had_alerts = phone_list(who) in config.settings.alerts.notify
+    if ntfy is None and not as_json and not had_alerts:
         question = f"Send alerts to the ntfy app? They pass through {NTFY_URL}, without titles or details."
         ntfy = NTFY_URL if typer.confirm(question, default=True) else None
     topic_url = _configure(config, who, public_url, ntfy)
 
     async def run_add_phone(at: Installation) -> None:
-        from server.operations.people import invitations
-
         notes = [with_home(note, home) for note in await _apply_to_running_remit(at, public_url)]
         for note in notes:
             output.note(note)
-        invitation = await invitations.invite(at, who, section, WAIT_S)
+        invitation = await invitations.invite(at, who, section, WAIT_S, has_phone=True)
         if as_json:
             urls = {"url": invitation.url, "console_url": public_url, "ntfy_url": topic_url}
             output.show({"operator": who, **urls, "notes": notes})
             return
-        await _enroll(at, invitation)
+        try:
+            await _enroll(at, invitation)
+        except CommandFailed:
+            if not had_alerts:
+                end_phone_alerts(at.config.home, who)
+            raise
         print(f"\n{who} can now approve on the phone, at {public_url}.")
         if public_url != config.settings.console.public_url:
             print(with_home("A passkey works at one address. For one on this computer, run `remit login`.", home))
@@ -128,7 +137,7 @@ def _console_address(config: Config, given: str | None, *, ask: bool) -> str:
 
 def _configure(config: Config, who: str, public_url: str, ntfy: str | None) -> str | None:
     """Edit remit.toml. Return the URL of the phone's ntfy topic, if it has one."""
-    from server.configuration.phones import phone_list
+    from server.configuration.phones import TOPIC_PREFIX, phone_list
     from server.configuration.secret_files import save_secret
     from server.machine import new_secret
     from server.operations.people.operator_config import edit_config
@@ -138,7 +147,7 @@ def _configure(config: Config, who: str, public_url: str, ntfy: str | None) -> s
     # A list that gets no alerts may be that of a removed person of this name, who still knows its topic.
     known = config.webhook_url(name).value if name in config.settings.alerts.notify else None
     is_new = ntfy is not None and not (known or "").startswith(f"{ntfy.rstrip('/')}/")
-    topic_url = f"{(ntfy or '').rstrip('/')}/remit-{new_secret()}" if is_new else known
+    topic_url = f"{(ntfy or '').rstrip('/')}/{TOPIC_PREFIX}{new_secret()}" if is_new else known
 
     def edit_document(document: Any, settings: object) -> None:
         document.setdefault("console", {})

@@ -48,8 +48,18 @@ def send_test(
     """
 
     async def run_send_test(at: Installation) -> None:
-        alerted = at.config.settings.alerts.notify
-        names = alerted if name is None else (name,)
+        from server.permissions.viewer import Viewer
+
+        settings = at.config.settings
+        alerted = settings.alerts.notify
+        wanted = alerted if name is None else (name,)
+        unread = [each for each in wanted if each in settings.notify and Viewer.of_list(at.config, each) is None]
+        skipped = (
+            f"Nothing was sent to {', '.join(unread)}, because a phone gets alerts only while its owner has access."
+        )
+        names = [each for each in wanted if each not in unread]
+        if unread and not names:
+            raise CommandFailed(ErrorCode.USAGE, skipped, "See `remit people ls`.", ExitCode.USAGE)
         if not names:
             fix = 'Set [alerts] notify = ["LIST"] in remit.toml, where LIST names a [notify.LIST] section.'
             raise CommandFailed(ErrorCode.USAGE, "No notification list receives alerts.", fix, ExitCode.USAGE)
@@ -59,6 +69,8 @@ def send_test(
             raise CommandFailed("notification_failed", message, fix)
         listed = ", ".join(names)
         text = f"Test message sent to {listed}. Check that it arrived."
+        if unread:
+            text += f" {skipped}"
         if names[0] not in alerted:
             text += " To send approval and review alerts there, add the list to [alerts] notify in remit.toml."
         Output(as_json).show({"list": listed, "accepted": True}, text_line(text))

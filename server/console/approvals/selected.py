@@ -24,7 +24,6 @@ from execution.text.phrases import join_phrases
 from server.console.approvals.queue import load_queue_item, selected_views
 from server.console.layout.wording import quoted_title
 from server.console.rendering import OperatorRequest
-from server.console.visibility import visible_among
 from server.endpoints.http_guard import extend_time_limit
 from server.exits import CommandFailed
 from server.operations.approvals import approvals
@@ -224,7 +223,7 @@ async def load_stopped_selection(visit: OperatorRequest) -> StoppedSelection | N
 
     def read_journal(conn: Connection) -> StoppedSelection | None:
         printable = [each for each in command_ids if each.isprintable()]
-        found = read_each(conn, visible_among(visit, conn, printable), registry.find)
+        found = read_each(conn, visit.viewer.visible_among(conn, printable), registry.find)
         root_ids = [each.command_id for each in found if each is not None and each.parent_id is None]
         if not root_ids:
             return None

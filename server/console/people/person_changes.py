@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any
@@ -26,7 +25,7 @@ from server.operations.people.emergency_access import set_emergency_access
 from server.operations.people.invitation_terms import InvitationTerms, check_new_name
 from server.operations.people.operator_config import remove_operator
 from server.operations.people.removal import agents_signed_for_others, remove_person
-from server.operations.people.role_changes import change_access, limit_keys, sign_out_excess_agents
+from server.operations.people.role_changes import apply_access, change_access, limit_keys, sign_out_excess_agents
 from server.operations.people.second_administrator import check_confirmation, check_widening, needs_second_administrator
 from server.operations.people.table_check import check_tables
 from server.operations.people.wording import describe_access
@@ -174,8 +173,8 @@ async def end(visit: OperatorRequest, name: str, _: Mapping[str, str]) -> Prepar
     change_access(visit.at.config.home, name, {}, None, keys, dry_run=True)
     return PreparedChange(
         title=f"End the access of {name}",
-        effect=f"{name} can no longer log in or approve, and their agents and bots stop. They keep their passkeys, "
-        "so a later last day lets them return.",
+        effect=f"{name} can no longer log in or approve, and their agents, bots, alerts and invitations stop. "
+        "They keep their passkeys, so a later last day lets them return.",
         notes=await _signed_access_notes(visit.at, name),
         apply=partial(_apply_access, PERSON + visit.operator, name, {}, None, keys),
     )
@@ -223,7 +222,7 @@ async def _apply_access(
     at: Installation,
     _: Sequence[OperatorAct],
 ) -> Outcome:
-    section = await asyncio.to_thread(change_access, at.config.home, name, roles, systems, keys, by=by)
+    section = await apply_access(at, name, roles, systems, keys, by=by)
     if section.limits.has_ended(at.clock.now_ms() // 1000):
         sentences = [f"The access of {name} has ended."]
     else:

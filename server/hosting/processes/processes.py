@@ -322,9 +322,14 @@ def _background_jobs(at: Installation, ports: Ports, pace: Throttle) -> dict[str
 
     section = at.config.settings.audit
     people = AlertSender(
-        ports=ports, ids=at.ids, config=at.config, names=at.config.settings.alerts.notify, clock=at.clock
+        ports=ports,
+        ids=at.ids,
+        config=at.config,
+        names=at.config.settings.alerts.notify,
+        clock=at.clock,
+        includes_new_phones=True,
     )
-    auditors = replace(people, names=section.notify)
+    auditors = replace(people, names=section.notify, includes_new_phones=False)
     everybody = replace(people, names=tuple(dict.fromkeys((*people.names, *auditors.names))))
     watching: dict[str, Duty] = {
         "attention": partial(send_digests_periodically, at, people),

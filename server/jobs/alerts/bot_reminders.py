@@ -8,7 +8,9 @@ from typing import Final
 from execution.ports.alerts import Alert
 from execution.text.timestamps import format_timestamp
 from server.jobs import schedule
+from server.jobs.alerts.readers import divided
 from server.jobs.bot_status import Bot, list_bots
+from server.permissions.viewer import Viewer
 from server.runtime.installation import Installation
 
 KIND: Final = "bot.ending"
@@ -24,9 +26,18 @@ async def bot_alerts(at: Installation, now_ms: int) -> list[Alert]:
     claim = partial(schedule.claim_job, name=_JOB, now_ms=now_ms, every_ms=_EVERY_MS)
     if not await at.store.transact(claim, locks=schedule.LOCKS):
         return []
+    return [divided(_alert(due), partial(_alert_for_owner, due))]
+
+
+def _alert_for_owner(due: list[Bot], viewer: Viewer) -> Alert | None:
+    own = [bot for bot in due if bot.owner == viewer.name]
+    return _alert(own) if own else None
+
+
+def _alert(due: list[Bot]) -> Alert:
     owners = ", ".join(sorted({bot.owner for bot in due}))
     subject = "your bot needs" if len(due) == 1 else "your bots need"
-    return [Alert(kind=KIND, summary=f"{owners}: {subject} a renewal", lines=tuple(map(_reminder, due)))]
+    return Alert(kind=KIND, summary=f"{owners}: {subject} a renewal", lines=tuple(map(_reminder, due)))
 
 
 def _reminder(bot: Bot) -> str:

@@ -11,6 +11,7 @@ import asyncio
 import json
 import logging
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple, TypeAlias
 
@@ -43,11 +44,14 @@ from server.jobs.alerts.bot_reminders import bot_alerts
 from server.jobs.alerts.emergencies import emergency_alerts
 from server.jobs.alerts.outages import outage_alerts
 from server.jobs.alerts.pending_groups import ALIKE_SHOWN, suggested_command
+from server.jobs.alerts.readers import about_commands, divided, divided_by_journal, for_everyone
 from server.jobs.alerts.reminder_alerts import reminder_alerts
 from server.jobs.alerts.restore_alert import restore_alerts
 from server.jobs.alerts.waiting import describe_change
 from server.jobs.loosening import ModeWatch, loosening_alerts
+from server.permissions.reloading import with_current_people
 from server.permissions.terminal import everyone_uses_terminal
+from server.permissions.viewer import ADMINISTRATOR, Viewer
 from server.runtime.installation import Installation
 
 TURN_S: Final = 10.0
@@ -62,10 +66,12 @@ STUCK_FOR_S: Final = 60.0
 """Unless the connector gives a time, a write raises an alert once it has been stuck for this long."""
 JOURNAL_DOWN_S: Final = 60.0
 """Shorter outages of the journal, such as a restart, raise no alert."""
-_JOURNAL_BACK_ALERT: Final = Alert(kind="journal.available", summary="the journal is available again")
+_JOURNAL_BACK_ALERT: Final = for_everyone(Alert(kind="journal.available", summary="the journal is available again"))
 PAGES_MAX: Final = 5
 """Teams shows six buttons, and one of them opens the overview."""
 TOKENS_MAX: Final = 50
+VISIBLE_MAX: Final = 5_000
+"""A person with limits is told of at most this many waiting commands, the newest."""
 
 log = logging.getLogger("remit.attention")
 
@@ -104,8 +110,9 @@ async def send_digests_periodically(at: Installation, notifier: Notifier) -> Non
 
 
 def _journal_down_alert(error: StoreError) -> Alert:
-    lines = (f"Cause: {error}", "Nothing can be proposed, approved or sent until it is back. Run `remit doctor`.")
-    return Alert(kind="journal.unavailable", summary="a worker cannot use the journal", lines=lines)
+    effect = "Nothing can be proposed, approved or sent until it is back. Run `remit doctor`."
+    alert = Alert(kind="journal.unavailable", summary="a worker cannot use the journal", lines=(effect,))
+    return divided(replace(alert, lines=(f"Cause: {error}", effect)), lambda _: alert)
 
 
 async def claim_due_alerts(at: Installation, now_ms: int) -> tuple[Alert, ...]:
@@ -130,7 +137,7 @@ class _DueTopic(NamedTuple):
 
 def _due_topics(at: Installation, now_ms: int, conn: Connection) -> list[_DueTopic]:
     """Check all topics in one read, because this runs every few seconds and usually finds nothing."""
-    settings = at.config.settings
+    settings = with_current_people(at.config)
     due = []
     for name, topic in _topics(at).items():
         every_ms = _interval_ms(conn, settings, name, now_ms)
@@ -160,24 +167,38 @@ def _alerted_until_ms(conn: Connection, name: str) -> int:
     return until_ms
 
 
-def _pending_work_alert(conn: Connection, settings: Settings, after_ms: int, until_ms: int) -> tuple[Alert, int] | None:
-    groups = pending.group_pending(conn, settings.gateway.tenant, after_ms=after_ms, until_ms=until_ms)
+def _pending_work_alert(
+    at: Installation, conn: Connection, settings: Settings, after_ms: int, until_ms: int
+) -> tuple[Alert, int] | None:
+    describe = partial(_describe_pending_work, settings, after_ms, until_ms)
+    whole = describe(ADMINISTRATOR, conn)
+    return None if whole is None else (divided_by_journal(whole, at.store, describe), until_ms)
+
+
+def _describe_pending_work(
+    settings: Settings, after_ms: int, until_ms: int, viewer: Viewer, conn: Connection
+) -> Alert | None:
+    tenant = settings.gateway.tenant
+    among = None if viewer.sees_all else viewer.visible_among(conn, pending.pending_roots(conn, tenant))[:VISIBLE_MAX]
+    groups = pending.group_pending(conn, tenant, after_ms=after_ms, until_ms=until_ms, among=among)
     fresh, every = sum(group.fresh for group in groups), sum(group.count for group in groups)
     if not fresh:
         return None
     summary = f"{every} {'approval or review' if every == 1 else 'approvals or reviews'} waiting, {fresh} new"
     lines = tuple(_format_group(conn, group, settings) for group in groups)
-    pages, changes = _new_items(conn, settings.gateway.tenant, after_ms)
+    pages, changes = _new_items(conn, tenant, after_ms, among)
     shown = changes if settings.alerts.titles else ()
-    return Alert(kind="questions.open", summary=summary, lines=lines, pages=pages, changes=shown), until_ms
+    return Alert(kind="questions.open", summary=summary, lines=lines, pages=pages, changes=shown)
 
 
-def _new_items(conn: Connection, tenant: str, after_ms: int) -> tuple[tuple[tuple[str, ...], ...], tuple[str, ...]]:
+def _new_items(
+    conn: Connection, tenant: str, after_ms: int, among: Sequence[str] | None
+) -> tuple[tuple[tuple[str, ...], ...], tuple[str, ...]]:
     """Return the pages and titles of the first new reviews and approvals. Labels of links have no agent's text."""
-    wanted = pending.ReviewFilter(tenant=tenant, opened_after_ms=after_ms)
+    wanted = pending.ReviewFilter(tenant=tenant, opened_after_ms=after_ms, among=among)
     reviews = [each.review for each in pending.open_reviews(conn, wanted, ALIKE_SHOWN).questions]
     commands = pending.awaiting_approval(
-        conn, tenant, pending.ApprovalFilter(requested_after_ms=after_ms), PAGES_MAX - len(reviews)
+        conn, tenant, pending.ApprovalFilter(requested_after_ms=after_ms, among=among), PAGES_MAX - len(reviews)
     )
     pages = (
         *_numbered_pages("Review", "reviews", [each.review_id for each in reviews]),
@@ -264,7 +285,9 @@ def _describe_replayed_tokens(conn: Connection, found: tuple[ReplayedToken, ...]
         yield f"{whose}: {token.code} at {format_timestamp(token.at_ms)}. Commands accepted with it: {used}; {undo}"
 
 
-def _stuck_writes_alert(conn: Connection, settings: Settings, after_ms: int, until_ms: int) -> tuple[Alert, int] | None:
+def _stuck_writes_alert(
+    at: Installation, conn: Connection, settings: Settings, after_ms: int, until_ms: int
+) -> tuple[Alert, int] | None:
     """A connector's reason is a fixed sentence. The system's own explanation stays on the command's page."""
     if not settings.intent:
         return None
@@ -273,12 +296,17 @@ def _stuck_writes_alert(conn: Connection, settings: Settings, after_ms: int, unt
     fresh = {each.job.command_id: each for each in confirmed if not _was_reported(conn, each, after_ms)}
     if not fresh:
         return None
+    build = partial(_describe_stuck_writes, settings)
+    return about_commands(at.store, conn, list(fresh.values()), lambda each: each.job.command_id, build), until_ms
+
+
+def _describe_stuck_writes(settings: Settings, conn: Connection, fresh: list[StuckWrite]) -> Alert:
     summary = "1 change was made but is stuck" if len(fresh) == 1 else f"{len(fresh)} changes were made but are stuck"
-    lines = tuple(_describe_stuck_write(each, settings) for each in fresh.values())
-    linked = list(fresh)[:PAGES_MAX]
+    lines = tuple(_describe_stuck_write(each, settings) for each in fresh)
+    linked = [each.job.command_id for each in fresh[:PAGES_MAX]]
     pages = tuple(_numbered_pages("See why it is stuck", "commands", linked))
     changes = tuple(f"Stuck: {describe_change(conn, each)}" for each in linked if settings.alerts.titles)
-    return Alert(kind="commands.stuck", summary=summary, lines=lines, pages=pages, changes=changes), until_ms
+    return Alert(kind="commands.stuck", summary=summary, lines=lines, pages=pages, changes=changes)
 
 
 def _confirmed_ms(stuck: StuckWrite) -> int:
@@ -315,9 +343,9 @@ def _wal_growth_alert(conn: Connection, settings: Settings, after_ms: int, until
 
 def _topics(at: Installation) -> dict[str, Topic]:
     return {
-        periodic_jobs.QUESTIONS: _pending_work_alert,
+        periodic_jobs.QUESTIONS: partial(_pending_work_alert, at),
         periodic_jobs.RETURNED_TOKENS: _replayed_tokens_alert,
-        periodic_jobs.STUCK_WRITES: _stuck_writes_alert,
+        periodic_jobs.STUCK_WRITES: partial(_stuck_writes_alert, at),
         dropped_writes.JOB: partial(dropped_writes.dropped_writes_alert, at),
         periodic_jobs.LOG: _wal_growth_alert,
     }

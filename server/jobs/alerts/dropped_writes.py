@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from execution.core.calls.lost_values import VALUES_LOST
@@ -11,6 +12,7 @@ from execution.ports.alerts import Alert
 from execution.store.approvals.dropped_writes import FAILED, DroppedWrite, dropped_writes
 from execution.store.connection import Connection
 from server.configuration.settings import Settings
+from server.jobs.alerts.readers import about_commands
 from server.jobs.alerts.waiting import describe_change
 from server.jobs.seen_outcomes import seen_outcomes
 from server.runtime.installation import Installation
@@ -36,18 +38,22 @@ def dropped_writes_alert(
     dropped = [each for each in unseen if after_ms < each.ended_at_ms <= until_ms]
     if not dropped or _waits_for_more(unseen, after_ms, until_ms, int(settings.alerts.every_min * 60_000)):
         return None
+    return about_commands(
+        at.store, conn, dropped, lambda each: each.command_id, partial(_alert, at, settings)
+    ), until_ms
 
+
+def _alert(at: Installation, settings: Settings, conn: Connection, dropped: list[DroppedWrite]) -> Alert:
     lines = [_describe_outcome(at, conn, each.command_id) for each in dropped[:DESCRIBED_MAX]]
     lines += [f"The approved change {each.command_id} was not completed." for each in dropped[DESCRIBED_MAX:]]
     linked = [each.command_id for each in dropped[:LINKED_MAX]]
-    alert = Alert(
+    return Alert(
         kind="commands.failed",
         summary=_summarize(dropped),
         lines=tuple(lines),
         pages=tuple(("See why", "commands", each) for each in linked),
         changes=tuple(_title_line(conn, each) for each in dropped[:LINKED_MAX] if settings.alerts.titles),
     )
-    return alert, until_ms
 
 
 def _title_line(conn: Connection, write: DroppedWrite) -> str:

@@ -7,6 +7,7 @@ from typing import Final
 from execution.ports.alerts import Alert
 from execution.store.approvals import emergencies
 from execution.store.approvals.emergencies import EmergencyApproval
+from server.jobs.alerts.readers import about_command
 from server.runtime.installation import Installation
 
 KIND: Final = "approval.emergency"
@@ -17,7 +18,8 @@ async def emergency_alerts(at: Installation) -> list[Alert]:
     if not await at.store.read(emergencies.unalerted):
         return []
     claimed = await at.store.transact(emergencies.claim_unalerted, locks=emergencies.LOCKS)
-    return [_alert(each, with_reason=at.config.settings.alerts.titles) for each in claimed]
+    with_reason = at.config.settings.alerts.titles
+    return [about_command(_alert(each, with_reason=with_reason), at.store, each.root_id) for each in claimed]
 
 
 def _alert(emergency: EmergencyApproval, *, with_reason: bool) -> Alert:

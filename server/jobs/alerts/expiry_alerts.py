@@ -6,13 +6,16 @@ thus send no second reminder.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 from execution.ports.alerts import Alert
 from execution.store.approvals.deadlines import ApprovalDeadline, approval_deadlines
 from execution.store.connection import Connection
+from execution.store.writer import Store
 from server.configuration.settings import Settings
 from server.jobs import schedule
+from server.jobs.alerts.readers import about_commands
 from server.jobs.alerts.reminder_times import home_zone, reminder_ms
 from server.jobs.alerts.waiting import describe_change
 from server.jobs.alerts.wording import local_time
@@ -28,7 +31,7 @@ def has_due_reminder(settings: Settings, channel: str, now_ms: int, conn: Connec
     return bool(_due_proposals(settings, channel, now_ms, conn))
 
 
-def claim_reminder(settings: Settings, channel: str, now_ms: int, conn: Connection) -> Alert | None:
+def claim_reminder(store: Store, settings: Settings, channel: str, now_ms: int, conn: Connection) -> Alert | None:
     """Return one alert for all proposals that are due, and record them as announced. It needs `schedule.LOCKS`."""
     due = _due_proposals(settings, channel, now_ms, conn)
     if not due:
@@ -37,7 +40,7 @@ def claim_reminder(settings: Settings, channel: str, now_ms: int, conn: Connecti
     announced = {command_id: until_ms for command_id, until_ms in recorded.items() if until_ms + BATCH_MS > now_ms}
     announced.update((each.command_id, each.deadline_ms) for each in due)
     schedule.save_state(conn, _state_name(channel), announced, now_ms)
-    return _alert(conn, settings, due)
+    return about_commands(store, conn, due, lambda each: each.command_id, partial(_alert, settings))
 
 
 def _due_proposals(settings: Settings, channel: str, now_ms: int, conn: Connection) -> list[ApprovalDeadline]:
@@ -66,7 +69,7 @@ def _announced(conn: Connection, channel: str) -> dict[str, int]:
     return schedule.load_state(conn, _state_name(channel))
 
 
-def _alert(conn: Connection, settings: Settings, due: list[ApprovalDeadline]) -> Alert:
+def _alert(settings: Settings, conn: Connection, due: list[ApprovalDeadline]) -> Alert:
     zone = home_zone(settings)
     shown = due[:_SHOWN_MAX]
     lines = [f"The proposal {each.command_id} expires on {local_time(each.deadline_ms, zone)}." for each in shown]

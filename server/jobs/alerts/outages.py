@@ -16,6 +16,7 @@ from execution.store.fleet import periodic_jobs
 from execution.store.writer import Store
 from execution.views.waits.conditions import WEBHOOK_FAILING, Condition, ConditionState
 from server.jobs import schedule
+from server.jobs.alerts.readers import about_command
 from server.runtime.conditions.current import current_conditions
 from server.runtime.conditions.waiting import DUE_WITHIN_MS, SystemOutage, current_outages
 
@@ -28,7 +29,7 @@ ALERT_AFTER_MS: Final = 60_000
 async def outage_alerts(store: Store, catalog: Catalog, now_ms: int) -> list[Alert]:
     """Return the alerts that this worker must send. They count as sent."""
     return [
-        _condition_alert(condition)
+        about_command(_condition_alert(condition), store, condition.example)
         for condition in await store.read(partial(_conditions_to_claim, catalog, now_ms))
         if await store.transact(partial(_claim_outage_alert, condition, now_ms), locks=schedule.LOCKS)
     ]

@@ -12,6 +12,7 @@ from server.configuration.loader import ConfigError, load_config
 from server.configuration.settings import Settings
 from server.jobs import schedule
 from server.jobs.alerts import expiry_alerts
+from server.jobs.alerts.readers import divided_by_journal
 from server.jobs.alerts.reminders import (
     ACCESS_ENDING,
     EXPIRED,
@@ -20,9 +21,11 @@ from server.jobs.alerts.reminders import (
     UNAUTHORIZED,
     Reminder,
     load_reminders,
+    visible_reminders,
 )
 from server.jobs.alerts.revised_schedules import TIME_AT_STAKE, times_at_stake
 from server.jobs.alerts.waiting import describe_change
+from server.permissions.viewer import Viewer
 from server.runtime.installation import Installation
 
 # Bots have a daily alert of their own.
@@ -52,8 +55,8 @@ async def reminder_alerts(installation: Installation, now_ms: int, channel: str 
         return expiry_alerts.has_due_reminder(settings, channel, now_ms, conn)
 
     def claim_news(conn: Connection) -> list[Alert]:
-        alerts = _claim_alerts(settings, catalog, state_name, now_ms, conn)
-        if expiring := expiry_alerts.claim_reminder(settings, channel, now_ms, conn):
+        alerts = _claim_alerts(installation, settings, state_name, now_ms, conn)
+        if expiring := expiry_alerts.claim_reminder(store, settings, channel, now_ms, conn):
             alerts.append(expiring)
         return alerts
 
@@ -75,15 +78,23 @@ def _announced(conn: Connection, state_name: str) -> set[str]:
     return set(schedule.load_state(conn, state_name).get("announced", ()))
 
 
-def _claim_alerts(settings: Settings, catalog: Catalog, state_name: str, now_ms: int, conn: Connection) -> list[Alert]:
-    reminders = _due_reminders(settings, catalog, now_ms, conn)
+def _claim_alerts(at: Installation, settings: Settings, state_name: str, now_ms: int, conn: Connection) -> list[Alert]:
+    reminders = _due_reminders(settings, at.catalog, now_ms, conn)
     announced = _announced(conn, state_name)
     schedule.save_state(conn, state_name, {"announced": sorted(map(_key, reminders))}, now_ms)
     alerts = []
     for kind in _SUMMARIES:
         if new := [each for each in reminders if each.kind == kind and _key(each) not in announced]:
-            alerts.append(_alert(conn, new, with_titles=settings.alerts.titles))
+            alerts.append(_divided_alert(at, conn, new, with_titles=settings.alerts.titles))
     return alerts
+
+
+def _divided_alert(at: Installation, conn: Connection, reminders: list[Reminder], *, with_titles: bool) -> Alert:
+    def build_part(viewer: Viewer, conn: Connection) -> Alert | None:
+        own = visible_reminders(viewer, reminders, conn)
+        return _alert(conn, own, with_titles=with_titles) if own else None
+
+    return divided_by_journal(_alert(conn, reminders, with_titles=with_titles), at.store, build_part)
 
 
 def _alert(conn: Connection, reminders: list[Reminder], *, with_titles: bool) -> Alert:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from execution.core.principals import BOT_INFIX
+from execution.core.principals import BOT_INFIX, person_in_name
 from execution.store.access import authority
 from execution.store.approvals import pending
 from execution.store.commands import registry
@@ -17,6 +17,7 @@ from execution.text.timestamps import format_timestamp
 if TYPE_CHECKING:
     from execution.catalog import Catalog
     from server.configuration.settings import Settings
+    from server.permissions.viewer import Viewer
 
 ACCESS_ENDING: Final = "access.ending"
 BOT_ENDING: Final = "bot.ending"
@@ -60,6 +61,14 @@ def load_reminders(settings: Settings, catalog: Catalog, now_ms: int, conn: Conn
         *_reconfigured_changes(conn, tenant, catalog),
         *_lapsed_commands(conn, tenant, now_ms),
     ]
+
+
+def visible_reminders(viewer: Viewer, reminders: list[Reminder], conn: Connection) -> list[Reminder]:
+    """Return those about commands that the person may see, about themselves, and about their own agents."""
+    subjects = [each.subject for each in reminders]
+    own = [each for each in subjects if viewer.name in (each, person_in_name(each))]
+    visible = {*own, *viewer.visible_among(conn, subjects)}
+    return [each for each in reminders if each.subject in visible]
 
 
 def access_reminders(settings: Settings, now_ms: int, conn: Connection) -> list[Reminder]:

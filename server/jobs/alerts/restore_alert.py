@@ -10,17 +10,20 @@ from execution.ports.alerts import Alert
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from server.jobs import schedule
+from server.jobs.alerts.readers import for_everyone
 
 _JOB: Final = "restore_alert"
-_ALERT: Final = Alert(
-    kind="journal.restored",
-    summary="all writes are frozen, because the journal was restored, copied or failed over",
-    lines=(
-        "Agents' older tokens are refused, and unfinished commands have unknown outcomes.",
-        "If no commit was lost, run `remit confirm-move`.",
-        "Otherwise run `remit checkpoint --restart`, rule on `remit review ls`, then run `remit freeze off`.",
-    ),
-    pages=(("See the freeze", "freezes"),),
+_ALERT: Final = for_everyone(
+    Alert(
+        kind="journal.restored",
+        summary="all writes are frozen, because the journal was restored, copied or failed over",
+        lines=(
+            "Agents' older tokens are refused, and unfinished commands have unknown outcomes.",
+            "If no commit was lost, run `remit confirm-move`.",
+            "Otherwise run `remit checkpoint --restart`, rule on `remit review ls`, then run `remit freeze off`.",
+        ),
+        pages=(("See the freeze", "freezes"),),
+    )
 )
 
 

@@ -13,6 +13,7 @@ import hmac
 import re
 import shlex
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -28,13 +29,14 @@ from execution.store.access import invitations as stored
 from execution.store.commands import acts
 from execution.text.timestamps import format_timestamp
 from server.configuration.inviters import SERVER
+from server.configuration.loader import load_config
 from server.configuration.removed_people import Removed, remembered
 from server.configuration.roles import OperatorRole, OperatorVerb
 from server.exits import CommandFailed, ExitCode
 from server.jobs.access_watch import record_waiting_edits
 from server.jobs.removal_watch import follow_removals
 from server.machine import new_secret
-from server.operations.people.operator_config import add_passkey, is_writable
+from server.operations.people.operator_config import add_passkey, end_phone_alerts, is_writable, possible_authors
 from server.permissions.operators import operators_with_role
 from server.runtime.installation import Installation
 
@@ -52,6 +54,8 @@ class Invitation(BaseModel, frozen=True):
     valid_s: int = DEFAULT_VALID_S
     secret: str = Field(repr=False)
     invited_by: str = ""
+    authors: dict[str, bool] = Field(default_factory=dict)
+    """Who may have made it on the server, and whether they were an administrator then."""
 
     @property
     def id(self) -> str:
@@ -71,9 +75,18 @@ class Invitation(BaseModel, frozen=True):
 
 
 async def invite(
-    at: Installation, name: str, section: dict[str, Any] | None, valid_s: int, *, invited_by: str = SERVER
+    at: Installation,
+    name: str,
+    section: dict[str, Any] | None,
+    valid_s: int,
+    *,
+    invited_by: str = SERVER,
+    has_phone: bool = False,
 ) -> Invitation:
-    """Create an invitation, which replaces any earlier one for that name. Raises CommandFailed."""
+    """Create an invitation, which replaces any earlier one for that name. Raises CommandFailed.
+
+    `has_phone` says that the phone under this name was set up for it, and is not left from someone else.
+    """
     file, origin = _invitation_file(at, name), at.config.settings.console.origin()
     if origin is None:
         fix = "Set [console] enabled = true in remit.toml, and public_url if they will use another device."
@@ -84,6 +97,10 @@ async def invite(
     if not is_writable(at.config.home):
         fix = "Run this as the owner of the Remit home."
         raise CommandFailed("config_not_writable", "Adding an operator needs write access to remit.toml.", fix)
+    if section is not None and not has_phone and not await earlier_terms(at, name):
+        end_phone_alerts(at.config.home, name)
+    administrators = operators_with_role(at.config.settings, OperatorRole.ISSUE)
+    authors = possible_authors(at.config) if invited_by == SERVER else []
     invitation = Invitation(
         name=name,
         origin=origin,
@@ -92,6 +109,7 @@ async def invite(
         valid_s=valid_s,
         secret=new_secret(),
         invited_by=invited_by,
+        authors={each: each in administrators for each in authors},
     )
     file.parent.mkdir(mode=0o700, exist_ok=True)
     replace_file(file, invitation.model_dump_json().encode(), mode=PRIVATE_MODE)
@@ -110,17 +128,26 @@ async def inviters_of(at: Installation, invitation: Invitation) -> list[str]:
 
 
 async def has_lost_inviter(at: Installation, invitation: Invitation) -> bool:
-    """Whether its inviter is no longer an administrator. Someone who has been given her name since does not count."""
-    if invitation.section is None:  # only the server adds a device
-        return False
-    administrators = operators_with_role(at.config.settings, OperatorRole.ISSUE)
+    """Whether its inviter has lost their access, or is no longer an administrator.
+
+    Someone who has been given her name since does not count.
+    """
+    in_console = [] if invitation.section is None else await inviters_of(at, invitation)  # none adds a device
+    inviters = invitation.authors | {name: True for name in in_console if name != SERVER}
+    people = at.config.settings.operator
     removed = remembered(at.config.home).by_name
     created_at_ms = invitation.expires_at_ms - invitation.valid_s * 1000
-    return any(
-        name not in administrators or removed.get(name, Removed()).person_at_ms >= created_at_ms
-        for name in await inviters_of(at, invitation)
-        if name != SERVER
-    )
+    for name, was_administrator in inviters.items():
+        if name not in people or removed.get(name, Removed()).person_at_ms >= created_at_ms:
+            return True
+        if people[name].is_locked_out or (was_administrator and OperatorRole.ISSUE not in people[name].roles):
+            return True
+    return False
+
+
+def is_invited(home: Path, name: str) -> bool:
+    """Whether the person has an unconfirmed invitation, even an expired one."""
+    return (home / FOLDER / f"{name}.json").exists()
 
 
 def invitation_for(at: Installation, name: str) -> Invitation | None:
@@ -152,7 +179,7 @@ async def confirm_invitation(at: Installation, name: str, code: str, *, by: str 
     if section is not None and invitation.invited_by:
         section = {**section, "invited_by": invitation.invited_by}
     add_passkey(at.config.home, name, passkey, format_timestamp(at.clock.now_ms()), section, by=by)
-    await cancel_invitation(at, name)
+    await _delete_invitation(at, name)
     # The record tells this passkey from those of a removed person of the same name, whatever the clocks say.
     await record_waiting_edits(at)
     await follow_removals(at.config, at.store)
@@ -168,7 +195,7 @@ async def check_code(at: Installation, name: str, code: str) -> tuple[Invitation
             fix = f"{name} is already on this server, and needs no confirmation."
         raise CommandFailed("unknown_invitation", f"This Remit home has no open invitation for {name}.", fix)
     if await has_lost_inviter(at, invitation):
-        message = f"The invitation for {name} has ended, because its inviter is no longer an administrator."
+        message = f"The invitation for {name} has ended, because its inviter no longer has the access to make it."
         raise CommandFailed(ErrorCode.INVITATION_EXPIRED, message, f"If {name} should join, invite them again.")
     again = f"Run `{_command_to_repeat(invitation)}` for a new link."
     if invitation.expires_at_ms <= at.clock.now_ms():
@@ -206,7 +233,13 @@ def _repeated_option(option: str, values: list[str]) -> list[str]:
 
 
 async def cancel_invitation(at: Installation, name: str) -> bool:
-    """Delete an invitation. Return whether there was one."""
+    """Delete an invitation, and end the alerts of a person who has not joined. Return whether there was one."""
+    if invitation_for(at, name) is not None and name not in load_config(at.config.home).settings.operator:
+        end_phone_alerts(at.config.home, name)
+    return await _delete_invitation(at, name)
+
+
+async def _delete_invitation(at: Installation, name: str) -> bool:
     try:
         _invitation_file(at, name).unlink()
     except FileNotFoundError:
@@ -215,12 +248,27 @@ async def cancel_invitation(at: Installation, name: str) -> bool:
     return True
 
 
-async def cancel_invitations_by(at: Installation, inviter: str) -> list[str]:
+async def cancel_invitations_by(at: Installation, inviter: str, *, also_on_server: bool = False) -> list[str]:
     """Delete the invitations that this person made in the console, and return the names of the invited."""
-    names = [each.name for each in invitations_of(at) if each.invited_by == inviter]
+    made = (
+        each
+        for each in invitations_of(at)
+        if each.invited_by == inviter or (also_on_server and inviter in each.authors)
+    )
+    names = [each.name for each in made]
     for name in names:
         await cancel_invitation(at, name)
     return names
+
+
+async def cancel_ended_invitations(at: Installation) -> None:
+    """Delete the invitations by and for people whose access has ended, so that an extension revives none of them."""
+    current = replace(at, config=load_config(at.config.home))
+    for invitation in invitations_of(at):
+        person = current.config.settings.operator.get(invitation.name)
+        has_ended = person is not None and person.limits.has_ended(at.clock.now_ms() // 1000)
+        if has_ended or await has_lost_inviter(current, invitation):
+            await cancel_invitation(at, invitation.name)
 
 
 def invitations_of(at: Installation) -> list[Invitation]:

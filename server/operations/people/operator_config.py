@@ -30,10 +30,11 @@ from server.configuration.loader import (
     Config,
     ConfigError,
     environment_variable,
+    load_config,
     load_settings_as_written,
     parse_settings,
 )
-from server.configuration.phones import phone_list
+from server.configuration.phones import phone_list, phone_owner
 from server.configuration.removed_people import without_removed
 from server.configuration.roles import OperatorRole
 from server.configuration.settings import Settings
@@ -133,8 +134,7 @@ def remove_operator(home: Path, name: str, *, dry_run: bool = False, by: str = "
             if operators_with_role(settings, role) == (name,):
                 raise CommandFailed("operator_needed", f"{name} is the only operator with the {role} role.", fix)
         del document["operator"][name]
-        if phone_list(name) in settings.alerts.notify:
-            document["alerts"]["notify"] = [each for each in settings.alerts.notify if each != phone_list(name)]
+        _drop_phone(document, settings, name)
 
     try:
         if dry_run and is_writable(home):
@@ -143,6 +143,20 @@ def remove_operator(home: Path, name: str, *, dry_run: bool = False, by: str = "
             edit_config(home, edit_document, by=by)
     except ConfigError as error:
         raise CommandFailed("operator_needed", f"{name} was not removed: {error.problem}.", fix) from None
+
+
+def end_phone_alerts(home: Path, name: str) -> None:
+    """Stop the alerts to this person's phone, if it gets any. A later phone gets a new topic. Raises CommandFailed."""
+    config = load_config(home)
+    is_alerted = phone_list(name) in (*config.settings.alerts.notify, *config.settings.audit.notify)
+    if is_alerted and phone_owner(config, phone_list(name)):
+        edit_config(home, lambda document, settings: _drop_phone(document, settings, name))
+
+
+def _drop_phone(document: Any, settings: Settings, name: str) -> None:
+    for section, lists in (("alerts", settings.alerts.notify), ("audit", settings.audit.notify)):
+        if phone_list(name) in lists:
+            document[section]["notify"] = [each for each in lists if each != phone_list(name)]
 
 
 def _configured_passkeys(settings: Settings, name: str) -> list[dict[str, str]]:
@@ -166,6 +180,13 @@ def administrator_name(config: Config, named: str | None) -> str:
         if named is not None:
             raise
         return ""
+
+
+def possible_authors(config: Config) -> list[str]:
+    """Return who runs this command, or everyone with a key file if their keys do not tell."""
+    if name := administrator_name(config, None):
+        return [name]
+    return [name for name, person in config.settings.operator.items() if person.key and not person.is_locked_out]
 
 
 def shell_author(config: Config, named: str | None = None) -> str:

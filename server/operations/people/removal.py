@@ -163,7 +163,7 @@ async def end_access(at: Installation, name: str, *, reason: str) -> Ended:
 
 async def _end_everything(at: Installation, name: str, reason: str, ended: Ended) -> None:
     closed = await at.store.transact(partial(_end_authority, at, name, reason))
-    ended.invited += await cancel_invitations_by(at, name)
+    ended.invited += await cancel_invitations_by(at, name, also_on_server=True)
     ended.agents += closed.agents
     ended.rules += closed.rules
     ended.unsigned_agents += closed.unsigned_agents

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -19,6 +20,7 @@ from server.configuration.settings import OperatorSection, Settings
 from server.exits import CommandFailed, ExitCode
 from server.operations.access import tokens
 from server.operations.access.limit_options import LimitOptions
+from server.operations.people.invitations import cancel_ended_invitations
 from server.operations.people.operator_config import edit_config, preview_edit
 from server.permissions.operators import known_operators, named_operator, operators_with_role
 from server.runtime.installation import Installation
@@ -68,6 +70,22 @@ def change_access(
         return preview_edit(home, edit_document).operator[name]
     edit_config(home, edit_document, by=by)
     return load_config(home).settings.operator[name]
+
+
+async def apply_access(
+    at: Installation,
+    name: str,
+    roles: Mapping[OperatorRole, bool],
+    limits: Mapping[str, list[str]] | None,
+    keys: Mapping[str, Any],
+    *,
+    by: str = "",
+) -> OperatorSection:
+    """Like `change_access`, and cancel the invitations that have ended before it or through it."""
+    await cancel_ended_invitations(at)
+    section = await asyncio.to_thread(change_access, at.config.home, name, roles, limits, keys, by=by)
+    await cancel_ended_invitations(at)
+    return section
 
 
 def limit_keys(

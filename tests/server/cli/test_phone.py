@@ -222,7 +222,10 @@ async def test_one_command_adds_a_phone(office, program, monkeypatch, is_confirm
     done, settings = await adding, tomllib.loads(office.settings.read_text())
     assert tailscale.calls()[1] == ["serve", "--bg", "--https=8767", "http://127.0.0.1:8767"]
     assert (scanned[0].partition("#")[0], phone.code in questions[-1]) == (f"{origin}/join", True)
-    assert (settings["console"]["public_url"], settings["alerts"]["notify"]) == (origin, ["phone-olivia"])
+    assert (settings["console"]["public_url"], settings["alerts"]["notify"]) == (
+        origin,
+        ["phone-olivia"] * is_confirmed,
+    )
     assert [each["origin"] for each in settings["operator"]["olivia"].get("passkeys", ())] == [origin] * is_confirmed
     assert (done.code, "▀" in done.stdout, "# keep this" in office.settings.read_text()) == (
         not is_confirmed,
@@ -231,7 +234,7 @@ async def test_one_command_adds_a_phone(office, program, monkeypatch, is_confirm
     )
     topic = load_config(office.home).webhook_url("phone-olivia").value
     assert scanned[1:] == [f"{topic.replace('http', 'ntfy', 1)}?secure=false"] * is_confirmed
-    assert (await office.asks(*words)).document["ntfy_url"] == topic
+    assert ((await office.asks(*words)).document["ntfy_url"] == topic) == is_confirmed
 
 
 async def test_one_command_adds_a_colleague_who_approves_on_her_phone(office):

@@ -444,7 +444,7 @@ async def test_alert_is_emailed_to_each_list_and_relay_failures_are_logged(
         alert = Alert(kind="audit.findings", summary="2 new findings of the audit", lines=("DRIFT gone", "ORPHAN x"))
         await alerts.alert(alert)
         messages = world.reality().messages
-        assert [message["recipients"] for message in messages] == [["team@remit.invalid"], ["board@remit.invalid"]]
+        assert sorted(each["recipients"] for each in messages) == [["board@remit.invalid"], ["team@remit.invalid"]]
         assert all("DRIFT gone" in message["content"] for message in messages)
         world.arm("SMTP DATA", FaultKind.STATUS_BEFORE, status=451)
         await alerts.alert(alert)

@@ -38,6 +38,22 @@ def sent_after(shown):
     return [step["name"] for step in shown["subject"].get("added_steps", {}).get("steps", ())]
 
 
+async def test_a_step_on_a_system_that_the_articles_approver_lacks_waits_for_someone_who_has_it(chain):
+    ann = (
+        f'[operator.ann]\nkey = "{chain.room.desk.staffed("ann")}"\nroles = ["approve"]\nsystems = ["blog", "indexnow"]'
+    )
+    await chain.restart(chain.mastodon(), chain.indexnow(), ann)
+    proposed = await chain.article("fair")
+    signed = f"--hash {(await chain.shown(proposed))['content_hash']} --operator-key {chain.home}/operators/ann.pem"
+    await chain.room.remit(f"approve {proposed['command_id']} {signed}")
+
+    view = await chain.until(proposed, lambda view: view.waiting_step and chain.engines.announced)
+    assert (view.live, chain.social.posted) == (True, [])
+    await chain.sign({"command_id": view.waiting_step, "state": "AWAITING_APPROVAL"})
+    await chain.until(proposed, lambda view: view.done)
+    assert (len(chain.engines.announced), len(chain.social.statuses)) == (1, 1)
+
+
 async def test_one_approval_covers_the_steps_of_each_occasion(chain):
     await chain.restart(chain.mastodon(), chain.indexnow())
     url = f"{chain.room.site.url}/fair/"

@@ -43,6 +43,9 @@ class _UnreliableReceiver:
     async def agents(self) -> Collection[str]:
         return (AGENT.principal,)
 
+    async def has_lost_access(self, principal: str, command_id: str) -> bool:
+        return False
+
     async def post(self, principal: str, event: WebhookEvent) -> DeliveryFailure | None:
         rate = self._failure_rate if self._now_s() < _RECEIVER_FAULTS_END_S else 0.0
         if self._rng.random() < rate:

@@ -95,7 +95,7 @@ class Team:
 
 
 @contextlib.asynccontextmanager
-async def running_team(folder, *, shared=True):
+async def running_team(folder, *, shared=True, configure=None):
     desk = connector_home(folder / "home")
     for system in ("shop", "crm"):
         with contextlib.closing(sqlite3.connect(folder / f"{system}.db")) as db:
@@ -109,6 +109,8 @@ async def running_team(folder, *, shared=True):
             settings["operator"][name] = {"key": desk.staffed(name), **section}
         if shared:
             settings["team"] = {"url": URL}
+        if configure:
+            configure(desk, settings)
     async with desk.serving("--operator", "olivia"):
         yield Team(desk, _SERVING[desk.home][0])
 

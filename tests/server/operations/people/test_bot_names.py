@@ -49,11 +49,22 @@ async def test_a_bot_is_revoked_and_reinstated_by_its_shown_name(team, kind):
     assert await status_of_bot(team) == "is active"
 
 
-async def test_an_agent_with_exactly_that_name_comes_first(team):
+@pytest.mark.parametrize("kind", ["agent", "client"])
+async def test_a_name_that_an_agent_and_a_bot_share_revokes_both(team, kind):
     await add_bot(team)
     namesake = await team.agent("night")
-    revoked = await team.run("revoke", "agent", "night", *AS_ADMINISTRATOR, as_json=False)
-    assert "remit revoke agent dan.bot.night" in " ".join(revoked.stdout.split())
+    (bot,) = (await revoke(team, kind, "night"))["also_revoked"]
+    assert (await namesake.propose("shop_sql", rename("x")))["code"] == "revoked"
+    assert await status_of_bot(team) == "was revoked"
+    await team.run("reinstate", kind, bot, *AS_ADMINISTRATOR)
+    assert await status_of_bot(team) == "is active"
+    assert (await namesake.propose("shop_sql", rename("x")))["code"] == "revoked"
+
+
+async def test_the_full_name_revokes_only_the_agent(team):
+    await add_bot(team)
+    namesake = await team.agent("night")
+    await revoke(team, "agent", "agent:night")
     assert (await namesake.propose("shop_sql", rename("x")))["code"] == "revoked"
     assert await status_of_bot(team) == "is active"
 

@@ -85,7 +85,7 @@ async def test_an_invitation_that_an_earlier_release_left_does_not_return_with_i
         file = team.desk.home / "invitations/eve.json"
         file.write_text(json.dumps(json.loads(file.read_text()) | {"invited_by": ""}))
 
-    async def keep_invitations(*_):
+    async def keep_invitations(*_, **__):
         return []
 
     monkeypatch.setattr("server.operations.people.removal.cancel_invitations_by", keep_invitations, raising=False)
@@ -94,3 +94,26 @@ async def test_an_invitation_that_an_earlier_release_left_does_not_return_with_i
     with editing(team.desk) as settings:
         settings["operator"]["ivan"] = {"key": team.desk.staffed("ivan"), "roles": ["issue"]}
     assert (await team.desk.asks("people", "confirm", "eve", code)).error == "invitation_expired"
+
+
+@pytest.mark.parametrize("way", ["removal", "lost role", "last day", "edit"])
+async def test_an_invitation_from_a_terminal_ends_with_its_inviter(team, ivan, monkeypatch, way):
+    codes = {}
+    for inviter, name in (("ivan", "eve"), ("olivia", "fay")):
+        monkeypatch.setenv("REMIT_OPERATOR_KEY", str(team.desk.home / f"operators/{inviter}.pem"))
+        device = Device(ivan.app, address=URL)
+        await device.joins((await team.run("people", "invite", name)).document["invitations"][0]["url"])
+        codes[name] = device.code
+
+    await end_authority(team, ivan, way)
+
+    assert (await team.desk.asks("people", "confirm", "eve", codes["eve"])).code != 0
+    await team.run("people", "confirm", "fay", codes["fay"])
+    assert {"eve", "fay"} & people(team).keys() == {"fay"}
+
+
+async def test_an_extension_does_not_revive_an_invitation(team, ivan):
+    code = await invited(ivan, "eve")
+    await end_authority(team, ivan, "last day")
+    await team.run("people", "set", "ivan", "--until", "never")
+    assert (await team.desk.asks("people", "confirm", "eve", code)).error == "unknown_invitation"

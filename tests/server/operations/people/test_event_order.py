@@ -2,6 +2,7 @@
 
 from datetime import UTC, datetime
 
+import pytest
 from sqlalchemy import insert
 from standardwebhooks import Webhook
 
@@ -10,8 +11,8 @@ from execution.store.commands import outcome_queue
 from execution.store.schema import OUTCOME_QUEUE
 from server.configuration.loader import load_config
 from server.jobs.outcome_posts import post_event
-from tests.server.operations.people.conftest import in_both, rename
-from tests.support.access.people import ended, previewed, saga_when
+from tests.server.operations.people.conftest import editing, in_both, rename
+from tests.support.access.people import ask_for_undo, ended, previewed, saga_when
 from tests.support.outcome_events import OLIVIA, TEST_EVENT, drained, senders, set_webhook
 from tests.support.outcome_events import receiver as receiver
 from tests.system.integration.world import eventually
@@ -202,9 +203,6 @@ async def test_the_undo_of_an_agents_work_has_one_event_for_each_request(team, r
     for status in requests.values():
         assert await team.approve("ben", status) is None
         await ended(team, status)
-    revoked = await team.run("revoke", "client", "helper", *OLIVIA, as_json=False)
-    assert "remit webhook remove helper" in " ".join(revoked.stdout.split())
-    await team.run("revoke", "agent", "helper", *OLIVIA)
     kept_id = requests.pop("T-3")["command_id"]
     asked = await team.run("undo", "--agent", "helper", "--since", "1h", "--except", kept_id, *OLIVIA)
     undo = await previewed(team, asked.document["command_id"])
@@ -242,10 +240,32 @@ async def test_a_request_of_which_only_a_part_was_undone_is_reported_as_such(tea
     assert heard == [("succeeded", None), ("partly_done", plan["command_id"])]
 
 
-async def test_a_revoked_agents_webhook_hears_how_its_proposals_ended(team, receiver):
+@pytest.mark.parametrize("way", ["agent", "client", "decision", "person's last day"])
+async def test_the_webhook_of_an_agent_without_access_hears_only_that_its_commands_have_ended(team, receiver, way):
     await set_webhook(team, "helper", receiver.url)
-    command = await (await team.agent("helper")).propose("shop_sql", rename("x"))
-    revoked = await team.run("revoke", "agent", "helper", *OLIVIA, as_json=False)
-    assert "remit webhook remove helper" in " ".join(revoked.stdout.split())
+    agent = await team.agent("helper")
+    done, rejected, waiting = [await agent.propose("shop_sql", rename("x", row)) for row in (1, 2, 3)]
+    assert await team.approve("ben", done) is None
+    root = await ended(team, done)
+    await team.run("reject", rejected["command_id"], "--reason", "Private remark", *OLIVIA)
+    await ended(team, rejected)
+    if way == "person's last day":
+        with editing(team.desk) as settings:
+            settings["operator"]["dan"]["until"] = "2020-01-01T00:00:00Z"
+    else:
+        await team.run("revoke", way, root.decision_id if way == "decision" else "helper", *OLIVIA)
+        await ended(team, waiting)
+    undo = await ask_for_undo(team, done)
+    assert await team.approve("ben", undo) is None
+    await ended(team, undo)
+
     async with senders(team, 1):
-        await receiver.hears(command, "cancelled")
+        await drained(team)
+    heard = {post.data["command_id"]: post.data for post in receiver.posts}
+    if way != "person's last day":
+        assert heard.pop(waiting["command_id"])["outcome"] == "cancelled"
+    assert heard.keys() == {done["command_id"], rejected["command_id"]}
+    identifying = dict.fromkeys(("command_id", "request_id", "occurred_at_ms"))
+    first, second = (each | identifying for each in heard.values())
+    assert first == second
+    assert (first["outcome"], first["done"], first["executed"]) == ("ended", True, "unknown")
