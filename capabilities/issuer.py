@@ -24,8 +24,6 @@ QUERY_USES_DEFAULT: Final = 500
 CONTENT_BYTES_DEFAULT: Final = 262_144
 EFFECT_S_DEFAULT: Final = 86_400
 """How long a command may start writes if its token does not say."""
-_OLDER_TOKEN_CHARS_MAX: Final = 4096
-"""What the gateways and clients of releases up to 0.6.0 accept."""
 
 
 class RiskClass(StrEnum):
@@ -158,13 +156,11 @@ class Issuer:
             details=limits.narrow_details(_authorization_details(decision, request, self.audience)),
             reads=limits.narrow_reads(request.reads),
         )
-        # Older gateways cannot read the compact forms, so each is used only when needed.
-        for grouped, place_lists in ((False, False), (True, False), (True, True)):
-            payload = claims.encode(grouped=grouped, place_lists=place_lists)
-            raw = sign(payload, self.key)
-            if len(raw) <= (TOKEN_CHARS_MAX if place_lists else _OLDER_TOKEN_CHARS_MAX):
-                return raw, self._verified_claims(payload, claims)
-        raise IssueError(IssueCode.TOKEN_TOO_LONG)
+        payload = claims.encode()
+        raw = sign(payload, self.key)
+        if len(raw) > TOKEN_CHARS_MAX:
+            raise IssueError(IssueCode.TOKEN_TOO_LONG)
+        return raw, self._verified_claims(payload, claims)
 
     def _verified_claims(self, payload: bytes, claims: Claims) -> Claims:
         """Return the claims as a verifier reads them. Grouping changes the order of details and resources."""

@@ -44,6 +44,7 @@ LIFETIME_S_MAX: Final = 900
 SKEW_S: Final = 30
 EFFECT_S_MAX: Final = 7 * 86_400
 TOKEN_VERSION: Final = 1
+_PLAIN_DETAILS_BYTES_MAX: Final = 3_000
 
 _CLAIMS: Final = frozenset(
     {
@@ -85,14 +86,13 @@ class Claims:
     details: Details
     reads: tuple[str, ...] = ()
 
-    def encode(self, *, grouped: bool = False, place_lists: bool = False) -> bytes:
-        """Encode the claims as a token's payload. Details are grouped on request, or if there are too many."""
-        details: list[JsonValue] = [detail.to_json() for detail in self.details]
-        if grouped or len(details) > DETAILS_MAX:
-            details = group_details(details)
-        details += read_details(self.reads, self.aud)
-        if place_lists:
-            details = with_place_lists(details)
+    def encode(self) -> bytes:
+        """Encode the claims as a token's payload. Many or long details are compacted, which changes their order."""
+        own: list[JsonValue] = [detail.to_json() for detail in self.details]
+        reads = read_details(self.reads, self.aud)
+        details = [*own, *reads]
+        if len(own) > DETAILS_MAX or len(strict_json.canonical(details)) > _PLAIN_DETAILS_BYTES_MAX:
+            details = with_place_lists([*group_details(own), *reads])
         return strict_json.canonical(
             {
                 "iss": self.iss,

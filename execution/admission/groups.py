@@ -267,7 +267,7 @@ def _call_document(call: GroupCall, incoming: PlannedProposal, salt: str) -> str
     proposer = asdict(incoming.proposer)
     for name in ("person", "access_signers"):
         if not proposer[name]:
-            del proposer[name]  # workers of earlier releases refuse unknown fields
+            del proposer[name]  # the plan is signed with this text's digest, so its form stays
     return canonical(
         {
             SALT: salt,

@@ -78,7 +78,7 @@ class Preview:
         """Return the text that is stored. The position keeps equal previews apart, so that each can be erased."""
         values = asdict(self)
         if not self.added_steps:
-            del values[ADDED_STEPS]  # workers of earlier releases refuse unknown fields
+            del values[ADDED_STEPS]  # the approver signs this text's digest, so its form stays
         return canonical({SALT: salt, "position": position, "preview": values})
 
     @property

@@ -87,7 +87,7 @@ class GroupLink:
     is_under_rules: bool = field(default=False, compare=False)
 
     def stored(self) -> dict[str, Any]:
-        """Return it for a root's parameters. Those of a signed group's calls are as in earlier releases."""
+        """Return it for a root's parameters. They are hashed into the journal, so their form stays."""
         data = asdict(self)
         if not self.is_under_rules:
             del data["is_under_rules"]
@@ -125,9 +125,6 @@ class Progress:
         """Return the text of the receipt."""
         data: dict[str, Any] = {**asdict(self), "undos": {str(position): each for position, each in self.undos.items()}}
         data["refusals"] = {str(position): code for position, code in self.refusals.items()}
-        for name in ("unready_at", "last_undo", "refusals"):  # earlier releases can read a receipt without them
-            if not data[name]:
-                del data[name]
         return canonical(receipt_json(Receipt(resource_id="calls", data=data)))
 
     def with_call(self, position: int, command_id: str) -> Progress:

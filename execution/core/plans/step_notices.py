@@ -63,7 +63,7 @@ class StepNotice:
             return request
         notice = asdict(self)
         if not self.site_digest:
-            del notice["site_digest"]  # a worker of an earlier release can then still read it
+            del notice["site_digest"]  # the text is signed, so its form stays
         subject = canonical({**json.loads(request.subject), STEP_NOTICE: notice})
         return replace(request, subject=subject, content_hash=document_digest(subject))
 

@@ -15,7 +15,7 @@ from execution.core.calls.attachments import full_params, unseal_params
 from execution.core.command import SagaState
 from execution.store import schema
 from execution.store.commands.attachments import load_sealed_documents
-from execution.store.commands.registry import ROOTS, C, load_saga
+from execution.store.commands.registry import C
 from execution.store.commands.search_blocks import NO_BLOCK, dissolve_block
 from execution.store.commands.search_query import storable
 from execution.store.objects.search import fold_text, text_of_command
@@ -36,19 +36,6 @@ def add(conn: Connection, saga: SagaState) -> None:
     spellings = dict.fromkeys((fold_text(root.object_id), root.object_id))
     text = storable(text_of_command(root.object_id, full_params(saga)))
     deferred.write(conn, *_INSERT.bound(conn, root.command_id, " ".join(spellings), text, NO_BLOCK))
-
-
-def unindexed_roots(conn: Connection, tenant: str, since_ms: int) -> list[str]:
-    """Return the commands since that time that have no text, because an earlier release accepted them."""
-    own_row = select(_TEXT.root_id).where(_TEXT.root_id == C.command_id)
-    wanted = select(C.command_id).where(ROOTS, C.tenant == tenant, C.created_at_ms >= since_ms, ~own_row.exists())
-    return list(conn.scalars(wanted))
-
-
-def add_if_missing(conn: Connection, root_id: str) -> None:
-    """Store the text of an existing command, unless another worker has just done so."""
-    if conn.scalar(select(_TEXT.root_id).where(_TEXT.root_id == root_id)) is None:
-        add(conn, load_saga(conn, root_id))
 
 
 def refresh_owners(conn: Connection, sha256s: Collection[str]) -> None:

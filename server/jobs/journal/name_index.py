@@ -16,7 +16,6 @@ from execution.store.objects.name_index import RootRow, Write
 from execution.views.history.changed_objects import changed_objects, indexed_names
 from server.jobs import schedule
 from server.jobs.journal.search_blocks import build_search_blocks
-from server.jobs.journal.search_repair import repair_search_texts
 from server.runtime.installation import Installation
 
 JOB: Final = "name index"
@@ -37,12 +36,8 @@ class IndexProgress:
 
 async def index_periodically(at: Installation) -> None:
     """Index texts and names until cancelled. Workers that index the same command write the same entries."""
-    repaired_until_ms = 0
     while True:
         await asyncio.sleep(EVERY_S)
-        settled_ms = at.clock.now_ms() - SETTLED_MS
-        await repair_search_texts(at, since_ms=repaired_until_ms)
-        repaired_until_ms = settled_ms
         await build_search_blocks(at.store)
         while await index_next_batch(at):
             pass

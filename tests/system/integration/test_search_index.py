@@ -251,22 +251,14 @@ async def test_a_search_does_not_reveal_that_a_hidden_command_matches(journal):
         assert pages[0] == pages[1]
 
 
-async def test_a_worker_repairs_what_an_earlier_release_did_and_builds_the_blocks(either_journal, monkeypatch):
+async def test_a_worker_builds_the_blocks(either_journal, monkeypatch):
     at = either_journal.at
-    command_id = await private_command(either_journal)
-    with patch("execution.store.objects.search_texts.refresh_owners"):
-        await erase_arguments(at, command_id)
-    never_indexed = schema.SEARCH_TEXTS.delete().where(schema.SEARCH_TEXTS.c.root_id == either_journal.original_id)
-    await at.store.transact(lambda conn: conn.execute(never_indexed).close())
-    assert await found_by(search, at, "she asked.") == []
-    assert await traces_of_private_word(at) == {"text"}
-
+    await private_command(either_journal)
     monkeypatch.setattr(name_index, "EVERY_S", 0)
     stopping = patch.object(name_index, "index_next_batch", side_effect=asyncio.CancelledError)
     with stopping, pytest.raises(asyncio.CancelledError):
         await name_index.index_periodically(at)
     assert await found_by(search, at, "she asked.") == [either_journal.original_id]
-    assert await traces_of_private_word(at) == set()
     assert {row.block for row in await rows_of(schema.SEARCH_TEXTS, at)} == {1}
 
 
