@@ -18,6 +18,7 @@ from tests.support.releases import RELEASED, ReleasedHome, add_documented_refund
 from tests.support.services import wait_until
 from tests.system.e2e.http_world import http_agent, reachable, token_of
 from tests.system.e2e.world import COMMAND_MAX_S, Home, answer
+from tests.upgrades.conftest import releases_since
 
 pytestmark = pytest.mark.xdist_group(__name__)
 LISTINGS = (("ls",), ("ls", "--articles"), ("acts",), ("token", "ls"), ("access", "ls"), ("verify",))
@@ -80,7 +81,7 @@ async def test_a_released_home_opens_and_its_commands_finish(release, tmp_path):
 
     reads = [*LISTINGS, *((verb, ids["finished"]) for verb in ("status", "why", "journal"))]
     reads.append(("approve", ids["waiting"], "--show"))
-    released = {("access", "ls"): ("decision", "ls")}
+    released = {} if release.name in releases_since("03cae0452") else {("access", "ls"): ("decision", "ls")}
     before = {words: old.remit(*released.get(words, words)).document for words in reads}
     assert new.remit("upgrade", "--check").code == 0
     assert new.remit("migrate").code == 0

@@ -48,9 +48,10 @@ def installed(release, person, upstream):
     """What the release has printed when it isolated a home with one wrapped server."""
     code = install_release(release, person)
     server = ("/usr/bin/python3", shutil.copy(tools_mcp.__file__, person.root / "notes.py"), upstream.folder)
-    wrapped = person.run(code / "bin/remit", "wrap", "notes", "--yes", "--", *server)
+    home = ("--home", person.root / "anna/remit-home")
+    wrapped = person.run(code / "bin/remit", "wrap", "notes", "--yes", *home, "--", *server)
     assert wrapped.code == 0, wrapped.stderr
-    words = ("service", "install", "--isolated", "--no-rules", "--home", person.root / "anna/remit-home", "--json")
+    words = ("service", "install", "--isolated", "--no-rules", *home, "--json")
     return printed_json(run_with(release, "installing_isolated", person.root, code, *words))
 
 
