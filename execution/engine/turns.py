@@ -4,6 +4,9 @@ A call checks its turn before it reads anything for its write, because an earlie
 read. The fence checks again under a lock, so two workers cannot both find that it is their turn. A call that ends wakes
 the next ones, and polling covers for a lost wake-up. After a restore or a move, a plan's call also waits for its plan.
 
+A call may overtake an earlier one that waits for a person, unless it depends on that one by their paths. It is then
+held too. Waiting instead would hold up the agent's whole line, and the calls of an earlier plan join that line later.
+
 A write with a footprint also waits for any agent's running write of the same objects. If such a write must be resent,
 it waits for nothing but those that are being sent, because earlier calls may be waiting for it.
 
@@ -21,8 +24,8 @@ from typing import Final
 
 from execution.core.calls.batches import runs_in_batches
 from execution.core.calls.footprint import previewed_write
-from execution.core.calls.order import HELD_AFTER, SelectionStep, WriteOrder, proposal_order, selection_step
-from execution.core.command import Command, DueSaga, SagaState
+from execution.core.calls.order import DEPENDS_ON, HELD_AFTER, SelectionStep, WriteOrder, proposal_order, selection_step
+from execution.core.command import Approval, Command, DueSaga, SagaState
 from execution.core.decisions.apply import void_approvals
 from execution.core.next_action import Next, release_held_steps
 from execution.core.plans.groups import call_link_of, is_awaiting_restore_review
@@ -38,6 +41,7 @@ from execution.store.commands.registry import load_saga, load_saga_if
 from execution.store.connection import Connection
 from execution.store.errors import CommandNotFound, Stale
 from execution.store.objects import exclusive, writers
+from execution.store.objects.prerequisites import unmet_prerequisites
 
 
 class TurnLost(Exception):
@@ -48,7 +52,7 @@ class TurnLost(Exception):
 class Turn:
     """Whether a call may write now.
 
-    held_after: the call of its selection that did not succeed.
+    held_after, hold_reason: the earlier call that has not succeeded, and why this one needs it.
     objects, last_writes: those of its footprint, and what was last written to them.
     follows_other_write: another command may have changed one of them since the preview.
     lock: the lock on an exclusive target that the fence must take. It is then also the only one of `objects`.
@@ -58,6 +62,7 @@ class Turn:
     order: WriteOrder = WriteOrder.PARALLEL
     line: turns.Line = turns.Line()  # noqa: RUF009 (it is frozen)
     held_after: str | None = None
+    hold_reason: str = HELD_AFTER
     in_batches: bool = False
     objects: tuple[str, ...] = ()
     last_writes: writers.LastWrites = writers.LastWrites()  # noqa: RUF009 (it is frozen)
@@ -152,7 +157,37 @@ def _read_turn_on_target(env: WorkerContext, root: Command, conn: Connection) ->
 
 
 def _read_turn(saga: SagaState, turn: Turn, conn: Connection) -> Turn:
-    turn = _read_turn_on_objects(conn, saga, turn)
+    turn = _read_turn_in_selection(conn, saga, _read_turn_on_objects(conn, saga, turn))
+    needed_id = _missing_prerequisite(conn, saga) if turn.is_now else None
+    return turn if needed_id is None else replace(turn, held_after=needed_id, hold_reason=DEPENDS_ON)
+
+
+def _missing_prerequisite(conn: Connection, saga: SagaState) -> str | None:
+    """Return an earlier call that this one depends on, unless a person approved this one after that one had failed."""
+    approval = saga.approval_pending_or_given()
+    if saga.attempts or saga.root.is_undo or approval is None or approval.state is not ApprovalState.APPROVED:
+        return None
+    for earlier in unmet_prerequisites(conn, saga.root):
+        ended_at_ms = _failed_at_ms(earlier)
+        if ended_at_ms is None or rule_name(approval) or ended_at_ms > _signed_at_ms(conn, saga, approval):
+            return earlier.root.command_id
+    return None
+
+
+def _failed_at_ms(saga: SagaState) -> int | None:
+    """A rejection counts from when it was given, because a worker ends the command only later."""
+    rejections = (each.decided_at_ms for each in saga.approvals if each.state is ApprovalState.REJECTED)
+    return next(rejections, saga.root.completed_at_ms)
+
+
+def _signed_at_ms(conn: Connection, saga: SagaState, approval: Approval) -> int:
+    """The first approval of a plan's call only repeats that of the plan."""
+    if saga.root.plan_id is not None and len(saga.approvals) == 1:
+        approval = next(reversed(load_saga(conn, saga.root.plan_id).approvals), approval)
+    return approval.decided_at_ms or 0
+
+
+def _read_turn_in_selection(conn: Connection, saga: SagaState, turn: Turn) -> Turn:
     previous = _previous_in_selection(conn, saga)
     if previous is None:
         return turn
@@ -211,7 +246,7 @@ async def yield_turn(drive: LeasedSaga, command_id: str, turn: Turn) -> Next:
         draft.move(command_id, Trigger.FENCE_REFUSED, {"reason": Blocker.AWAITING_TURN, "scopes": [], **cause})
         draft.set(command_id, claim_count=draft.row(command_id).claim_count - 1)
         if turn.held_after is not None:
-            void_approvals(draft, HELD_AFTER + turn.held_after)
+            void_approvals(draft, turn.hold_reason + turn.held_after)
             return
         draft.block(Blocker.AWAITING_TURN, cause)
         draft.set(command_id, next_retry_at_ms=next_poll_ms(drive.env, turn, draft.now_ms))

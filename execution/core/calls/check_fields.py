@@ -41,6 +41,8 @@ OUTLOOK_FIELD: Final = "remit_undo"
 """An `UndoOutlook` as JSON, for the value that the check read."""
 STATE_FIELD: Final = "remit_state"
 """The digest of the value that the write must find again. For a `watch` entry, the entry's name is appended."""
+SOURCES_FIELD: Final = "remit_sources"
+"""By `watch` entry, the digest of what a move takes away. Releases up to 0.14.0 did not store it."""
 CONTEXT_FIELD: Final = "remit_state.context"
 """Identifies the call that last switched the MCP session to another connection. It is guarded like a state."""
 NAMED_FIELD: Final = "remit_named"
@@ -155,6 +157,7 @@ class PreviewData:
 
     # What the write must find again
     state_digest: str | None = _stored_as(STATE_FIELD)
+    source_digests: Mapping[str, str] | None = _stored_as(SOURCES_FIELD)
     steady_digest: str | None = _stored_as(STEADY_FIELD)
     edit_digest: str | None = _stored_as(CHANGE_FIELD)
     part_digests: str | None = _stored_as(PARTS_FIELD)

@@ -6,8 +6,10 @@ A root's parameters hold their hashes outside the frozen plan, so no signature o
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Sequence
 from typing import Final
 
+from execution.core.calls.file_paths import PATH_MARK
 from execution.core.command import Command, parse_params
 from execution.core.events import canonical
 
@@ -32,7 +34,16 @@ def is_title_hash(stored: str) -> bool:
 
 def stored_objects(root: Command) -> tuple[str, ...]:
     """Return the hashes that admission stored with the command."""
-    return tuple(parse_params(root.params).get(OBJECTS, ())) if root.params else ()
+    return tuple(each for each in _stored(root) if not each.startswith(PATH_MARK))
+
+
+def stored_paths(root: Command) -> tuple[str, ...]:
+    """Return the marks of the paths that a call names, or all calls of a plan (`file_paths`)."""
+    return tuple(each for each in _stored(root) if each.startswith(PATH_MARK))
+
+
+def _stored(root: Command) -> Sequence[str]:
+    return parse_params(root.params).get(OBJECTS, ()) if root.params else ()
 
 
 def objects_of(root: Command) -> set[str]:

@@ -15,6 +15,8 @@ from execution.core.states import ApprovalState
 
 HELD_AFTER: Final = "held_after:"
 """Begins the reason of an approval that was voided because an earlier call of its selection did not succeed."""
+DEPENDS_ON: Final = "depends_on:"
+"""The same, if the call depends on that earlier one by their paths, however the two were approved."""
 CHANGED_BY: Final = "changed_by:"
 """Begins the reason, before a command's ID, if that command has changed what the approver saw."""
 RECOMPUTED_AFTER: Final = "recomputed_after:"
@@ -59,9 +61,14 @@ def selection_step(previous: SagaState) -> SelectionStep:
 
 
 def held_after(saga: SagaState) -> str | None:
-    """If the command needs approval again because of an earlier call of its selection, return that call's ID."""
+    """If the command needs approval again because an earlier call had not succeeded, return that call's ID."""
     reason = _reason_to_ask_again(saga)
-    return reason.removeprefix(HELD_AFTER) if reason.startswith(HELD_AFTER) else None
+    return reason.partition(":")[2] if reason.startswith((HELD_AFTER, DEPENDS_ON)) else None
+
+
+def is_held_by_paths(saga: SagaState) -> bool:
+    """Whether it depends on the call that `held_after` returns, as opposed to following it in a selection."""
+    return _reason_to_ask_again(saga).startswith(DEPENDS_ON)
 
 
 def outdated_by(saga: SagaState) -> str | None:

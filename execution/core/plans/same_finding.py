@@ -26,6 +26,8 @@ def same_finding(signed: Receipt, real: Receipt) -> bool:
         return not adds_risk(shown, found)
     if _loses_undo(shown, found) or _reaches_further(signed.data, real.data):
         return False
+    if shown.source_digests not in (None, found.source_digests):
+        return False
     if found.former_state_json is not None and shown.state_json == found.former_state_json:
         return True
     if shown.steady_digest is not None and shown.steady_digest == found.steady_digest:

@@ -46,7 +46,8 @@ async def require_approved_state(watch: Watch, now: Readings, ctx: AnyContext, p
     approved = ctx.results[guard].data if guard in ctx.results else {}
     preview = PreviewData.of(approved)
     for name, found in now.items():
-        if approved.get(state_field(name), found.digest) == found.digest:
+        signed_digest = (preview.source_digests or {}).get(name) or approved.get(state_field(name), found.digest)
+        if signed_digest == found.digest:
             continue
         if name == CURRENT and _is_same_edit(watch, ctx, preview, found):
             continue
@@ -54,7 +55,7 @@ async def require_approved_state(watch: Watch, now: Readings, ctx: AnyContext, p
             raise Unprepared(FailureClass.BUSINESS, guard)
         if name == CURRENT and await _has_only_own_additions(ctx, ports, preview, found):
             continue
-        own = await _own_changes(ctx, ports, preview, found.object, approved[state_field(name)])
+        own = await _own_changes(ctx, ports, preview, found.object, signed_digest)
         if own.digest != found.digest or (name == CURRENT and not _may_follow(watch, ctx, preview, own, found)):
             raise Unprepared(FailureClass.BUSINESS, guard)
 

@@ -32,7 +32,7 @@ Unfinished: TypeAlias = Sequence[tuple[Command, set[str]]]
 
 def load_unfinished(conn: Connection, tenant: str) -> Unfinished:
     """Load them once for a list of commands, each of which would otherwise search them all. The quota bounds them."""
-    return _with_objects(conn.execute(_unfinished_roots(tenant)))
+    return _with_objects(conn.execute(unfinished_roots(tenant)))
 
 
 def unfinished_on_same_object(conn: Connection, root: Command, unfinished: Unfinished | None = None) -> list[Command]:
@@ -55,11 +55,12 @@ def _other_unfinished_roots(objects: int) -> CompiledQuery:
     texts = [f"text_{number}" for number in range(objects)]
     may_concern = _concerns(list(map(bindparam, ids)), list(map(bindparam, texts))) if objects else true()
     is_other = and_(C.command_id != bindparam("own_"), C.command_id != bindparam("plan_"))
-    others = _unfinished_roots(bindparam("tenant_")).where(is_other, may_concern).limit(_UNFINISHED_MAX)
+    others = unfinished_roots(bindparam("tenant_")).where(is_other, may_concern).limit(_UNFINISHED_MAX)
     return CompiledQuery(others, "tenant_", "own_", "plan_", *ids, *texts)
 
 
-def _unfinished_roots(tenant: str | ColumnElement[str]) -> Select[Any]:
+def unfinished_roots(tenant: str | ColumnElement[str]) -> Select[Any]:
+    """Return the query for the commands that have no ending yet."""
     states = [literal_column(f"'{each.value}'", C.state.type) for each in State if each not in TERMINAL]
     return select(schema.COMMANDS).where(ROOTS, C.tenant == tenant, C.state.in_(states), C.ending.is_(None))
 

@@ -7,13 +7,17 @@ from dataclasses import replace
 from typing import Final
 
 from execution.core.agent_withdrawal import has_begun
-from execution.core.calls.objects import is_title_hash, objects_of
+from execution.core.calls.file_paths import depends_on
+from execution.core.calls.objects import is_title_hash, objects_of, stored_paths
+from execution.core.calls.order import proposal_order
 from execution.core.command import Command, SagaState
 from execution.core.plans.groups import progress_of
 from execution.core.root_kinds import Kind
+from execution.core.states import Blocker
 from execution.proposal import CommandView
 from execution.store.commands import registry
 from execution.store.connection import Connection
+from execution.store.objects.prerequisites import unmet_prerequisites
 from execution.store.objects.same_object import Unfinished, overwritten_among, unfinished_on_same_object
 from execution.text.phrases import Quotation, join_phrases
 from execution.text.plurals import and_more
@@ -55,23 +59,42 @@ def warnings_for_agent(conn: Connection, root: Command) -> list[str]:
 
 
 def notes_for_approver(conn: Connection, root: Command, unfinished: Unfinished | None = None) -> list[str]:
-    """Name the unfinished commands on the same object, and say whether they were proposed earlier or later."""
-    others = unfinished_on_same_object(conn, root, unfinished)
-    notes = [_note_for_approver(root, saga) for saga in _load(conn, others[-_NAMED_MAX:])]
+    """Name the calls that it depends on, and the other unfinished commands on the same object."""
+    needed = unmet_prerequisites(conn, root)
+    named_ids = {saga.root.command_id for saga in needed}
+    others = [each for each in unfinished_on_same_object(conn, root, unfinished) if each.command_id not in named_ids]
+    notes = list(map(_note_on_prerequisite, needed))
+    notes += [_note_for_approver(root, saga) for saga in _load(conn, others[-_NAMED_MAX:])]
     if len(others) > _NAMED_MAX:
         notes.append(f"In all, {len(others)} other proposals {_relation(root, others)} are unfinished.")
     return notes
 
 
+def _note_on_prerequisite(earlier: SagaState) -> str:
+    if earlier.root.ending is not None:
+        state = "that did not succeed"
+        advice = "Approve this one only if it is safe without that."
+    elif Blocker.AWAITING_APPROVAL in earlier.root.blocked_by:
+        state = "that still waits"
+        advice = "Approve or reject that one first, or this one is held."
+    else:
+        state = "that has not finished"
+        advice = "This one does not run before it."
+    opening = f"This depends on an earlier {earlier.kind.noun} {state}:"
+    return join_phrases((opening, Quotation(f"“{command_title(earlier)}”"), f"({earlier.root.command_id}).", advice))
+
+
 def _note_for_approver(root: Command, saga: SagaState) -> str:
     other = saga.root
-    is_later = (other.created_at_ms, other.command_id) > (root.created_at_ms, root.command_id)
+    is_later = proposal_order(other) > proposal_order(root)
     kind = f"{'A later' if is_later else 'An earlier'} {other.saga_kind.noun}"
     relation = _relation(root, [other])
     opening = f"{kind} is also waiting {relation}:"
     advice = "If only one of them is wanted, reject the other."
     if _share_only_title(root, [other]):
         advice = "They may be separate jobs, or one may replace the other."
+    if other.principal == root.principal and depends_on(stored_paths(other), stored_paths(root)):
+        advice = "It depends on this one." if is_later else "This one depends on it."
     if progress := _progress(saga):
         opening = f"{kind} {relation} {progress}:"
         advice = "Check its outcome before you approve this one."

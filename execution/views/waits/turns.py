@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from execution.catalog import Catalog
 from execution.core.calls.batches import runs_in_batches
-from execution.core.calls.order import WriteOrder, held_after, outdated_by
+from execution.core.calls.order import WriteOrder, held_after, is_held_by_paths, outdated_by
 from execution.core.command import SagaState
 from execution.core.decisions.outage import is_misconfigured
 from execution.core.states import IN_DOUBT, Blocker
@@ -37,6 +37,11 @@ _PREVIEWED_AGAIN = with_agent_advice(
 def with_turn(conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog) -> CommandView:
     """Name the earlier call that the command waits for, and say so if only a person can get that call going."""
     if earlier := held_after(saga):
+        if is_held_by_paths(saga):
+            return view.with_notes(
+                f"It depends on the earlier call {earlier}, which had not succeeded, so it was held back and wrote "
+                "nothing. It needs a new approval once that call has ended."
+            )
         why = f"It was approved together with the earlier call {earlier}, which did not succeed, so it was held back."
         return view.with_notes(why)
     if outdated_by(saga) and Blocker.AWAITING_APPROVAL in saga.root.blocked_by:

@@ -65,7 +65,10 @@ async def article_listing(
 async def matching_commands(
     at: Installation, principal: str | None, sites: tuple[str, ...], states: Sequence[str], limit: int
 ) -> list[CommandView]:
-    """Return the newest commands that are shown with one of `states`, or with any if there are none."""
+    """Return the newest commands that are shown with one of `states`, or with any if there are none.
+
+    Among themselves, those that await approval are in the order proposed, because people approve from the top.
+    """
     found: dict[str, CommandView] = {}
     for state, site in product(_parse_states(states) or [""], sites or [""]):
         wanted = SearchCriteria(tenant=at.tenant, state=state, site=site, principal=principal or "")
@@ -75,7 +78,9 @@ async def matching_commands(
             ids += more
         found |= {each: await find_status(at, each) for each in ids}
     _check_sites(sites, {*at.config.settings.places(), *(view.site for view in found.values())})
-    return sorted(found.values(), key=lambda view: (view.created_at_ms, view.command_id), reverse=True)[:limit]
+    newest = sorted(found.values(), key=lambda view: (view.created_at_ms, view.command_id), reverse=True)[:limit]
+    waiting = (view for view in reversed(newest) if view.state == Blocker.AWAITING_APPROVAL)
+    return [next(waiting) if view.state == Blocker.AWAITING_APPROVAL else view for view in newest]
 
 
 def _parse_states(names: Sequence[str]) -> set[str]:
@@ -144,7 +149,7 @@ async def pending_listing(
 
 
 def command_rows(views: Sequence[CommandView], *, lists_all: bool = False) -> Iterator[tuple[object, ...]]:
-    """Yield a row per command, newest first. Without `lists_all`, similar waiting commands are reduced to a count."""
+    """Yield a row per command. Without `lists_all`, similar waiting commands are reduced to a count."""
     alike = Counter(map(_grouping_key, views))
     listed: Counter[object] = Counter()
     for view in views:

@@ -166,6 +166,7 @@ def list_commands(
 ) -> None:
     """List pending approvals, open problems and recent commands.
 
+    The newest come first, but those that await approval are listed in the order proposed.
     Similar waiting commands are reduced to a count, unless you pass --state or a higher --limit.
     """
     if articles and (agent is not None or state):

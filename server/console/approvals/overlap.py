@@ -11,6 +11,7 @@ from execution.core.calls.all_changes import unpack_keys
 from execution.core.calls.signed_changes import signed_changes
 from execution.store.approvals.signed_results import results_of_pending
 from execution.store.connection import Connection
+from execution.store.objects.prerequisites import unmet_prerequisites
 from server.operations.approvals import approvals
 from server.operations.approvals.all_changes import signed_results
 from server.runtime.installation import Installation
@@ -37,6 +38,8 @@ class _Reach(NamedTuple):
 
 async def overtaken(at: Installation, shown: approvals.RequestScreen, earlier: Sequence[str]) -> list[str]:
     """Return the first of the earlier commands that may conflict. Calls that list all their objects must share one."""
+    if await at.store.read(partial(unmet_prerequisites, root=shown.saga.root)):
+        return []  # it cannot overtake those, and its notes name them
     own = _reach(signed_results(shown))
     if own is None:
         return list(earlier[:1])

@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any, Final
 
 from execution.catalog import CatalogEntry, RepeatSupport
+from execution.core.calls.file_paths import path_marks
 from execution.core.calls.objects import object_hash, title_hash
 from execution.core.calls.readings import CURRENT, Readings, from_document, is_same_state
 from execution.core.command import StepContext
@@ -58,7 +59,8 @@ def _call_objects(intent: Intent, tool: WrappedTool, proposal: Proposal) -> tupl
     arguments = proposal.arguments.get("arguments", {})
     names = _object_names(tool, arguments)
     if hashes := sorted({object_hash(intent.name, proposal.site, name) for name in names}):
-        return tuple(hashes)
+        paths = [arguments[name] for name in tool.paths if isinstance(arguments.get(name), str)]
+        return (*hashes, *path_marks(f"{intent.name}/{proposal.site}", tool.name, paths))
     if intent.title is None or not arguments or tool.runs_each_time:
         return ()
     title = intent.title(ToolArguments(arguments=arguments))

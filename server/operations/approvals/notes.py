@@ -9,7 +9,7 @@ from _remit.error_codes import ErrorCode
 from execution.core.calls.attachments import full_receipt
 from execution.core.calls.batches import recorded_progress
 from execution.core.calls.check_fields import PreviewData
-from execution.core.calls.order import held_after, outdated_by
+from execution.core.calls.order import held_after, is_held_by_paths, outdated_by
 from execution.core.calls.risks import NEW_RISK
 from execution.core.calls.tools import wrapped_tool_name
 from execution.core.command import Command, SagaState, parse_receipt
@@ -189,6 +189,8 @@ def _why_held(conn: Connection, saga: SagaState) -> list[str]:
         return []
     title = f"“{command_title(registry.load_saga(conn, failed))}”" if registry.find(conn, failed) else "an earlier call"
     note = "Held, because {title} did not succeed. Approve this again only if it is safe without that call."
+    if is_held_by_paths(saga):
+        note = "Held, because it was approved before {title} had succeeded. It has written nothing."
     return [phrase(note, title=Quotation(title))]
 
 

@@ -73,6 +73,7 @@ async def _describe(
     if moves.keys() - known.keys():
         return UNSEEN
     data: dict[str, Any] = {state_field(name): known[name].digest for name in moves}
+    data |= PreviewData(source_digests=_source_digests(declaration, ctx, known) or None).stored()
     if warning := await _move_warning(declaration, ctx, scope, known):
         text, kind = warning
         preview = PreviewData().with_warning(mask_secrets(text, secrets_of(ctx.settings)), kind)
@@ -81,6 +82,19 @@ async def _describe(
         return data | (UNKNOWN_STATE if any(entry.refuse for entry in declaration.undo or ()) else {})
     saved = {name: as_saved(declaration.watch[name], each) for name, each in known.items()}
     return data | outlook_fields(declaration, ctx, saved)
+
+
+def _source_digests(declaration: Declaration, ctx: DeclaredContext, known: Mapping[str, Reading]) -> dict[str, str]:
+    """Leave out a source that an earlier call has yet to create, or that a plan may change before this call's turn."""
+    projection = active_projection()
+    if projection is not None and projection.has_unknown_effects:
+        return {}
+    digests = {}
+    for name in moves_of(declaration).values():
+        source = known.get(name)
+        if source and source.digest and not source.is_absent and present_name(declaration, ctx, source.object):
+            digests[name] = source.digest
+    return digests
 
 
 async def _move_warning(

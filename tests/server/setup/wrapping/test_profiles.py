@@ -16,6 +16,7 @@ from tests.server.setup.wrapping.console import operating
 from tests.server.setup.wrapping.profiled import (
     FILES,
     answer_prompts,
+    approved,
     edit,
     git,
     graph,
@@ -100,7 +101,9 @@ async def test_calls_on_one_file_that_are_approved_together_all_succeed_in_order
         final.write_text("three\nand a person's line\n")
         for each in (first, second):
             await agent.desk.approve(each)
-        assert [(await agent.settled(each))["error_code"] for each in (first, second)] == ["current_value_changed"] * 2
+        assert (await agent.settled(first))["error_code"] == "current_value_changed"
+        held_or_stopped = await agent.settled(second)
+        assert (await approved(agent, held_or_stopped))["error_code"] == "current_value_changed"
     assert {file.name: file.read_text() for file in notes.iterdir()} == {
         "todo.md": "".join(f"[x] {n}\n" for n in range(6)),
         "journal.md": "fresh\n",
