@@ -181,7 +181,7 @@ class ChoicePage:
             for name in change.written
         }
         values = defaultdict(list)
-        for cell in self.cells:
+        for cell in sorted(self.cells, key=lambda cell: [(len(str(part)), str(part)) for part in cell.id]):
             (name,) = cell.written
             before = (cell.before or {})[name]
             is_edited = left.get((cell.table.root, cell.id, name), before) != before

@@ -101,7 +101,7 @@ class Proposed:
 
     async def previewed_again(self, *put_back):
         """Return an undo with the page that the engine makes after `choice_needed`, or for another choice."""
-        call = replace(self.call, approved=None, memo=None, progress=None, put_back=frozenset(put_back))
+        call = replace(self.call, approved=None, memo=None, progress=None, planned={}, put_back=frozenset(put_back))
         return type(self)(self.operation, replace(call, put_back=None), await self.operation.preview(call))
 
     @property

@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from tests.adapters.database.conftest import lite as lite
+from tests.adapters.database.triggers import trigger
 from tests.adapters.database.wrapping import wrapped
 from tests.support.access.people import previewed
 from tests.support.agent_work import working
@@ -41,3 +42,27 @@ async def test_the_open_page_goes_from_the_progress_to_the_report(tmp_path, lite
         assert (await desk.asks("freeze", "off", "--scope", "system:shop")).code == 0
         await check_page(window, "agent-undo-report", "#report #stays")
         assert lite.sql("SELECT price FROM item ORDER BY id") == [(10,), (22,)]
+
+
+async def test_the_second_round_has_the_stock_put_back(tmp_path, lite, window):
+    desk = await asyncio.to_thread(connector_home, tmp_path / "home")
+    take = "UPDATE product SET stock = stock - NEW.amount WHERE id = NEW.id"
+    lite.sql(
+        f"""CREATE TABLE product (id integer PRIMARY KEY, stock integer); INSERT INTO product VALUES (1, 70), (2, 12);
+        CREATE TABLE line (id integer PRIMARY KEY, amount integer); INSERT INTO line VALUES (1, 30), (2, 5);
+        {trigger(lite, "taken", "AFTER INSERT", "line", take)}"""
+    )
+    await wrapped(desk, lite)
+    async with working(desk) as bot, browsing(desk, window) as url:
+        await bot.sql("DELETE FROM line", 2)
+        first = await bot.operator.approves(await bot.operator.proposes())
+        await window.open(f"{url}/commands/{first['command_id']}")
+        await check_page(window, "agent-undo-needs-choice", "#undo-rest")
+        second = await bot.operator.proposes_rest(first)
+        await window.open(f"{url}/approvals/{second['command_id']}")
+        await check_page(window, "trigger-choice", ".trigger-choice [name=put_back] + button")
+        await window.press(".trigger-choice button")
+        await check_page(window, "trigger-choice-put-back", ".trigger-choice [name=keep] + button")
+        await window.press(".decide button.main")
+        await bot.operator.result(second)
+        assert lite.sql("SELECT stock, (SELECT count(*) FROM line) FROM product ORDER BY id") == [(70, 2), (12, 2)]

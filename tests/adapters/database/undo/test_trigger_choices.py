@@ -1,5 +1,7 @@
 """An undo's triggers reverse what the write's did. A person keeps anything else, or has it put back."""
 
+from dataclasses import replace
+
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.triggers import trigger
 from tests.adapters.database.writing import Writer, hiding
@@ -56,6 +58,24 @@ async def test_each_column_has_its_own_choice_and_a_recomputed_flag_is_kept(db):
     await undo.apply()
     assert db.sql("SELECT stock, state FROM product") == [(70, "owes")]
     assert "stored_differently" not in undo.result.data
+
+
+async def test_the_best_bid_follows_a_colleagues_bid(pg):
+    best = "DECLARE best integer; BEGIN SELECT max(amount) INTO best FROM line; UPDATE product SET stock = best; END"
+    writer = shop(pg, ("INSERT OR UPDATE", best))
+    raised = await writer.run("UPDATE line SET amount = 90")
+    pg.sql("INSERT INTO line VALUES (2, 1, 60)")
+    undo = await writer.asked_again(raised)
+    assert undo.cells == {("product.stock", "product 1"): ("90", "60")}
+    await undo.apply()
+    assert stock(pg) == 60
+
+
+async def test_a_rollback_gets_no_choice_from_an_earlier_try(lite):
+    writer = shop(lite, ("INSERT", TAKE))
+    undo = await writer.asked_again(await writer.run(DELETE))
+    undo.call = replace(undo.call, plan_id="plan", stage="turn")
+    assert (await writer.refused((await undo.previewed_again()).apply())).code == "choice_needed"
 
 
 async def test_a_mark_from_a_sequence_is_kept_although_each_try_draws_another(pg):

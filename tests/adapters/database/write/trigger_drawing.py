@@ -49,7 +49,7 @@ def draw_shop(db, draw):
 
 def _triggers(db, draw):
     names = [name for name in COMPUTED if draw.random() < 0.2]
-    moves_stock = draw.choice([(), (), ("INSERT",), ("INSERT", "DELETE"), tuple(_VERSIONS)])
+    moves_stock = draw.choice([(), ("INSERT",), ("INSERT",), ("INSERT", "DELETE"), tuple(_VERSIONS)])
     triggers = []
     for event, versions in _VERSIONS.items():
         body = []

@@ -7,6 +7,7 @@ import pytest
 
 from execution.core.states import ApprovalState
 from server.console.app import console_app
+from tests.adapters.database.batches.running import in_batches
 from tests.adapters.database.triggers import refusing, trigger
 from tests.adapters.database.wrapping import wrapped
 from tests.server.console.visitor import Visitor
@@ -82,6 +83,26 @@ async def test_an_undo_asks_again_and_the_terminal_has_the_stock_put_back(bot, l
     assert (await approves(bot, undo_id)).root.state == "SUCCESS"
     assert shop(lite) == ([7070, 50], 3)
     assert (await bot.desk.asks("verify")).code == 0
+
+
+async def test_an_undo_in_batches_asks_again_if_its_first_rows_need_the_choice(bot, lite):
+    undo_id = await proposes_undo(bot, await bot.does("shop_sql", in_batches("DELETE FROM line", 3)))
+    await approves(bot, undo_id, 2)
+    assert shop(lite) == ([7070, 50], 0)
+    await chooses(bot, undo_id, "--put-back", "product.stock")
+    assert (await approves(bot, undo_id)).root.state == "SUCCESS"
+    assert shop(lite) == ([7070, 50], 3)
+
+
+async def test_rejecting_the_second_page_writes_nothing_and_a_new_undo_starts_with_the_choice(bot, lite):
+    deleted = await bot.sql(delete(1))
+    undo_id = await proposes_undo(bot, deleted)
+    await approves(bot, undo_id, 2)
+    key = ("--operator-key", str(bot.desk.home / "operators/olivia.pem"))
+    assert (await bot.desk.asks("reject", undo_id, "--because", "other", "--reason", "no", *key)).code == 0
+    assert ((await reaches(bot, undo_id)).root.ending, shop(lite)) == ("rejected", ([7070, 50], 2))
+    shown = await bot.desk.asks("approve", await proposes_undo(bot, deleted), "--show")
+    assert [choice["name"] for choice in shown.document["choices"]] == ["product.stock"]
 
 
 async def test_the_console_switches_the_choice_and_keeps_the_result(bot, lite):
