@@ -29,6 +29,7 @@ from execution.policy.rule_facts import FactLimit, fact_mismatch, parse_limits
 from execution.policy.rule_folders import is_under
 from execution.policy.rule_sites import site_of
 from execution.policy.rule_sums import split_at_list, value_in_item
+from execution.policy.rule_trigger_tables import kept_tables, trigger_mismatch
 from execution.store.approvals import rule_totals, rule_usage
 from execution.store.commands import acts
 from execution.store.connection import Connection, Statement
@@ -55,6 +56,7 @@ _OPTIONAL_TERMS: Final = (
     "new_tags",
     "plans",
     "on_site",
+    "trigger_tables",
 )
 _TOOL_TERMS: Final = frozenset({"definition", "places", "under", "free", "where", "on_site"})
 _BARRED: Final = {
@@ -106,6 +108,7 @@ class RuleTerms:
     pictures, new_tags: such a draft may upload pictures, or create tags.
     plans: whether it also approves the calls of a plan, each at its turn. Such a plan is never rolled back.
     on_site: the site of the URL in each of these fields. A request needs at least one of them, and may lack the others.
+    trigger_tables: for each place of a database, the tables whose rows triggers may update or delete.
     """
 
     name: str
@@ -135,6 +138,7 @@ class RuleTerms:
     on_site: Mapping[str, str] = field(default_factory=dict)
     pictures: bool = False
     new_tags: bool = False
+    trigger_tables: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         parse_limits(self.preview)
@@ -217,6 +221,13 @@ class ApprovalRule:
         own = self.terms.tools.get(tool) if server == self.act.subject else None
         return None if own is None else replace(self.terms, tools={}, **own)
 
+    def with_kept_tables(self, conn: Connection) -> ApprovalRule:
+        """Return a rule that was signed without `trigger_tables` with those that it has had since the upgrade."""
+        if self.terms.trigger_tables:
+            return self
+        kept = kept_tables(conn, self.act.act_id, self.terms.places)
+        return replace(self, terms=replace(self.terms, trigger_tables=kept))
+
     def state(self, conn: Connection, now_ms: int) -> RuleState:
         """Return the state according to the journal. A restore ends a rule, because it loses usage and revocations."""
         revoked, high_ms, restored_ms = rule_usage.rule_lifetime_facts(conn, self.act.act_id, REVOKE)
@@ -251,6 +262,7 @@ class ApprovalRule:
             why := _site_mismatch(terms, saga, subject)
             or why_no_rule_approves(root.command_type, subject)
             or terms.argument_mismatch(subject)
+            or trigger_mismatch(terms.trigger_tables.get(root.site), subject)
         ):
             return why
         amount = self.amount_of(subject)

@@ -6,15 +6,17 @@ import asyncio
 import hashlib
 from collections.abc import Mapping
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from execution.core.decisions.outage import SYSTEM_CHANGED, UNREACHABLE
+from execution.intents.model import Unavailable
 from execution.policy.restrictions import ITSELF
 from execution.ports import Ports
 from execution.store.access import changes
 from execution.store.connection import Connection
 from execution.store.fleet import conditions
 from server.jobs.server_checks import is_frozen
+from server.jobs.trigger_tables import keep_for_earlier_rules
 from server.runtime.conditions.findings import with_system_name
 from server.runtime.conditions.held import SOURCE_PREFIX, decision_on
 from server.runtime.conditions.reporting import clear_change, report_change
@@ -34,6 +36,7 @@ class SchemaWatch:
         self._installation = installation
         self._ports = ports
         self._recorded: dict[tuple[str, str], Mapping[str, str]] = {}
+        self._rules_have_tables = False
         servers = installation.catalog.servers
         self._places = [(name, place) for name, server in servers.items() for place in server.targets]
 
@@ -46,10 +49,17 @@ class SchemaWatch:
 
     async def check(self) -> None:
         """Follow each system once. Raises StoreError."""
+        if not self._rules_have_tables:
+            self._rules_have_tables = await keep_for_earlier_rules(self._installation, self._find_tables)
         checks = (self._check_place(system, place) for system, place in self._places)
         for result in await asyncio.gather(*checks, return_exceptions=True):
             if isinstance(result, BaseException):
                 raise result
+
+    async def _find_tables(self, system: str, place: str, names: list[str]) -> Mapping[str, Any]:
+        if await is_frozen(self._installation, system, place):
+            raise Unavailable
+        return dict(await self._ports.intents[f"propose_{system}"].find_tables(place, names))
 
     async def _check_place(self, system: str, place: str) -> None:
         installation = self._installation

@@ -33,6 +33,8 @@ class TriggerScope:
         others: The remaining triggers and rules.
         tables: The labels of the tables that those can write, through further triggers and cascades too.
         updated: The labels of those that their code updates.
+        altered: The labels of those in which they can update or delete rows, and a phrase for each unknown trigger.
+            Approval rules sign these texts.
         replaced: The labels of those in which they can replace rows.
         unknown: Sentences on the triggers that may write yet other tables.
         fired: All the triggers and rules that can run, at any depth.
@@ -42,6 +44,7 @@ class TriggerScope:
     others: dict[Trigger, Table] = field(default_factory=dict)
     tables: set[str] = field(default_factory=set)
     updated: set[str] = field(default_factory=set)
+    altered: set[str] = field(default_factory=set)
     replaced: set[str] = field(default_factory=set)
     unknown: set[str] = field(default_factory=set)
     fired: set[tuple[Trigger, Table]] = field(default_factory=set)
@@ -59,6 +62,7 @@ class TriggerScope:
             summary=(*listed.summary, remark) if remark else listed.summary,
             unlisted=" ".join(filter(None, [self._others_note, self._reach_note, unrestored])),
             reach=tuple(sorted(self.tables)) if is_bounded else None,
+            altered=tuple(sorted(self.altered)),
         )
 
     def unrestored_note(self, dialect: Dialect, events: Iterable[tuple[Table, Action]]) -> str:
@@ -116,6 +120,7 @@ async def trigger_scope(source: RowSource, triggers: Mapping[Trigger, Table], ch
             scope.own_row[search.trigger, search.table] = sorted(search.own_columns)
         scope.tables |= search.tables
         scope.updated |= search.updated
+        scope.altered |= search.altered
         scope.replaced |= search.replaced
         scope.unknown |= search.unknown
         scope.fired |= search.followed
@@ -131,6 +136,7 @@ class _Search:
         self.own_columns: set[str] = set()
         self.tables: set[str] = set()
         self.updated: set[str] = set()
+        self.altered: set[str] = set()
         self.replaced: set[str] = set()
         self.unknown: set[str] = set()
         self.notifies = False
@@ -145,15 +151,19 @@ class _Search:
         if (trigger, table) in self.followed:
             return
         self.followed.add((trigger, table))
-        subject = f"The {trigger.kind} {trigger.name} on {table.label}"
+        name = f"{trigger.kind} {trigger.name} on {table.label}"
         try:
             await self._read(trigger, table)
         except UnknownWrites as reason:
-            self.unknown.add(f"{subject} {reason}.")
+            self._add_unknown(name, str(reason))
         except Rejected as error:
             if error.code == ErrorCode.TIMEOUT:
                 raise
-            self.unknown.add(f"{subject} uses a table that Remit cannot inspect.")
+            self._add_unknown(name, "uses a table that Remit cannot inspect")
+
+    def _add_unknown(self, name: str, reason: str) -> None:
+        self.unknown.add(f"The {name} {reason}.")
+        self.altered.add(f"any table (through the {name})")
 
     async def _read(self, trigger: Trigger, table: Table) -> None:
         if leaves_transaction(trigger):
@@ -180,8 +190,11 @@ class _Search:
             self.tables.add(target.label)
             if "update" in write.actions:
                 self.updated.add(target.label)
+            if set(write.actions) != {"insert"}:
+                self.altered.add(target.label)
         if write.replaces or (target.replaces_rows and set(write.actions) != {"delete"}):
             self.replaced.add(target.label)
+            self.altered.add(target.label)
         for action in ACTIONS if target.replaces_rows else write.actions:
             await self._fire(target, action, columns)
             await self._cascade(target, action, columns)
@@ -202,6 +215,7 @@ class _Search:
             if is_reached and rule not in BLOCKING:
                 link = Link(key, table, await self._source.table(key.child), is_deletion)
                 self.tables.add(link.child.label)
+                self.altered.add(link.child.label)
                 if not link.child.has_silent_cascades:
                     await self._fire(link.child, link.action, link.written)
                 await self._cascade(link.child, link.action, link.written)

@@ -143,6 +143,8 @@ class ChangeList:
         highlights: Sentences for approvers only, on how the objects differ, such as `organization: Riverside 3,
             Hillcrest 2`. Remit adds the list's duplicates, outliers and totals.
         repeats: How many of the changes edit an object that an earlier one has edited. A sum counts each object once.
+        altered: The tables in which unlisted effects can update or delete rows, and a phrase for each cause whose
+            tables are not known. A rule approves only those that it lists.
     """
 
     changes: tuple[Change, ...] = ()
@@ -156,6 +158,7 @@ class ChangeList:
     reach: tuple[str, ...] | None = None
     highlights: tuple[str, ...] = field(default=(), compare=False, repr=False)
     repeats: int = 0
+    altered: tuple[str, ...] = ()
 
     def to_json(self) -> str:
         """Return the text that is stored and signed. Empty fields are left out."""
@@ -169,6 +172,7 @@ class ChangeList:
             "all_count": self.all_count,
             "unlisted": self.unlisted,
             "repeats": self.repeats,
+            "altered": list(self.altered),
         }
         given = {name: value for name, value in optional.items() if value}
         if self.reach is not None:
@@ -190,6 +194,7 @@ class ChangeList:
             unlisted=document.get("unlisted", ""),
             reach=tuple(document["reach"]) if "reach" in document else None,
             repeats=document.get("repeats", 0),
+            altered=tuple(document.get("altered", ())),
         )
 
 

@@ -69,6 +69,7 @@ from execution.policy.approvers import (
 from execution.policy.draft_rules import rule_subject, saves_draft
 from execution.policy.people import Approvers
 from execution.policy.resends import is_harmless_resend
+from execution.policy.rule_trigger_tables import altered_tables
 from execution.store.access import authority
 from execution.store.approvals import rule_usage
 from execution.store.batches.jobs import PrefetchingWork
@@ -297,6 +298,8 @@ def _matching_rules(
     matching: list[ApprovalRule] = []
     reasons: list[str] = []
     is_resend = _is_no_repeat(leased, conn)
+    if altered_tables(full_subject(leased.saga, request) or {}):
+        active = [rule.with_kept_tables(conn) for rule in active]
     for rule in active:
         mismatch = _rule_mismatch(rule, leased, request, approvers, is_resend=is_resend)
         if mismatch in (None, NOT_FOR_PLANS):

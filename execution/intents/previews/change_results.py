@@ -97,6 +97,7 @@ def stored_changes(changes: ChangeList, secrets: Collection[str]) -> str:
         unlisted=_shown(changes.unlisted, secrets),
         reach=changes.reach and tuple(_shown(name, secrets) for name in changes.reach),
         repeats=changes.repeats,
+        altered=tuple(_shown(name, secrets) for name in changes.altered),
     ).to_json()
 
 

@@ -55,6 +55,11 @@ def record_running(conn: Connection, name: str, *, now_ms: int) -> None:
         conn.execute(update(schema.ROUNDS).where(schema.ROUNDS.c.name == name).values(began_ms=now_ms))
 
 
+def record_once(conn: Connection, name: str, *, now_ms: int, result: str) -> None:
+    """Record the result of a job that runs only once. An earlier result stays."""
+    insert_new(conn, schema.ROUNDS, {"name": name, "began_ms": now_ms, "ended_ms": now_ms, "result": result})
+
+
 def last_seen_ms(conn: Connection) -> int:
     """Return the time of the last worker heartbeat, or 0."""
     found = last_run(conn, WORKER)

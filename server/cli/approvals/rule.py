@@ -140,18 +140,24 @@ def add(
     The preview of a change to a database or a cluster has facts, such as its tables and its number of rows. --fact
     limits them. A rule with --fact approves a call only if it names every fact of that call, with --fact or --any.
     """
+    from functools import partial
+
+    from execution.core.principals import PERSON
     from execution.policy.rule_sums import EACH_ITEM
     from server.operations.access.agent_names import resolve_agent
+    from server.operations.people.table_check import find_tables
     from server.operations.rules.facts import limits_from_options
     from server.operations.rules.rules import add_rule
 
     async def run_add(at: Installation) -> None:
         for one in agent or ():
             parse_agent_name(one)  # it refuses an invalid name
+        who = acting_operator(at, operator, OperatorVerb.RULE_ADD)
         view = await add_rule(
-            acting_operator(at, operator, OperatorVerb.RULE_ADD),
+            who,
             intent,
             place or (),
+            partial(find_tables, at, PERSON + who.key.name),
             name=name,
             agents=[await resolve_agent(at, one) for one in agent or ()],
             where=_parse_conditions(where or []),

@@ -326,7 +326,11 @@ def _migrate_journal_if_needed(home: Path | None, output: Output) -> None:
     from server.configuration.loader import load_config
     from server.setup.installing.auto_migration import migrate_if_needed
 
-    if backup := migrate_if_needed(load_config(home)):
+    config = load_config(home)
+    if backup := migrate_if_needed(config):
+        from server.cli.setup.earlier_rules import keep_trigger_tables
+
+        keep_trigger_tables(config)
         output.note(f"Migrated the journal to this release. Delete the backup {backup} once you no longer need it.")
 
 

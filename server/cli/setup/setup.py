@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from server.cli.setup.site_report import SiteReport
     from server.configuration.loader import Config
     from server.runtime.installation import Installation
+    from server.setup.installing.earlier_rules import EarlierRule
     from server.setup.installing.init_home import NewHome
     from server.setup.installing.upgrade import UpgradeCheck
 
@@ -394,6 +395,7 @@ def upgrade(
     from execution.store.errors import StoreError
     from server.cli.setup import notes_report
     from server.configuration.loader import ConfigError, load_config
+    from server.setup.installing.earlier_rules import rules_with_triggers
     from server.setup.installing.upgrade import check_upgrade
 
     output, asks_for_notes = Output(as_json), from_release is not None or every_note
@@ -412,15 +414,16 @@ def upgrade(
     try:
         config = load_config(home)
         found = asyncio.run(check_upgrade(config))
+        rules = asyncio.run(rules_with_triggers(config)) if found.can_open_journal else []
     except ConfigError, StoreError:
         output.note("The check could not be made. `remit upgrade --from RELEASE` prints the upgrade notes without it.")
         raise
     notes = notes_report.choose_notes(config, found.schema, from_release, every_note=every_note)
-    _show_upgrade_check(found, notes, output)
+    _show_upgrade_check(found, rules, notes, output)
     raise typer.Exit(ExitCode.OK if found.ok else ExitCode.FAILED)
 
 
-def _show_upgrade_check(found: UpgradeCheck, notes: NotesReport, output: Output) -> None:
+def _show_upgrade_check(found: UpgradeCheck, rules: list[EarlierRule], notes: NotesReport, output: Output) -> None:
     """The verdict comes last, so that it stays on the screen however many notes there are."""
     rows = [
         (
@@ -437,8 +440,9 @@ def _show_upgrade_check(found: UpgradeCheck, notes: NotesReport, output: Output)
     verdict = verdict if found.can_open_journal else "This release cannot open the journal."
     count = sum(map(len, found.unfinished.values()))
     reminder = [text_line("→ Read the upgrade notes above.")] if notes.sections else []
+    named = [{"name": each.name, "system": each.system, "trigger_tables": each.tables} for each in rules]
     output.show(
-        {"release": installed_version(), **found.document(), **notes.document()},
+        {"release": installed_version(), **found.document(), "rules": named, **notes.document()},
         *notes.lines(),
         *([text_line("")] if notes.sections else []),
         *shown,
@@ -448,6 +452,7 @@ def _show_upgrade_check(found: UpgradeCheck, notes: NotesReport, output: Output)
         ),
         text_line(f"{verdict} Unfinished commands: {count}.", "bold"),
         *reminder,
+        *(text_line(f"→ {each.advice}") for each in rules),
         *(text_line(f"→ {fix}") for fix in found.required_operator_steps),
     )
 
@@ -460,6 +465,7 @@ def migrate(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """
     from execution.store.migrate import check_migratable
     from execution.store.migrate import migrate as bring
+    from server.cli.setup.earlier_rules import keep_trigger_tables
     from server.cli.setup.old_workers import confirm_if_workers_run
     from server.cli.setup.stranded_commands import confirm_if_commands_cannot_finish
     from server.configuration.loader import load_config
@@ -480,6 +486,8 @@ def migrate(home: HomeOption = None, as_json: JsonOption = False) -> None:
     for archive in archives:
         bring(archive)
     make_tables(config)
+    if before not in (None, after):
+        keep_trigger_tables(config)
     text = (
         "The database is up to date." if before == after else f"Migrated the database from schema {before} to {after}."
     )

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Iterator, Mapping
+from contextlib import suppress
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from capabilities.access_limits import ANY_TABLE
 from execution.core.calls.tools import TABLE_LOOKUP
 from execution.core.outcomes import Unprepared
+from execution.intents.model import Unavailable
 from execution.intents.user_code import UserCodeError
 from server.exits import CommandFailed, ExitCode
 from server.gateway.proposals.dry_runs import DryRun, NotRead
+from server.jobs.trigger_tables import find_directly
 from server.operations.previews.dry_runs import read_for_operator
 from server.runtime.installation import Installation
 
@@ -44,11 +47,19 @@ async def check_tables(at: Installation, entries: Collection[str], *, through_wo
     return list(dict.fromkeys(notes))
 
 
+async def find_tables(at: Installation, person: str, system: str, place: str, names: list[str]) -> dict[str, Any]:
+    """Look tables up directly, or through a worker if this process lacks the credentials. Raises Unprepared."""
+    with suppress(Unprepared, UserCodeError):
+        return await _look_up(at, system, place, names, "")
+    try:
+        return await _look_up(at, system, place, names, person)
+    except NotRead:
+        raise Unavailable from None
+
+
 async def _look_up(at: Installation, system: str, place: str, names: list[str], person: str) -> dict[str, Any]:
     if not person:
-        clients: Any = at.catalog.servers[system].ports()
-        async with clients:
-            return dict(await clients.find_tables(place, names))
+        return dict(await find_directly(at.catalog, system, place, names))
     request = DryRun(grant=system, place=place, name=TABLE_LOOKUP, arguments={"names": names})
     result = await read_for_operator(at, person, request)
     if "tables" not in result:

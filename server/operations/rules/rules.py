@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from functools import partial
@@ -29,6 +29,7 @@ from execution.store.connection import Connection
 from execution.store.errors import StoreError
 from server.exits import CommandFailed, ExitCode
 from server.gateway.results import format_time
+from server.jobs.trigger_tables import FindTables, look_up, system_with_triggers
 from server.operations.access.loosening import record_rule
 from server.operations.access.signing import ActingOperator
 from server.operations.approvals.rule_suspension import read_suspensions, suspension_notices
@@ -51,6 +52,10 @@ from server.runtime.installation import Installation
 SIMILAR_TO: Final = "Similar to "
 """The reason of a rule that was derived from a call, before that call's ID."""
 PLANS_APPROVED: Final = "also approved, call by call. If such a plan stops, its finished calls are not rolled back."
+_TRIGGERS_NOT_READ: Final = (
+    "Remit could not read {system}, so a change whose triggers update or delete other rows waits for a person. "
+    "To allow those, revoke the rule and add it again once {system} can be read."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +89,7 @@ class RuleView:
             "new_tags": terms.new_tags,
             "request_ids": terms.request_ids,
             "plans": terms.plans,
+            "trigger_tables": terms.trigger_tables,
             "facts": [asdict(limit) for limit in terms.fact_limits],
             "covers": {
                 name: {"under": own.under, "same": sorted(own.same), "free": own.free}
@@ -150,7 +156,15 @@ def describe_conditions(tools: Sequence[RuleTerms]) -> list[str]:
         *dict.fromkeys(f"{name} is inside {' or '.join(each)}" for name, each in folders),
         *(f"{name} is the same as in the approved call" for name in shared.same),
         *filter(None, [describe_limits(shared.fact_limits)]),
+        *_trigger_conditions(shared),
     ]
+
+
+def _trigger_conditions(terms: RuleTerms) -> Iterator[str]:
+    for place, tables in terms.trigger_tables.items():
+        where = f" on {place}" if len(terms.places) > 1 else ""
+        if tables:
+            yield f"triggers{where} update or delete rows only in {', '.join(tables)}"
 
 
 def free_values(terms: RuleTerms) -> list[str]:
@@ -189,6 +203,8 @@ def _rule_view(
     conn: Connection, at: Installation, rule: ApprovalRule, behind: list[ApprovalRule] | None = None
 ) -> RuleView:
     """The rule is added to `behind` if its running totals need an update."""
+    if system_with_triggers(at.catalog, rule.act.subject):
+        rule = rule.with_kept_tables(conn)
     state, intents = rule.state(conn, at.clock.now_ms()), intents_by_name(at)
     covered = rule.terms.by_intent(rule.act.subject)
     current = {name: terms for name, terms in covered.items() if _is_current(intents.get(name), terms)}
@@ -243,11 +259,20 @@ def _is_current(intent: CatalogEntry | None, terms: RuleTerms) -> bool:
     return all(intent.policy({"place": place}) == signed for place, signed in terms.places.items())
 
 
-async def add_rule(who: ActingOperator, intent_name: str, places: Sequence[str], **limits: Any) -> RuleView:
+async def add_rule(
+    who: ActingOperator, intent_name: str, places: Sequence[str], find: FindTables, **limits: Any
+) -> RuleView:
     """Sign and store a rule. `limits` are the `RuleTerms` that the operator chooses. Raises CommandFailed."""
     subject, terms = build_terms(who.at, intent_name, places, **limits)
     check_may_sign(who.at, who.key.name, subject, terms)
-    return await store_rule(who.at, await who.signed(subject, act_id=who.at.ids.new("rul"), **terms.signed()))
+    warnings: tuple[str, ...] = ()
+    if system := system_with_triggers(who.at.catalog, subject):
+        found = {place: await look_up(find, system, place, terms) for place in terms.places}
+        terms = replace(terms, trigger_tables={place: tables or [] for place, tables in found.items()})
+        if None in found.values():
+            warnings = (_TRIGGERS_NOT_READ.format(system=system),)
+    view = await store_rule(who.at, await who.signed(subject, act_id=who.at.ids.new("rul"), **terms.signed()))
+    return replace(view, warnings=(*view.warnings, *warnings))
 
 
 def build_terms(at: Installation, intent_name: str, places: Sequence[str], **limits: Any) -> tuple[str, RuleTerms]:

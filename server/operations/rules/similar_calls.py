@@ -18,7 +18,9 @@ from execution.policy.approval_rules import SHORT_RULE_S, RuleTerms, value_diges
 from execution.policy.approvers import approvers_needed
 from execution.policy.rule_facts import FactLimit, preview_facts
 from execution.policy.rule_folders import enclosing_folders
+from execution.policy.rule_trigger_tables import altered_tables
 from execution.store.access import authority
+from server.jobs.trigger_tables import system_with_triggers
 from server.operations.approvals.approvals import RequestScreen
 from server.operations.rules.facts import describe_limits, limits_from_example
 from server.operations.rules.fields import _usage_error
@@ -125,6 +127,8 @@ class SimilarCalls:
             until_ms=at.clock.now_ms() + chosen["lifetime_s"] * 1000,
             reason=SIMILAR_TO + root.command_id,
         )
+        if system_with_triggers(at.catalog, intent_name(root)):
+            terms = replace(terms, trigger_tables={root.site: altered_tables(self.shown.subject)})
         # A call that only sets a state may return to an earlier value, which counts as a repeat.
         return replace(terms, repeats=bool(self.limits and parse_params(root.params)["plan"].get(SETS_STATE)))
 

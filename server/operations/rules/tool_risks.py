@@ -21,7 +21,8 @@ _SENTENCES: Final = {
     ),
     RiskKind.DOUBT: "If that read shows no lasting ID, a call may reach another object.",
     RiskKind.NOTE: (
-        "The database's triggers can change other data, which the rule does not limit and an undo does not restore."
+        "The database's triggers can insert rows anywhere, and update or delete only those of tables that the rule "
+        "lists. An undo does not restore that."
     ),
 }
 

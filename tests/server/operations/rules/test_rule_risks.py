@@ -85,7 +85,7 @@ async def test_the_signer_of_a_rule_for_a_database_is_told_about_triggers(tmp_pa
         CREATE TRIGGER iu AFTER UPDATE ON item BEGIN UPDATE doc SET t = NULL; END"""
     )
     home = await asyncio.to_thread(home_for, db, tmp_path)
-    said = "shop.sql: The database's triggers can change other"
+    said = "shop.sql: The database's triggers can insert rows"
     facts = ("statements=update", "tables=item", "columns=item.s", "rows=1..1")
     options = ("--system", "shop.sql", "--count", "100", *(f"--fact={fact}" for fact in facts))
     async with logged_in(home) as operator, connected(home, "--allow-rules") as agent:
