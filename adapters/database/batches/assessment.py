@@ -9,7 +9,7 @@ from datetime import datetime
 
 from adapters.database.batches.choice.explanation import choice_notes, choice_warnings
 from adapters.database.batches.choice.narrowing import Narrowing
-from adapters.database.batches.choice.previewed import previewed_rows
+from adapters.database.batches.choice.previewed import guarded_family, previewed_rows
 from adapters.database.batches.choice.retest import Retest, plan_retest
 from adapters.database.batches.choice.trees import referring_rows, tree_keys
 from adapters.database.batches.cyclic_cascades import CyclicCascades, has_cycle
@@ -129,7 +129,9 @@ async def _assess(database: Database, requested: Requested, ignored: Sequence[st
             target = await Target.parse(source, requested.sql, moment)
             feedback, retest = await plan_batches(target, ignored)
             writes = [await _count(each, requested.rows) for each in target.writes]
-            previewed = await previewed_rows(target, retest, writes[0].survey.rows)
+            retest.previewed_family = await guarded_family(target, retest)
+            cascaded = sum(writes[0].effect.counts.values())
+            previewed = await previewed_rows(target, retest, writes[0].survey.rows, cascaded)
             for write in writes:
                 write.invalid.warnings += await policy_warnings(database, write.target)
             scope = await scope_of(source, [each.effect for each in writes])

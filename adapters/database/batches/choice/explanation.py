@@ -25,7 +25,12 @@ def choice_notes(target: Target, retest: Retest) -> list[str]:
         sentences.append(f"The new values of {joined(retest.stored)} are computed at the start too.")
     if retest.compared:
         sentences.append(f"A row is skipped if it has since been edited in: {joined(retest.compared)}.")
-    if guarded := guarded_columns(target, retest):
+    if retest.previewed_family:
+        sentences.append(
+            "A row is skipped if it or a row that goes with it is edited between this preview and the start, "
+            "or if it gains a child."
+        )
+    elif guarded := guarded_columns(target, retest):
         where = "" if retest.family else f" in {joined(guarded)}"
         sentences.append(f"A row that is edited{where} between this preview and the start is skipped.")
     if retest.family:
@@ -75,10 +80,10 @@ def _unnoticed_edits(feedback: Feedback, retest: Retest) -> list[str]:
         exception = f", and an edit of {joined(unguarded)} can be overwritten" if unguarded else ""
         return [f"{start} Their other values can then differ from this page{exception}."]
     warnings = [f"{start} A row that matches is deleted even if it was edited before then."]
-    if guarded:
+    if guarded or retest.previewed_family:
         unread = [name for name in retest.family[0]["columns"] if name not in (*guarded, *target.table.key)]
-        unnoticed = joined([*unread, "the rows that refer to them"])
-        warnings = [f"{start} Until then, Remit does not notice changes in {unnoticed}."]
+        unnoticed = joined([*unread, *_unguarded_children(retest)])
+        warnings = [f"{start} Until then, Remit does not notice changes in {unnoticed}."] if unnoticed else []
     if retest.ignored:
         warnings.append(
             f"Changes in {_ignored(retest)} do not count, at the agent's request. "
@@ -93,6 +98,20 @@ def _unnoticed_edits(feedback: Feedback, retest: Retest) -> list[str]:
     if columns:
         warnings.append(f"An edit of {joined(columns)} is not noticed, because the batches themselves can write there.")
     return warnings
+
+
+def _unguarded_children(retest: Retest) -> list[str]:
+    """Return the tables and columns of a family that the reader cannot compare."""
+    guarded = {tuple(each["path"]): each["columns"] for each in retest.previewed_family}
+    names = []
+    for member in retest.family[1:]:
+        table = member["table"][1]
+        columns = guarded.get(tuple(member["path"]))
+        if columns is None:
+            names.append(f"the rows of {table}")
+        else:
+            names += [f"{table}.{name}" for name in member["columns"] if name not in columns]
+    return list(dict.fromkeys(names))
 
 
 def _ignored(retest: Retest) -> str:

@@ -12,12 +12,13 @@ from adapters.database.batches.batcher import Batcher
 from adapters.database.batches.choice.checksums import FamilyChecksums, foreign_key, has_only_lost_rows
 from adapters.database.batches.choice.chooser import row_digest
 from adapters.database.batches.choice.inputs import sum_of_all_rows
-from adapters.database.batches.choice.previewed import row_checksum
+from adapters.database.batches.choice.previewed import family_numbers, row_checksum
 from adapters.database.batches.choice.retest import Retest
 from adapters.database.batches.choice.skipped import Skipped
 from adapters.database.batches.choice.storage import Portion
 from adapters.database.batches.choice.syntax import placeholder, spliced
 from adapters.database.batches.choice.trees import equal, referring_rows, tree_keys
+from adapters.database.batches.skipped_names import keys_of
 from adapters.database.batches.target import Target
 from adapters.database.preview.inserts import derive
 from adapters.database.preview.screening import Screened, writable_column
@@ -88,6 +89,8 @@ class Narrowing:
 
     async def _were_edited_before(self, rows: Portion) -> list[bool]:
         """Tell for each row whether it was edited between the preview and the choice."""
+        if self._retest.edited and self._retest.previewed_family:
+            return await self._had_edited_families(rows)
         if not self._retest.edited or self._retest.previewed is None:
             return [False] * len(rows)
         target = self._target
@@ -97,6 +100,13 @@ class Narrowing:
         *keys, checksums = await storage_of(target.source).fetch_once(query, len(items))
         edited = set(map(str, self._retest.edited))
         return [each in edited for each in self._aligned(rows, keys, map(self._batcher.plain, checksums))]
+
+    async def _had_edited_families(self, rows: Portion) -> list[bool]:
+        checksums = await FamilyChecksums.of(self._batcher, self._retest.previewed_family)
+        (sums,) = await self._read_families(checksums, rows, with_columns=False)
+        edited = set(self._retest.edited)
+        pairs = zip(keys_of(self._target, rows), sums, strict=True)
+        return [listed is not None and not edited.isdisjoint(family_numbers(key, listed)) for key, listed in pairs]
 
     @property
     def _relation(self) -> str:

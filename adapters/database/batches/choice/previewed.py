@@ -1,7 +1,8 @@
 """Tells which of the chosen rows are not as the preview found them, in the columns whose values the change destroys.
 
 Nothing may be written to the database before the approval, and the journal cannot hold millions of rows. So the memo
-of the preview has a `DifferenceTable` of the checksums of the matching rows.
+of the preview has a `DifferenceTable` of the checksums of the matching rows, and for a DELETE also of those that refer
+to them.
 """
 
 # ruff: noqa: S608 (the agent's own SQL is put into queries that the database keeps from writing)
@@ -9,19 +10,24 @@ of the preview has a `DifferenceTable` of the checksums of the matching rows.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping, Sequence
-from typing import Final
+import zlib
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
+from typing import Any, Final
 
 from adapters.database.batches.batcher import Batcher
-from adapters.database.batches.choice.checksums import checksum_of
+from adapters.database.batches.choice.checksums import FamilyChecksums, checksum_of
 from adapters.database.batches.choice.differences import DifferenceTable
 from adapters.database.batches.choice.retest import Retest
 from adapters.database.batches.choice.watching import Watched
 from adapters.database.batches.target import Target
+from adapters.database.rows.catalog import Table
 from adapters.database.write.verification import CHANGED
 from remit import Rejected
 
 _MEMO_COLUMNS: Final = "previewed columns"
+_MEMO_FAMILY: Final = "previewed family"
 _MEMO_ROWS: Final = "previewed rows"
 _CHECKSUM_MASK: Final = 2**32 - 1
 _DIFFERENCES_MIN: Final = 2_000
@@ -36,39 +42,78 @@ def guarded_columns(target: Target, retest: Retest) -> list[str]:
         return []
     table = target.table
     names = retest.family[0]["columns"] if retest.family else retest.replaced
-    readable = (name for name in names if name in table.visible and not table.columns[name].is_unreviewed)
-    return [name for name in readable if name not in table.key]
+    return [name for name in names if _is_readable(table, name) and name not in table.key]
 
 
-async def previewed_rows(target: Target, retest: Retest, rows: int) -> dict[str, str]:
-    """Read the matching rows, and return the entries of the preview's memo."""
+def _is_readable(table: Table, name: str) -> bool:
+    return name in table.visible and not table.columns[name].is_unreviewed
+
+
+async def guarded_family(target: Target, retest: Retest) -> list[Watched]:
+    """Return the part of `Retest.family` that the reader sees as the writer does. Empty if no other table is in it."""
+    if len(retest.family) < 2 or not target.has_readable_key:
+        return []
+    checksums = await FamilyChecksums.of(Batcher.of(target.source.dialect.kind)(target), retest.family)
+    family = []
+    for member in checksums.members:
+        if all(link.is_visible and not link.child.is_filtered for link in member.links):
+            watched = member.watched.copy()
+            columns = watched["columns"].items()
+            watched["columns"] = {name: kind for name, kind in columns if _is_readable(member.table, name)}
+            family.append(watched)
+    return family if len(family) > 1 else []
+
+
+def family_numbers(key: Sequence[str], listed: str) -> Iterator[int]:
+    """Yield a number for each checksum of a row's family. Equal rows, and one with two parents, get different ones."""
+    for checksum, count in Counter(listed.split(",")).items():
+        for occurrence in range(count):
+            yield zlib.crc32(ascii((*key, checksum, occurrence)).encode())
+
+
+async def previewed_rows(target: Target, retest: Retest, rows: int, cascaded: int) -> dict[str, str]:
+    """Read the matching rows, and return the entries of the preview's memo. `cascaded` counts the other rows."""
     table = target.table
+    if family := retest.previewed_family:
+        checksums = _empty_table(rows + cascaded)
+        await _read_families(target, family, checksums.add)
+        return {_MEMO_FAMILY: json.dumps(family), _MEMO_ROWS: checksums.pack()}
     guarded = guarded_columns(target, retest)
     if not guarded:
         return {}
     columns = {name: table.columns[name].type for name in (*table.key, *guarded)}
     watched = Watched(table=[table.schema, table.name], path=[], columns=columns)
-    differences = min(2 * rows, max(rows // _ROWS_PER_DIFFERENCE, _DIFFERENCES_MIN), _DIFFERENCES_MAX)
-    checksums = DifferenceTable.for_differences(differences)
+    checksums = _empty_table(rows)
     await _read_checksums(target, watched, checksums.add)
     return {_MEMO_COLUMNS: json.dumps(watched), _MEMO_ROWS: checksums.pack()}
+
+
+def _empty_table(rows: int) -> DifferenceTable:
+    differences = min(2 * rows, max(rows // _ROWS_PER_DIFFERENCE, _DIFFERENCES_MIN), _DIFFERENCES_MAX)
+    return DifferenceTable.for_differences(differences)
 
 
 async def note_edited_rows(target: Target, retest: Retest, memo: Mapping[str, str] | None) -> None:
     """Fill in `Retest.edited`. Call it after the choice, which guards against later edits. Raises Rejected."""
     if not memo or _MEMO_ROWS not in memo:  # as in the previews up to release 0.13.0
         return
-    watched: Watched = json.loads(memo[_MEMO_COLUMNS])
     checksums = DifferenceTable.unpack(memo[_MEMO_ROWS])
-    await _read_checksums(target, watched, lambda checksum: checksums.add(checksum, -1))
+    subtract = partial(checksums.add, times=-1)
+    if _MEMO_FAMILY in memo:
+        retest.previewed_family = json.loads(memo[_MEMO_FAMILY])
+        await _read_families(target, retest.previewed_family, subtract)
+    else:
+        watched: Watched = json.loads(memo[_MEMO_COLUMNS])
+        retest.previewed = watched
+        await _read_checksums(target, watched, subtract)
     edited = checksums.missing_numbers()
     if edited is None:
+        others = ", or of those that refer to them," if retest.previewed_family else ""
         raise Rejected(
             CHANGED,
-            f"Too many of the rows of {target.table.label} were changed after the preview. Nothing was written. "
-            "Query them again, and propose the change again if it is still right.",
+            f"Too many of the rows of {target.table.label}{others} were changed after the preview. "
+            "Nothing was written. Query them again, and propose the change again if it is still right.",
         )
-    retest.previewed = watched
     retest.edited = sorted(edited)
 
 
@@ -77,6 +122,22 @@ async def row_checksum(target: Target, watched: Watched) -> str:
     batcher = Batcher.of(target.source.dialect.kind)(target)
     await batcher.prepare_checksums()
     return f"({checksum_of(batcher, target.table, watched, target.derivation.alias)} & {_CHECKSUM_MASK})"
+
+
+async def _read_families(target: Target, family: Sequence[Watched], consume: Callable[[int], None]) -> None:
+    dialect = target.source.dialect
+    table = target.table
+    checksums = await FamilyChecksums.of(Batcher.of(dialect.kind)(target), family)
+    key = ", ".join(dialect.read(f"remit_{index}", table.columns[name]) for index, name in enumerate(table.key))
+
+    def add(result: Sequence[Any]) -> None:
+        *values, listed = result
+        texts = [dialect.decode(each) or "" for each in values]
+        for number in family_numbers(texts, listed if isinstance(listed, str) else listed.decode()):
+            consume(number)
+
+    families = checksums.query(target.derived.select_items)
+    await target.derived.read(f"SELECT {key}, remit_sums FROM ({families}) AS remit_families", add)
 
 
 async def _read_checksums(target: Target, watched: Watched, consume: Callable[[int], None]) -> None:

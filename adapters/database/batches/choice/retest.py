@@ -52,6 +52,7 @@ class Retest:
         inputs_sum: The sum of the checksums in `inputs`, or None once someone else may have written there.
         replaced: The columns to which an UPDATE gives a value that does not build on their own.
         edited: A row is skipped if it has one of these checksums of `previewed`, which no row had at the preview.
+        previewed_family: If other rows can refer to those of a DELETE, `edited` has the numbers of this family instead.
     """
 
     drops_join: bool = False
@@ -69,6 +70,7 @@ class Retest:
     inputs_sum: int | None = None
     replaced: list[str] = field(default_factory=list)
     previewed: Watched | None = None
+    previewed_family: list[Watched] = field(default_factory=list)
     edited: list[int] = field(default_factory=list)
 
 

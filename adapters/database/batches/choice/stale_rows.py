@@ -31,7 +31,7 @@ from adapters.database.stale_reads import spelling
 from adapters.database.stale_reads.replacements import object_of, replacements_of_effects
 from adapters.database.stale_reads.written import Words, words_of
 from adapters.database.tools import SQL_READ
-from remit import AgentRead, Replacements
+from remit import AgentRead, Rejected, Replacements
 
 _MEMO_ENTRY: Final = "stale rows"
 _DIGEST_BYTES: Final = 8
@@ -39,13 +39,13 @@ _NAMES_MAX: Final = 1_000_000
 _NAME_CHARS_MAX: Final = 200
 _LITERAL: Final = re.compile(r"'([^']*)'|(\b\d+\b)")
 _NOT_LISTED: Final = (
-    "The agent has read more of these rows than Remit can compare, so a value may have changed since the agent read it."
+    "Remit could not compare these rows with the agent's reads, so a value may have changed since the agent read it."
 )
 
 
 def replacements_in_batches(database: Database, target: Target, rows: int, ignored: Collection[str]) -> Replacements:
     """Return what the statement replaces. `rows` is their number, and `ignored` has columns as `table.column`."""
-    return Replacements(reads=(SQL_READ.name,), listed=partial(_list, database, target, rows, ignored))
+    return Replacements(reads=(SQL_READ.name,), listed=partial(_list_or_doubt, database, target, rows, ignored))
 
 
 def without_stale_rows(target: Target, rows: Portion, memo: Mapping[str, str] | None) -> Portion:
@@ -54,6 +54,16 @@ def without_stale_rows(target: Target, rows: Portion, memo: Mapping[str, str] | 
     if not stale:
         return rows
     return rows.where([_digest(key) not in stale for key in keys_of(target, rows)])
+
+
+async def _list_or_doubt(
+    database: Database, target: Target, rows: int, ignored: Collection[str], reads: AsyncIterator[AgentRead]
+) -> Replacements:
+    """A query that the database refuses or cannot finish would fail in a retry too."""
+    try:
+        return await _list(database, target, rows, ignored, reads)
+    except Rejected:
+        return Replacements(is_complete=False, doubt=_NOT_LISTED)
 
 
 async def _list(

@@ -62,6 +62,51 @@ async def test_a_deletion_skips_an_edited_row_unless_that_column_is_ignored(db):
     assert "no longer matched" not in change.result.notice
 
 
+FAMILIES = f"""
+CREATE TABLE customer (id integer PRIMARY KEY);
+CREATE TABLE purchase (
+    id integer PRIMARY KEY, customer_id integer, note varchar(10), seen integer,
+    FOREIGN KEY (customer_id) REFERENCES customer (id) ON DELETE CASCADE
+);
+CREATE TABLE line (
+    id integer PRIMARY KEY, purchase_id integer, amount integer,
+    FOREIGN KEY (purchase_id) REFERENCES purchase (id) ON DELETE CASCADE
+);
+CREATE TABLE invoice (id integer PRIMARY KEY, customer_id integer, FOREIGN KEY (customer_id) REFERENCES customer (id));
+{numbers(30)} INSERT INTO customer SELECT i FROM n;
+INSERT INTO purchase SELECT id, id, 'none', 0 FROM customer WHERE id > 5;
+INSERT INTO line SELECT id, id, 1 FROM purchase;
+"""
+
+
+@on_all_databases
+async def test_a_deletion_skips_a_row_whose_family_was_edited_or_has_grown(db):
+    change = await propose(Writer(db, FAMILIES), "DELETE FROM customer", 30, ignore_changes_in=["purchase.seen"])
+    db.sql("""INSERT INTO purchase VALUES (100, 2, 'new', 0); UPDATE purchase SET note = 'keep' WHERE id = 10;
+        UPDATE line SET amount = 2 WHERE id = 15; INSERT INTO invoice VALUES (1, 20);
+        DELETE FROM line WHERE id = 25; UPDATE purchase SET seen = 1""")
+    await change.apply()
+    assert db.sql("SELECT id FROM purchase ORDER BY id") == [(10,), (15,), (20,), (100,)]
+    assert change.result.output["skipped_rows"] == ["customer 2", "customer 10", "customer 15", "customer 20"]
+    assert "no longer matched" not in change.result.notice
+    assert "does not notice" not in change.text
+
+
+async def test_an_edited_row_with_two_parents_keeps_both(lite):
+    schema = f"""CREATE TABLE person (name text PRIMARY KEY);
+    CREATE TABLE message (
+        sender text REFERENCES person ON DELETE CASCADE, receiver text REFERENCES person ON DELETE CASCADE, body text,
+        id integer PRIMARY KEY
+    );
+    {numbers(9)} INSERT INTO person SELECT 'p' || i FROM n;
+    INSERT INTO message VALUES ('p1', 'p9', 'old', 1), ('p2', 'p8', 'old', 2);"""
+    change = await propose(Writer(lite, schema), "DELETE FROM person", 9)
+    lite.sql("UPDATE message SET body = 'new' WHERE id = 1")
+    await change.apply()
+    assert lite.sql("SELECT body FROM message") == [("new",)]
+    assert change.result.data["skipped"] == 2
+
+
 async def test_nothing_is_changed_if_the_edited_rows_are_too_many_to_name(lite):
     schema = f"""CREATE TABLE item (id integer PRIMARY KEY, n integer);
     {numbers(100)} INSERT INTO item SELECT 100 * a.i + b.i, 0 FROM n a, n b;"""

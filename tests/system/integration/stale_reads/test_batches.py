@@ -4,7 +4,6 @@ import pytest
 
 from adapters.database.batches.choice import stale_rows
 from tests.adapters.database.batches.running import in_batches
-from tests.adapters.database.writing import numbers
 from tests.support.stale_reads import forget_reads, rows, sessions_of
 
 pytestmark = pytest.mark.slow
@@ -24,8 +23,7 @@ PAY = "UPDATE purchase SET state = 'paid' WHERE id = 7"
 def refill(system, count=30):
     forget_reads(system.agent.desk)
     system.store.sql(f"""DELETE FROM purchase;
-    {numbers(count // 30)} INSERT INTO purchase SELECT 30 * (i - 1) + j, 'unpaid', 'none', 0 FROM n,
-        ({" UNION ALL ".join(f"SELECT {each} AS j" for each in range(1, 31))}) AS m;
+    INSERT INTO purchase VALUES {", ".join(f"({n}, 'unpaid', 'none', 0)" for n in range(1, count + 1))};
     INSERT INTO line SELECT 100 + id, id, 1 FROM purchase WHERE id <= 30;""")
 
 
@@ -95,6 +93,14 @@ async def test_the_reads_of_every_session_can_leave_out_rows(desk, lite):
         lite.sql("UPDATE purchase SET state = 'paid' WHERE id IN (7, 27)")
         await run(second, CANCEL, 30)
         assert states(lite) == {"cancelled": 28, "paid": 2}
+
+
+async def test_the_approver_is_told_if_the_rows_that_were_read_are_too_many_to_compare(desk, lite, monkeypatch):
+    monkeypatch.setattr(stale_rows, "LISTED_ROWS_MAX", 10)
+    async with rows(desk, lite, schema=SCHEMA) as system:
+        refill(system)
+        await system.read(0, UNPAID)
+        assert "could not compare these rows" in str(await propose(system, CANCEL, 30))
 
 
 async def test_a_total_that_has_changed_does_not_stop_a_backfill(desk, lite):
