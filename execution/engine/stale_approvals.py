@@ -91,7 +91,7 @@ async def _check_again(leased: LeasedSaga, step_id: str, gate: CheckGate[Ports])
     is_waived = leased.saga.approvals[-1].reason == WAIVED
     began_at_ms = leased.env.clock.now_ms()
     with waiving(outdated.data if outdated and is_waived else None):
-        checking = check_with_reads(leased, gate, replace(context, receipts=others))
+        checking = check_with_reads(leased, gate, replace(context, receipts=others), outdated)
         result = await run_preview(leased, step_id, checking)
     if isinstance(result, CannotTell):
         return await retry_approval_request(leased, step_id, result)

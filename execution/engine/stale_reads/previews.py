@@ -29,15 +29,30 @@ def read_check_of(leased: LeasedSaga) -> ReadCheck | None:
     return ReadCheck(leased.env, leased.saga.root, is_repeated=bool(approvals), is_requested=is_requested)
 
 
-async def check_with_reads(leased: LeasedSaga, gate: CheckGate[Ports], context: StepContext) -> CheckResult:
-    """Run a check, and compare what its write replaces with the agent's reads, or with its article's page."""
+async def check_with_reads(
+    leased: LeasedSaga, gate: CheckGate[Ports], context: StepContext, earlier: Receipt | None = None
+) -> CheckResult:
+    """Run a check, and compare what its write replaces with the agent's reads, or with its article's page.
+
+    earlier: the result that this one replaces, with which the values are compared too.
+    """
     if leased.saga.root.role is Role.ADDED_STEP:
         return await leased.env.hooks.follow_ups.check(leased, gate, context)
     check = read_check_of(leased)
     intent = leased.env.catalog.intents.get(leased.definition.intent)
     if check is None or intent is None:
         return await leased.env.performer.check(gate, context)
-    return await check.run(intent, gate, context)
+    if earlier is None:
+        return await check.run(intent, gate, context)
+    from execution.core.stale_reads.replacements import collecting_replacements
+    from execution.engine.stale_reads.newer_values import with_newer_values
+
+    with collecting_replacements() as reported:
+        result: CheckResult = await leased.env.performer.check(gate, context)
+    result = await check.apply(intent, context, result, reported)
+    if isinstance(result, Receipt) and reported and not leased.saga.root.is_undo:
+        return with_newer_values(earlier, result, reported[-1], context)
+    return result
 
 
 async def compare_with_reads(
