@@ -9,9 +9,11 @@ import json
 import sys
 from os import environ
 from pathlib import Path
+from uuid import uuid4
 
 import uvicorn
 from fastmcp import Client
+from fastmcp.client.elicitation import ElicitResult
 from langchain.agents import create_agent
 from langchain.agents.middleware import wrap_tool_call
 from langchain.mcp import MCPAdapter
@@ -26,6 +28,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+SESSION = uuid4().hex
+"""Lets Remit tell the reads of this run from those of other copies of the job."""
 running = asyncio.Lock()
 """An outcome can arrive before its thread has reached the interrupt."""
 
@@ -33,6 +37,16 @@ running = asyncio.Lock()
 class Ticket(MessagesState):
     handled_commands: list[str]
     last_event_ms: int
+
+
+class SessionClient(Client):
+    async def call_tool(self, name, arguments=None, **options):
+        return await super().call_tool(name, arguments, **options | {"meta": {"remit/session": SESSION}})
+
+
+async def decline(*_):
+    """Without a handler for a server's questions, the adapter would bypass `call_tool`."""
+    return ElicitResult(action="decline")
 
 
 @wrap_tool_call
@@ -99,7 +113,7 @@ async def main(tickets: dict[str, str]) -> None:
         client_secret=environ["REMIT_CLIENT_SECRET"],
         scopes=[],
     )
-    tools = await MCPAdapter(Client(environ["REMIT_URL"], auth=auth)).list_tools()
+    tools = await MCPAdapter(SessionClient(environ["REMIT_URL"], auth=auth, elicitation_handler=decline)).list_tools()
     prompt = "Resolve the ticket with one proposal."
     steps = StateGraph(Ticket)
     steps.add_node("propose", create_agent(environ["MODEL"], tools, system_prompt=prompt, middleware=[name_the_ticket]))

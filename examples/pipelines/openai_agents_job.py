@@ -9,17 +9,22 @@ import json
 import sys
 from os import environ
 from pathlib import Path
+from uuid import uuid4
 
 from agents import Agent, Runner
 from agents.mcp import MCPServerStreamableHttp, MCPToolMetaContext
 from mcp.client.oauth import ClientCredentialsAuth
 
+SESSION = uuid4().hex
+"""Lets Remit tell the reads of this run from those of other copies of the job."""
 
-def name_the_ticket(call: MCPToolMetaContext) -> dict[str, str] | None:
+
+def name_the_ticket(call: MCPToolMetaContext) -> dict[str, str]:
     """The program sends the ID, so the model can neither forget nor invent it."""
+    meta = {"remit/session": SESSION}
     if call.tool_name.startswith("propose_"):
-        return {"remit/request_id": call.run_context.context}
-    return None
+        meta["remit/request_id"] = call.run_context.context
+    return meta
 
 
 async def main(tickets: dict[str, str]) -> None:

@@ -10,15 +10,21 @@ import sys
 from os import environ
 from pathlib import Path
 from typing import Any
+from uuid import uuid4
 
 from mcp.client.oauth import ClientCredentialsAuth
 from pydantic_ai import Agent, RunContext
 from pydantic_ai.mcp import CallToolFunc, MCPToolset, ToolResult
 
+SESSION = uuid4().hex
+"""Lets Remit tell the reads of this run from those of other copies of the job."""
+
 
 async def name_the_ticket(run: RunContext[str], call: CallToolFunc, tool: str, arguments: dict[str, Any]) -> ToolResult:
     """The program sends the ID, so the model can neither forget nor invent it."""
-    metadata = {"remit/request_id": run.deps} if tool.startswith("propose_") else None
+    metadata = {"remit/session": SESSION}
+    if tool.startswith("propose_"):
+        metadata["remit/request_id"] = run.deps
     return await call(tool, arguments, metadata=metadata)
 
 

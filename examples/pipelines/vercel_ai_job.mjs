@@ -9,6 +9,7 @@ import { openai } from "@ai-sdk/openai";
 import { generateText, stepCountIs } from "ai";
 
 const { REMIT_URL, REMIT_TOKEN_URL, REMIT_CLIENT_ID, REMIT_CLIENT_SECRET } = process.env;
+const session = crypto.randomUUID();
 let token = await signIn();
 
 async function signIn() {
@@ -18,9 +19,18 @@ async function signIn() {
   return (await response.json()).access_token;
 }
 
+// The session lets Remit tell the reads of this run from those of other copies of the job.
+function withSession(body) {
+  const request = JSON.parse(body);
+  if (request.method === "tools/call") request.params._meta = { ...request.params._meta, "remit/session": session };
+  return JSON.stringify(request);
+}
+
 // This MCP client has no client-credentials grant. Remit responds with 401 once a token has expired or is spent.
 async function fetchWithToken(url, options) {
-  const send = () => fetch(url, { ...options, headers: { ...options.headers, authorization: `Bearer ${token}` } });
+  const body = options.body && withSession(options.body);
+  const send = () =>
+    fetch(url, { ...options, body, headers: { ...options.headers, authorization: `Bearer ${token}` } });
   const response = await send();
   if (response.status !== 401) return response;
   token = await signIn();

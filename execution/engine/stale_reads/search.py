@@ -4,12 +4,18 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from execution.core.stale_reads.comparison import Likeness, compare_with_read
 from execution.core.stale_reads.replacements import AgentRead, ReadVerdict, ReplacedValue, options_of
+from execution.engine.stale_reads.dropped_additions import drops_addition
 from execution.engine.stale_reads.history import AgentHistory, SessionHistory
 from execution.store.reads.agent_reads import KeptRead
+
+_DROPS_ADDITION: Final = (
+    "This call drops text that the same agent has added to {name} since it read it. If several copies of the agent "
+    "run at once, each must name a session of its own."
+)
 
 
 class _Shown(NamedTuple):
@@ -66,6 +72,9 @@ class ReadSearch:
             unread = [each for each in found.unseen if each.how == "sets" or each.object not in read_objects]
             await self._add_inherited_objections(found, unread)
         found.is_cut_short = self._agent.is_cut_short
+        if not (found.changed or found.doubt or self._own.is_named):
+            value = await drops_addition(self._agent, values)
+            found.doubt = _DROPS_ADDITION.format(name=self._replacements.name(value)) if value else ""
         return found
 
     async def reads(self) -> AsyncIterator[AgentRead]:

@@ -15,6 +15,7 @@ from tests.adapters.database.writing import arguments
 from tests.server.operations.people.conftest import editing
 from tests.support.availability import require_services
 from tests.support.services import wait_until
+from tests.support.stale_reads import journal
 from tests.system.pipelines.shop import EXAMPLES, new_shop
 from tests.testbeds.agents.model import Call, ScriptedModel
 from tests.testbeds.agents.model_apis import OpenAiChat, OpenAiResponses
@@ -102,6 +103,11 @@ def shown(shop, command_id):
     return shop.desk.remit("approve", command_id, "--show").document
 
 
+def session_of(shop, command_id):
+    ((params,),) = journal(shop.desk, "SELECT params FROM commands WHERE command_id = ?", command_id)
+    return json.loads(params).get("session")
+
+
 def approve(shop, command_id):
     key = str(next(shop.desk.home.glob("operators/*.pem")))
     signed = ("--hash", shown(shop, command_id)["content_hash"], "--operator-key", key)
@@ -113,6 +119,7 @@ def test_a_job_ends_while_approvals_wait_and_its_receiver_hears_the_outcomes(sho
     job = jobs[file]
     assert job.process.wait(RUN_MAX_S) == 0, job.process.log.read_text()
     assert amounts(shop, file) == []
+    assert session_of(shop, job.commands[0])
     for command_id in job.commands:
         approve(shop, command_id)
     wait_until(lambda: len(job.bot.outcomes()) == 2, timeout_s=RUN_MAX_S)
@@ -124,6 +131,7 @@ def test_the_webhook_resumes_langgraph_after_a_kill(shop, jobs):
     job = jobs[LANGGRAPH]
     job.process.wait_for(lambda: len(job.commands) == 2)
     first, second = job.commands
+    assert session_of(shop, first)
     shown(shop, second)
     assert shop.desk.remit("reject", second, "--reason", "Not owed").code == 0
     job.process.wait_for(lambda: "T-1002 rejected" in job.process.log.read_text())
@@ -145,7 +153,10 @@ def test_curl_proposes_once_and_explains_a_wrong_secret_and_a_reused_id(shop):
         command = [EXAMPLES / "call.sh", tool, json.dumps({"request_id": 'it\'s "T-7"', **given})]
         return subprocess.run(command, env=bot.variables | variables, capture_output=True, text=True)
 
-    command_id = json.loads(call("propose_shop_sql", {"arguments": voucher("curl", 5)}).stdout)["command_id"]
+    command_id = json.loads(call("propose_shop_sql", {"arguments": voucher("curl", 5)}, REMIT_SESSION="run-1").stdout)[
+        "command_id"
+    ]
+    assert session_of(shop, command_id) == "run-1"
     reused = call("propose_shop_sql", {"arguments": voucher("curl", 6)})
     assert (reused.returncode, json.loads(reused.stdout)["command_id"]) == (1, command_id)
     refused = call("query_command_status", {}, REMIT_CLIENT_SECRET="wrong")
