@@ -14,6 +14,7 @@ from tests.support.database.rule_triggers import (
     wallet_trigger,
 )
 from tests.support.database.writes import home_for
+from tests.support.wrapping.rules import approve_similar
 
 
 @on_all_databases
@@ -60,7 +61,8 @@ async def test_allow_similar_lists_the_tables_of_the_approved_call(lite, tmp_pat
     lite.sql(WALLETS + wallet_trigger(lite))
     desk = await asyncio.to_thread(home_for, lite, tmp_path)
     async with connected(desk, "--allow-rules") as agent:
-        await desk.approve(first := await close_customer(agent, 1), "--allow-similar")
+        first = await close_customer(agent, 1)
+        assert (await approve_similar(desk, first)).code == 0
         await agent.settled(first)
         (rule,) = (await desk.asks("rule", "ls")).document["rules"]
         assert rule["trigger_tables"] == {"default": ["wallet"]}
