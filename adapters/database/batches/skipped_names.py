@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from adapters.database.batches.batcher import Batcher
-from adapters.database.batches.choice.storage import Portion
+from adapters.database.batches.choice.storage import Portion, keys_of
 from adapters.database.batches.chunks import Group
 from adapters.database.batches.target import Target
 from adapters.database.rows.display import row_key
@@ -17,12 +16,6 @@ _CHARS_MAX: Final = 40_000
 _QUOTING_CHARS: Final = 4
 
 _Key = Sequence[str]
-
-
-def keys_of(target: Target, rows: Portion) -> Iterator[_Key]:
-    """Yield the key of each row, however the portion stores it."""
-    yield from rows.keys
-    yield from map(Batcher.of(target.source.dialect.kind)(target).key_of, rows.numbers)
 
 
 def unchanged_keys(target: Target, chosen: Portion, groups: Sequence[Group]) -> Iterator[_Key]:

@@ -18,7 +18,7 @@ from adapters.database.batches.choice.previewed import note_edited_rows
 from adapters.database.batches.choice.retest import Retest, plan_retest
 from adapters.database.batches.choice.stale_rows import without_stale_rows
 from adapters.database.batches.choice.step import change_chosen
-from adapters.database.batches.choice.storage import Portion, Spool, clear_portion, read_portion
+from adapters.database.batches.choice.storage import Portion, Spool, clear_portion, keys_of, read_portion
 from adapters.database.batches.choice.trees import tree_keys
 from adapters.database.batches.choice.watching import add_known_columns
 from adapters.database.batches.chunks import Chunk, Group
@@ -28,7 +28,7 @@ from adapters.database.batches.ledger import Position, chunk_marker, read_positi
 from adapters.database.batches.other_runs import runs_of, statement_digest
 from adapters.database.batches.outcome import SHORTFALL, skipped_note, write_shortfall
 from adapters.database.batches.pacing import Pace
-from adapters.database.batches.skipped_names import keys_of, unchanged_keys, with_names
+from adapters.database.batches.skipped_names import unchanged_keys, with_names
 from adapters.database.batches.target import Target
 from adapters.database.batches.terms import (
     UNDO_BYTES_MAX,

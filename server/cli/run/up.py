@@ -328,7 +328,7 @@ def _migrate_journal_if_needed(home: Path | None, output: Output) -> None:
 
     config = load_config(home)
     if backup := migrate_if_needed(config):
-        from server.cli.setup.earlier_rules import keep_trigger_tables
+        from server.setup.installing.earlier_rules import keep_trigger_tables
 
         keep_trigger_tables(config)
         output.note(f"Migrated the journal to this release. Delete the backup {backup} once you no longer need it.")

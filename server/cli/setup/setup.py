@@ -465,13 +465,13 @@ def migrate(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """
     from execution.store.migrate import check_migratable
     from execution.store.migrate import migrate as bring
-    from server.cli.setup.earlier_rules import keep_trigger_tables
     from server.cli.setup.old_workers import confirm_if_workers_run
     from server.cli.setup.stranded_commands import confirm_if_commands_cannot_finish
     from server.configuration.loader import load_config
     from server.intents.ports import make_tables
     from server.jobs.journal.archive import archive_folder
     from server.runtime.connections.journal import check_switch
+    from server.setup.installing.earlier_rules import keep_trigger_tables
     from server.setup.installing.upgrade_notes.announcement import announce_migration
 
     config = load_config(home)

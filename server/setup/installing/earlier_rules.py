@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 
 from execution.catalog import Catalog
 from execution.policy.approval_rules import ApprovalRule
 from execution.policy.rule_trigger_tables import kept_tables
+from execution.store.errors import StoreError
 from execution.store.opening import read_without_migrating
-from server.configuration.loader import Config
+from server.app import open_installation
+from server.configuration.loader import Config, ConfigError
+from server.exits import CommandFailed
 from server.intents.registry import build_catalog
-from server.jobs.trigger_tables import earlier_rules, find_directly, look_up
+from server.jobs.trigger_tables import earlier_rules, find_directly, keep_for_earlier_rules, look_up
 from server.machine import SystemClock
 
 
@@ -34,9 +39,19 @@ class EarlierRule:
         )
 
 
-async def has_earlier_rules(config: Config) -> bool:
-    """Whether a rule for a database was signed without a list of such tables. Raises ConfigError or StoreError."""
-    return bool(await _earlier_rules(config, build_catalog(config)))
+def keep_trigger_tables(config: Config) -> None:
+    """Call it right after a migration.
+
+    A failure must not stop the upgrade. A worker does the same as soon as it can read the database.
+    """
+
+    async def keep() -> None:
+        if await _earlier_rules(config, build_catalog(config)):
+            async with open_installation(config) as at:
+                await keep_for_earlier_rules(at)
+
+    with suppress(CommandFailed, ConfigError, StoreError):
+        asyncio.run(keep())
 
 
 async def rules_with_triggers(config: Config) -> list[EarlierRule]:

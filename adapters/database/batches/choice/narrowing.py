@@ -15,10 +15,9 @@ from adapters.database.batches.choice.inputs import sum_of_all_rows
 from adapters.database.batches.choice.previewed import family_numbers, row_checksum
 from adapters.database.batches.choice.retest import Retest
 from adapters.database.batches.choice.skipped import Skipped
-from adapters.database.batches.choice.storage import Portion
+from adapters.database.batches.choice.storage import Portion, keys_of
 from adapters.database.batches.choice.syntax import placeholder, spliced
 from adapters.database.batches.choice.trees import equal, referring_rows, tree_keys
-from adapters.database.batches.skipped_names import keys_of
 from adapters.database.batches.target import Target
 from adapters.database.preview.inserts import derive
 from adapters.database.preview.screening import Screened, writable_column

@@ -13,8 +13,7 @@ from functools import partial
 from typing import Any, Final
 
 from adapters.database.batches.batcher import Batcher
-from adapters.database.batches.choice.storage import Portion
-from adapters.database.batches.skipped_names import keys_of
+from adapters.database.batches.choice.storage import Portion, keys_of
 from adapters.database.batches.target import Target
 from adapters.database.connection.client import Database
 from adapters.database.preview.announcements import announce

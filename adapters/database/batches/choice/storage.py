@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import json
 import zlib
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import compress
 from typing import IO, Any, Final
 
 from cryptography.fernet import Fernet, InvalidToken
 
+from adapters.database.batches.batcher import Batcher, Key
+from adapters.database.batches.target import Target
 from adapters.database.batches.terms import UNDO_BYTES_MAX, UNDO_LIMIT
 from adapters.database.marker_table import MarkerTable
 from adapters.database.markers import Marker
@@ -54,6 +56,12 @@ class Portion:
     def where(self, flags: Sequence[bool]) -> Portion:
         """Return the rows whose flag is set."""
         return Portion(**{name: list(compress(entries, flags)) for name, entries in vars(self).items()})
+
+
+def keys_of(target: Target, rows: Portion) -> Iterator[Key]:
+    """Yield the key of each row, however the portion stores it."""
+    yield from rows.keys
+    yield from map(Batcher.of(target.source.dialect.kind)(target).key_of, rows.numbers)
 
 
 class Spool:
