@@ -3,6 +3,8 @@
 A change that is too large to list gives only the rows that the agent's queries or their results name.
 """
 
+# ruff: noqa: S608 (the agent's own SQL is put into queries that the database keeps from writing)
+
 from __future__ import annotations
 
 import hashlib
@@ -142,7 +144,7 @@ async def _named_keys(target: Target, reads: AsyncIterator[AgentRead]) -> list[S
     query = target.derived.select_items([*items, *map(target.column, table.key)])
     order = ", ".join(f"remit_{len(items) + index}" for index in range(len(table.key)))
     results = ", ".join(f"remit_{index}" for index in range(len(items)))
-    await target.derived.read(f"SELECT {results} FROM ({query}) AS remit_rows ORDER BY {order}", collect)  # noqa: S608
+    await target.derived.read(f"SELECT {results} FROM ({query}) AS remit_rows ORDER BY {order}", collect)
     return list(keys)
 
 
