@@ -322,7 +322,10 @@ def _state_of(saga: SagaState, now: _Situation) -> GroupState:
         reversibility = (Reversibility.FINAL,) * len(reversibility)
     if progress.is_under_rules:  # otherwise an agent could get an undo without a person, by making its plan fail
         reversibility = (Reversibility.FINAL,) * len(reversibility)
-    is_plan_split = any(each is Outcome.DONE for position, each in enumerate(calls, start=1) if position in staying)
+    # The next round finishes a plan that waits for a choice, and stopping would need a round for each such plan.
+    refused = [position for position, code in progress.refusals.items() if code != ErrorCode.CHOICE_NEEDED]
+    for_good = staying_positions(now.signed["steps"], refused)
+    is_plan_split = any(each is Outcome.DONE for position, each in enumerate(calls, start=1) if position in for_good)
     is_stopped = saga.root.ending is not None or is_plan_split
     return GroupState(
         reversibility=reversibility,

@@ -138,6 +138,19 @@ async def test_the_undo_of_an_agents_work_asks_once_for_all_cells(bot, lite):
     assert (shop(lite), lite.sql("SELECT amount FROM line WHERE id = 1")) == (([7070, 50], 3), [(30,)])
 
 
+async def test_plans_that_are_half_undone_for_a_choice_share_one_more_round(bot, lite):
+    plans = [
+        await bot.plans(sql_call(delete(line)), sql_call(f"INSERT INTO product VALUES ({line + 10}, 0)"))
+        for line in (1, 3)
+    ]
+    first = await bot.operator.approves(await bot.operator.proposes())
+    assert reasons(first) == {deleted: "choice_needed" for deleted, _ in plans}
+    second = await bot.operator.proposes_rest(first)
+    await chooses(bot, second["command_id"], "--put-back", "product.stock")
+    result = await bot.operator.approves(second)
+    assert (result["stays"], result["rest"], shop(lite)) == ([], None, ([7070, 50], 3))
+
+
 async def test_a_rollback_makes_no_choice_and_opens_a_review(bot, lite):
     plan = await bot.run_plan(sql_call(delete(1)), sql_call("UPDATE line SET amount = -1 WHERE id = 2"))
     saga = await reaches(bot, plan["command_id"])
