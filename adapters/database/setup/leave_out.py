@@ -27,14 +27,13 @@ def with_choices(settings: Settings, relations: Sequence[Relation], request: Req
     to_hide = {".".join(name) for word in request.leave_out for name in _resolve(word, names, "--leave-out")}
     to_show = {".".join(name) for word in request.include for name in _resolve(word, names, "--include")}
     to_mask = {".".join(name) for word in request.mask for name in _resolve_mask(word, tables)} - to_hide
-    to_allow = {".".join(name) for word in request.only for name in _resolve(word, names, "--only")}
     included = (set(settings.include) | to_show) - to_hide - to_mask
     chosen = {
         "leave_out": (set(settings.leave_out) | to_hide | to_mask) - included,
         "leave_out_patterns": {*settings.leave_out_patterns, *request.leave_out, *request.mask} - {*request.include},
         "include": included,
         "mask": (set(settings.mask) | to_mask) - included - to_hide,
-        "only": _allowed(settings, tables, to_allow | to_show | to_mask) if settings.only or to_allow else (),
+        "only": _allowed(settings, tables, request) if settings.only or request.only else (),
     }
     reasons = (*settings.reasons, *(f"{name}: chosen with --leave-out" for name in to_hide))
     reasons += tuple(f"{name}: chosen with --mask" for name in to_mask)
@@ -91,8 +90,25 @@ def _require_effect(settings: Settings, tables: Sequence[Relation], request: Req
         raise SetupError(ErrorCode.USAGE, problem, "Include it, or remove --mask.")
 
 
-def _allowed(settings: Settings, tables: Sequence[Relation], named: set[str]) -> set[str]:
+def _names_to_allow(settings: Settings, tables: Sequence[Relation], request: Request) -> set[str]:
+    """Skip an argument that matches something on the allow list, or repeating it would add what a migration added."""
+    names = all_names(tables)
+    hidden = {name for word in request.leave_out for name in _resolve(word, names, "--leave-out")}
+    matches_by_argument = [
+        *(_resolve(word, names, "--only") for word in request.only),
+        *(_resolve(word, names, "--include") for word in request.include),
+        *(set(_resolve_mask(word, tables)) - hidden for word in request.mask),
+    ]
+    named: set[str] = set()
+    for matches in matches_by_argument:
+        if not (settings.only and any(settings.allows(*name) for name in matches)):
+            named.update(".".join(name) for name in matches)
+    return named
+
+
+def _allowed(settings: Settings, tables: Sequence[Relation], request: Request) -> set[str]:
     """List each column by itself, so that no later setup adds those of a migration. A partition follows its parent."""
+    named = _names_to_allow(settings, tables, request)
     allowed = set(settings.only)
     for table in tables:
         is_named = not named.isdisjoint((table.schema, table.label))

@@ -101,7 +101,7 @@ def _describe_allow_list(settings: Settings, names: Sequence[tuple[str, ...]], k
     outermost = (name for name in unlisted if len(name) == 2 or settings.allows(*name[:2]))
     notes = ["Agents read only the columns on the allow list, and none that a migration adds."]
     if others := name_list(settings.location.label(".".join(name)) for name in outermost):
-        notes.append(f"Not on the allow list: {others}. To add one, use --only NAME.")
+        notes.append(f"Not on the allow list: {others}. To add one, give --only its full name.")
     if gone := name_list(settings.location.label(entry) for entry in settings.only if entry.lower() not in known):
         notes.append(f"On the allow list, but no longer found: {gone}. If that was renamed, add it with --only.")
     return notes

@@ -137,9 +137,9 @@ async def test_an_allow_list_admits_nothing_that_a_migration_adds(db, desk):
         assert (await query(client, joined))["rows"] == [["Ann", "1"]]
         tables = {table["name"]: table.get("left_out") for table in (await schema(client))["tables"]}
         assert tables == {"orders": ["api_key"], "tags": ["note"], "users": ["city"]}
-        await wrapped(desk, db)
+        await wrapped(desk, db, "--only", "tags", "--only", "users.*", "--only", "id", "--include", "tags")
     assert await doctors_warnings(desk) == {}
-    await wrapped(desk, db, "--only", "tags")
+    await wrapped(desk, db, "--only", "tags.note")
     assert (await query(client_of(desk, db), "SELECT * FROM tags"))["columns"] == ["id", "note"]
 
 
