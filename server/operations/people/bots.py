@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from capabilities.access_limits import ANY_TABLE, AccessLimits
+from capabilities.access_limits import AccessLimits
 from capabilities.client_keys import new_client_key
 from capabilities.details import grant_action_named
 from capabilities.keyfile import replace_file
@@ -35,7 +35,7 @@ from server.exits import CommandFailed, ExitCode
 from server.jobs.bot_status import ACTIVE, ENDED, Bot, list_bots
 from server.operations.access import tokens
 from server.operations.access.enough_approvers import check_enough_approvers
-from server.operations.access.limit_options import LimitOptions, describe_limits, parse_end_s, systems_with_tables
+from server.operations.access.limit_options import LimitOptions, describe_limits, parse_end_s
 from server.operations.access.signing import unsigned_act, verify_and_record
 from server.operations.access.tokens import DecisionScope, permission_of
 from server.operations.access.widening import limit_gains
@@ -121,7 +121,7 @@ async def prepare_new_bot(
     end_s = _parse_end_s(at, options.until or "")
     wanted = _scope(at.config.settings, name, owner, systems)
     _check_owners_systems(at, owner, systems)
-    wanted = replace(wanted, limits=replace(_new_limits(at, options, systems), until_s=end_s), unpublish=unpublish)
+    wanted = replace(wanted, limits=replace(options.limits(at, systems), until_s=end_s), unpublish=unpublish)
     if not options.read_only:
         check_enough_approvers(at, wanted, (by,))
     decision = tokens.build_decision(at, wanted, by=by, **budget_until(at, end_s, quotas.proposals))
@@ -168,15 +168,6 @@ def _unused_key_file(at: Installation, name: str) -> str:
     if is_in_use(at.config.home, at.config.path(file)):
         raise CommandFailed(ErrorCode.USAGE, f"remit.toml already uses {file}.", "Choose another name.", ExitCode.USAGE)
     return file
-
-
-def _new_limits(at: Installation, options: LimitOptions, systems: tuple[str, ...]) -> AccessLimits:
-    """A limit on tables concerns the databases. The other systems were named one by one, so they stay writable."""
-    limits = options.limits(at, systems)
-    if not limits.writes:
-        return limits
-    others = {f"{each}:{ANY_TABLE}" for each in systems if each not in systems_with_tables(at)}
-    return replace(limits, writes=tuple(sorted({*limits.writes, *others})))
 
 
 async def prepare_renewal(

@@ -3,6 +3,8 @@
 from dataclasses import replace
 from types import SimpleNamespace
 
+import pytest
+
 from execution.store.fleet import workers
 from execution.store.fleet.workers import Heartbeat
 from server.app import open_installation
@@ -87,16 +89,17 @@ async def test_a_bot_that_cannot_be_added_changes_nothing(team):
     assert team.desk.settings.read_text() == before
 
 
-async def test_a_limit_on_tables_leaves_a_site_writable_and_says_which_database_is_not(team):
+@pytest.mark.parametrize(("site", "writable"), [((), set()), (("--table", "blog:*"), {"propose_publish"})])
+async def test_a_limit_on_tables_makes_the_other_systems_read_only_unless_it_names_them(team, site, writable):
     with editing(team.desk) as settings:
         settings["site"] = {"blog": {"url": "https://blog.example.org", "user": "remit", "password_env": "BLOG"}}
-    more = ("--system", "blog", "--system", "crm", "--table", "shop:customer")
+    more = ("--system", "blog", "--system", "crm", "--table", "shop:customer", *site)
     bot = (await team.run("bot", "add", "sync", "--owner", "dan", "--until", "7d", *SCOPE, *more)).document
     async with open_installation(load_config(team.desk.home)) as at, token_endpoint(at) as http:
         details = (await http.post("/token", data=token_form(bot))).json()["authorization_details"]
         actions = {action for each in details for action in each.get("actions", ()) if action.startswith("propose")}
-        assert actions == {"propose_publish", "propose_shop"}
-        assert "only reading crm" in describe_bot(at, await require_bot(at, "sync"))
+        assert actions == {"propose_shop", *writable}
+        assert f"only reading {'crm' if site else 'blog, crm'}" in describe_bot(at, await require_bot(at, "sync"))
 
 
 async def test_the_suggested_invitation_names_a_system(team):
