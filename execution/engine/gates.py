@@ -39,7 +39,7 @@ from execution.core.unit_of_work import UnitOfWork
 from execution.engine.approval.proposed_state import ask_person
 from execution.engine.approval.revisions import read_revision
 from execution.engine.approval.rule_approval import request_approval
-from execution.engine.approval.two_approvers import reason_for_two
+from execution.engine.approval.two_approvers import size_fields
 from execution.engine.approval.write_limits import OutsideAccess, preview_limit_finding
 from execution.engine.conflict_diff import TEXT_BYTES_MAX, store_comparison
 from execution.engine.leased_saga import LeasedSaga
@@ -247,23 +247,23 @@ async def _create_approval_request(leased: LeasedSaga, command_id: str) -> Next:
         subject["revision"] = revision
     params = full_params(leased.saga)
     subject |= {name: params[name] for name in (AGENT_REASON, *REQUEST_FIELDS) if params.get(name)}
-    two_approvers_reason = await reason_for_two(leased, subject)
+    about_size = await size_fields(leased, subject)
+    needs_two = REASON_FIELD in about_size
     if SEALED in leased.plan:
         # Signed text cannot be changed, so data that may have to be erased is stored apart and signed by its hash.
         subject, sealed = split_off_erasable_subject(leased.saga, subject, gate.planned(leased.plan))
         await leased.commit(lambda draft: draft.attach_sealed(command_id, sealed), fold=False)
-    if two_approvers_reason:
-        subject[REASON_FIELD] = two_approvers_reason
+    subject |= about_size
 
     request = _new_request(leased, command_id, subject, digest)
     source = leased.env.hooks.approval_source(leased.saga.root)
     if source is not None:
         decided = await source.approve(leased, request, _record_request)
         return await retry_approval_request(leased, command_id, decided) if isinstance(decided, CannotTell) else decided
-    if leased.saga.kind is Kind.PLAN and not two_approvers_reason:
+    if leased.saga.kind is Kind.PLAN and not needs_two:
         return await leased.env.hooks.composite.request_approval(leased, request, _record_request)
     may_have_rule = (gate.covers and leased.saga.kind is not Kind.STEP_RUN) or saves_draft(leased.saga.root)
-    if may_have_rule and not two_approvers_reason:
+    if may_have_rule and not needs_two:
         return await request_approval(leased, request, _record_request)
     return await ask_person(leased, request, _record_request)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -56,13 +57,16 @@ def measure_call(system: str, results: Mapping[str, Mapping[str, Any]], *, is_fi
     def count(*actions: ChangeAction) -> int:
         return sum(change.count for change in listed.changes if change.action in actions)
 
+    is_unknown = any(change.action is ChangeAction.UNKNOWN and not change.name for change in listed.changes)
+    has_warning = any(PreviewData.of(each).warning is not None for each in data)
+    has_deletion = any(ChangeAction.DELETE in (fact if isinstance(fact, list) else [fact]) for fact in facts.values())
     return CallSize(
         system=system,
         rows=max(count(*ChangeAction), rows if isinstance(rows, int) else 0),
         deleted=count(ChangeAction.DELETE),
         undescribed=count(ChangeAction.UNKNOWN),
-        is_uncounted=not listed.is_complete and any(PreviewData.of(each).warning is not None for each in data),
-        may_delete=any(ChangeAction.DELETE in (fact if isinstance(fact, list) else [fact]) for fact in facts.values()),
+        is_uncounted=is_unknown or (has_warning and not listed.is_complete),
+        may_delete=is_unknown or has_deletion,
         is_final=not is_undo and (is_final or any(change.irreversible for change in listed.changes)),
     )
 
@@ -70,12 +74,45 @@ def measure_call(system: str, results: Mapping[str, Mapping[str, Any]], *, is_fi
 def why_two_approvers(limits: Mapping[str, SizeLimit], calls: Sequence[CallSize], *, is_plan: bool) -> str | None:
     """Return a sentence on the first limit that the calls exceed together, or None."""
     for system, limit in sorted(limits.items()):
-        counted = [call for call in calls if system in (call.system, ALL_SYSTEMS) or call.system in limit.site_intents]
+        counted = [call for call in calls if _applies(system, limit, call.system)]
         if excess := next(_excesses(limit, counted), None):
             where = "" if system == ALL_SYSTEMS else f"On {system}, "
             sentence = f"{where}{'this plan' if is_plan else 'this change'} {excess}."
             return sentence[0].upper() + sentence[1:]
     return None
+
+
+def limited_deletions(limits: Mapping[str, SizeLimit], calls: Sequence[CallSize]) -> dict[str, int]:
+    """Return how many rows the calls may delete on each system whose deletions have a limit."""
+    deletions = Counter[str]()
+    for call in calls:
+        if any(each.deleted_rows is not None and _applies(name, each, call.system) for name, each in limits.items()):
+            deletions[call.system] += call.deleted + call.undescribed
+    return dict(+deletions)
+
+
+def why_too_many_today(
+    limits: Mapping[str, SizeLimit], own: Mapping[str, int], earlier: Sequence[Mapping[str, int]]
+) -> str | None:
+    """Return a sentence on the first limit that these deletions exceed with the agent's earlier ones, or None."""
+    for system, limit in sorted(limits.items()):
+        added = _total(system, limit, [own])
+        total = added + _total(system, limit, earlier)
+        if added and limit.deleted_rows is not None and total > limit.deleted_rows:
+            where = "" if system == ALL_SYSTEMS else f" on {system}"
+            return (
+                f"With this, the agent may delete {_rows(total)}{where} within 24 hours, and one person may approve "
+                f"the deletion of at most {limit.deleted_rows:,}."
+            )
+    return None
+
+
+def _total(system: str, limit: SizeLimit, deletions: Sequence[Mapping[str, int]]) -> int:
+    return sum(count for each in deletions for name, count in each.items() if _applies(system, limit, name))
+
+
+def _applies(limited_system: str, limit: SizeLimit, system: str) -> bool:
+    return limited_system in (system, ALL_SYSTEMS) or system in limit.site_intents
 
 
 def _excesses(limit: SizeLimit, calls: Sequence[CallSize]) -> Iterator[str]:

@@ -18,7 +18,7 @@ class TwoApproversSection(ConfigSection):
     rows: int | None = Field(default=None, ge=0)
     """Changes that write more than this many rows or objects."""
     deleted_rows: int | None = Field(default=None, ge=0)
-    """Changes that delete more than this many rows or objects. 0 means every deletion."""
+    """Changes with which an agent deletes more than this many rows or objects in 24 hours. 0 means every deletion."""
     irreversible: bool = False
     """Changes that Remit cannot undo."""
 

@@ -15,27 +15,53 @@ from execution.core.root_kinds import Kind, Role
 from execution.core.states import ApprovalState
 from execution.engine.leased_saga import LeasedSaga
 from execution.policy.people import is_built_in, system_of
-from execution.policy.size_limits import CallSize, measure_call, why_two_approvers
+from execution.policy.size_limits import (
+    REASON_FIELD,
+    CallSize,
+    limited_deletions,
+    measure_call,
+    why_too_many_today,
+    why_two_approvers,
+)
+from execution.store.approvals.deletions import DELETIONS_FIELD, approved_by_one
 from execution.store.errors import FenceRefusalReason, FenceRefused
 
+DAY_MS: Final = 86_400_000
 _LOG: Final = logging.getLogger("remit.approvers")
 
 
-async def reason_for_two(drive: LeasedSaga, subject: Mapping[str, Any] | None) -> str | None:
-    """Return why the command with this subject needs two approvers, or None. A call needs two if its plan does."""
+async def size_fields(
+    drive: LeasedSaga, subject: Mapping[str, Any] | None, given: Approval | None = None
+) -> dict[str, Any]:
+    """Return what the limits add to an approval's subject: why it needs two people, and how much it deletes.
+
+    `given` is the approval, if the command has it already.
+    """
     root = drive.saga.root
     limits = drive.env.size_limits()
     composite = drive.env.hooks.composite
     if not limits or is_built_in(root.command_type) or root.role is Role.ROLLBACK:
-        return None
-    if root.saga_kind is Kind.PLAN:
-        calls = await composite.measure(drive, subject or {})
-        return why_two_approvers(limits, calls, is_plan=True)
-    own = why_two_approvers(limits, [_measure_command(drive, subject)], is_plan=False)
-    if own or root.plan_id is None:
-        return own
-    calls = await composite.measure_running(drive.env, root.plan_id)
-    return why_two_approvers(limits, calls, is_plan=True)
+        return {}
+    is_plan = root.saga_kind is Kind.PLAN
+    calls = await composite.measure(drive, subject or {}) if is_plan else [_measure_command(drive, subject)]
+    reason = why_two_approvers(limits, calls, is_plan=is_plan)
+    deletions = {}
+    if root.plan_id is None:
+        deletions = limited_deletions(limits, calls)
+    elif reason is None:  # a call needs two if its plan does, and the plan's approval has counted its deletions
+        reason = why_two_approvers(limits, await composite.measure_running(drive.env, root.plan_id), is_plan=True)
+    if deletions and reason is None:
+        reason = why_too_many_today(limits, deletions, await _earlier_deletions(drive, given))
+    fields = {REASON_FIELD: reason, DELETIONS_FIELD: deletions}
+    return {name: value for name, value in fields.items() if value}
+
+
+async def _earlier_deletions(drive: LeasedSaga, given: Approval | None) -> list[Mapping[str, int]]:
+    """Later approvals do not count. Otherwise two of them would void each other, and a long write could be stopped."""
+    before = given if given and given.decided_at_ms is not None else None
+    end_ms = (before and before.decided_at_ms) or drive.env.clock.now_ms()
+    root = drive.saga.root
+    return await drive.env.store.read_for_fence(lambda conn: approved_by_one(conn, root, end_ms - DAY_MS, before))
 
 
 async def lacks_second_approver(drive: LeasedSaga, approval: Approval) -> bool:
@@ -46,7 +72,7 @@ async def lacks_second_approver(drive: LeasedSaga, approval: Approval) -> bool:
         subject = full_subject(drive.saga, approval)
     except ValueError:  # it was altered in the journal, so nothing is known about its size
         subject = None
-    return bool(await reason_for_two(drive, subject))
+    return REASON_FIELD in await size_fields(drive, subject, approval)
 
 
 async def check_second_approver(drive: LeasedSaga, command_id: str) -> None:

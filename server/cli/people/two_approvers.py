@@ -25,7 +25,8 @@ def two_approvers(
     ] = None,
     deletions: Annotated[bool, typer.Option("--deletions", help="Require two approvers for every deletion.")] = False,
     deleted_rows: Annotated[
-        int | None, typer.Option(min=0, max=_ROWS_MAX, help="Require two approvers above this many deletions.")
+        int | None,
+        typer.Option(min=0, max=_ROWS_MAX, help="Require two above this many deletions by an agent in 24 hours."),
     ] = None,
     irreversible: Annotated[
         bool, typer.Option("--irreversible", help="Require two approvers for changes that cannot be undone.")

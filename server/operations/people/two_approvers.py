@@ -118,7 +118,7 @@ def _where(system: str) -> str:
 def _conditions(limit: TwoApproversSection) -> str:
     parts = [] if limit.rows is None else [f"changes of more than {limit.rows:,} rows"]
     if limit.deleted_rows is not None:
-        parts.append(f"deletions of more than {limit.deleted_rows:,} rows" if limit.deleted_rows else "deletions")
+        parts.append(f"deletions of more than {limit.deleted_rows:,} rows a day" if limit.deleted_rows else "deletions")
     if limit.irreversible:
         parts.append("changes that cannot be undone")
     return " and ".join(parts) or "nothing"

@@ -15,11 +15,11 @@ from execution.core.calls.order import CHANGED_BY
 from execution.core.events import canonical
 from execution.core.plans.groups import APPROVAL_SUFFIX, RESTORED, Reversibility
 from execution.core.states import ApprovalState, CommandKind, ReviewKind, State
-from execution.engine.approval.two_approvers import reason_for_two
+from execution.engine.approval.two_approvers import size_fields
 from execution.plans import approval as checks
 from execution.plans.preview import CHANGED
 from execution.plans.sizes import _measure_plan
-from execution.policy.size_limits import SizeLimit
+from execution.policy.size_limits import REASON_FIELD, SizeLimit
 from execution.store.errors import FenceRefused
 from tests.execution.core.rows import row
 from tests.execution.engine.sagas import review
@@ -196,8 +196,8 @@ async def test_a_call_without_its_preview_exceeds_every_size_limit_unless_it_is_
 
 async def test_a_call_that_is_too_large_for_one_person_needs_two_whatever_its_plan_showed(call):
     call.leased.env = replace(call.env, size_limits=lambda: {"item": SizeLimit(irreversible=True)})
-    assert await reason_for_two(call.leased, {}) is None
-    assert "this change" in await reason_for_two(call.leased, None)
+    assert await size_fields(call.leased, {}) == {}
+    assert "this change" in (await size_fields(call.leased, None))[REASON_FIELD]
 
 
 async def test_an_intent_can_ask_for_a_person_although_the_call_is_as_signed(call):

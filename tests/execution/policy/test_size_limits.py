@@ -29,7 +29,9 @@ WITH_TRIGGER = preview(ChangeAction.CHANGE, is_complete=False)
         (UNCOUNTED_UPDATES, SizeLimit(rows=10), True),
         (UNCOUNTED_UPDATES, SizeLimit(deleted_rows=0), False),
         (UNCOUNTED_DELETIONS, SizeLimit(deleted_rows=10), True),
-        ({}, SizeLimit(rows=10, deleted_rows=10), False),
+        ({}, SizeLimit(rows=10), True),
+        ({}, SizeLimit(deleted_rows=10), True),
+        (preview(ChangeAction.UNKNOWN), SizeLimit(rows=10, deleted_rows=10), False),
         ({}, SizeLimit(deleted_rows=0), True),
     ],
 )

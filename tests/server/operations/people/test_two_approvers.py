@@ -85,6 +85,39 @@ async def test_deletions_need_two_people_and_their_cascades_count(team):
     assert team.names() == []
 
 
+def deletion(row):
+    return statement(f"DELETE FROM customer WHERE id = {row}", 1)
+
+
+async def test_an_agents_deletions_of_a_day_add_up(team):
+    agent = await team.agent("writer")
+    await team.run("people", "two-approvers", "shop", "--deleted-rows", "1")
+    await needs_one(team, agent, await agent.plan(call("shop_sql", **deletion(1)), call("crm_sql", **deletion(1))))
+    await needs_one(team, agent, await agent.propose("crm_sql", deletion(2)))
+    await needs_one(team, agent, await agent.propose("shop_sql", rename("x", 2)))
+    await needs_two(team, agent, await agent.propose("shop_sql", deletion(2)), "2 rows or objects on shop within 24")
+
+    with contextlib.closing(sqlite3.connect(team.desk.home / "remit.db")) as journal, journal:
+        earlier = "UPDATE approvals SET decided_at_ms = decided_at_ms - 86400000 WHERE decided_by NOT LIKE '% %'"
+        journal.execute(earlier)
+    await needs_one(team, agent, await agent.propose("shop_sql", deletion(3)))
+    assert team.names() == []
+
+
+async def test_deletions_that_wait_together_add_up_when_they_are_approved(team):
+    agent = await team.agent("writer")
+    await team.run("people", "two-approvers", "--deleted-rows", "1")
+    first = await agent.propose("shop_sql", deletion(1))
+    second = await agent.propose("crm_sql", deletion(2))
+    await needs_one(team, agent, first)
+    assert await team.approve("ben", second) is None
+    assert (await agent.ended(second, or_state="AWAITING_APPROVAL"))["state"] == "AWAITING_APPROVAL"
+    assert team.names("crm") == ["a", "b", "c"]
+    await needs_two(team, agent, second, "within 24 hours")
+    other = await team.agent("other")
+    await needs_one(team, other, await other.propose("shop_sql", deletion(2)))
+
+
 async def test_what_cannot_be_undone_needs_two_people(team):
     with contextlib.closing(sqlite3.connect(team.desk.home.parent / "shop.db")) as db:
         db.executescript("CREATE TABLE log (line TEXT); INSERT INTO log VALUES ('a')")
