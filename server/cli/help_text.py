@@ -119,6 +119,8 @@ access open --agent writer --site blog --days 30 --evidence "ticket OPS-142"
 access ls
 access show ACCESS
 access close ACCESS
+access exclude crm
+access include crm --agent support
 rule add small --intent refund --amount cents --total 50000 --where currency=EUR
 rule add few --intent refund --count 20 --per 1h
 rule add contact --intent shop.sql --count 100 --fact statements=update --fact tables=customer \

@@ -16,12 +16,27 @@ FILE_NAME: Final = "up.limits.json"
 OPTIONS_NAME: Final = "up.options"
 
 
+class ChosenScope(BaseModel, frozen=True, from_attributes=True):
+    """The scope of the access that was chosen with `remit up --access`, as its decision stores it."""
+
+    intents: str
+    resources: str
+    evidence: str
+    risk_class: str
+    uses_max: int
+
+
 class UpLimits(BaseModel, frozen=True):
-    """What --no-rules, --no-reads and --ttl have set for one agent."""
+    """What --no-rules, --no-reads, --ttl, --access and `remit access exclude` have set for one agent.
+
+    `chosen` outlasts its decision, which a restore can lose and the removal of an operator can invalidate.
+    """
 
     no_rules: bool = False
     no_reads: bool = False
     ttl_s: PositiveInt | None = None
+    excluded: frozenset[str] = frozenset()
+    chosen: ChosenScope | None = None
 
     @staticmethod
     def of_options(options: Sequence[str]) -> UpLimits:
@@ -37,6 +52,8 @@ class UpLimits(BaseModel, frozen=True):
             no_rules=self.no_rules or other.no_rules,
             no_reads=self.no_reads or other.no_reads,
             ttl_s=min(filter(None, (self.ttl_s, other.ttl_s)), default=None),
+            excluded=self.excluded | other.excluded,
+            chosen=self.chosen or other.chosen,
         )
 
 
@@ -51,13 +68,26 @@ def load_limits(home: Path) -> dict[str, UpLimits]:
     except FileNotFoundError:
         return _limits_of_last_start(home)
     except ValidationError:
-        fix = "Delete it, and give --no-rules, --no-reads or --ttl again if the agent should have those limits."
+        fix = "Delete it, and repeat any --no-rules, --no-reads, --ttl and `remit access exclude` that should apply."
         raise CommandFailed("config_invalid", f"{file} is damaged.", fix) from None
 
 
 def save_limits(home: Path, changed: Mapping[str, UpLimits]) -> None:
     """Replace the limits of these agents. Raises CommandFailed."""
     replace_file(home / FILE_NAME, _BY_AGENT.dump_json({**load_limits(home), **changed}), mode=PRIVATE_MODE)
+
+
+def agent_limits(home: Path, agent: str) -> UpLimits:
+    """Return the limits of one agent. Raises CommandFailed."""
+    return load_limits(home).get(agent, UpLimits())
+
+
+def update_limits(home: Path, agent: str, **changed: object) -> None:
+    """Replace some of an agent's limits. Raises CommandFailed."""
+    earlier = agent_limits(home, agent)
+    limits = earlier.model_copy(update=changed)
+    if limits != earlier:
+        save_limits(home, {agent: limits})
 
 
 def last_start_options(home: Path) -> list[str]:

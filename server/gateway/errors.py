@@ -19,10 +19,7 @@ if TYPE_CHECKING:
     from execution.proposal import IntakeRefused
 
 _REISSUE: Final = "Ask the user for a new token (restart `remit up`, or repeat their `remit token issue`), then retry."
-_RENEW: Final = (
-    "an operator must renew your access on the console's Access page, or run `remit up --new-access` "
-    "to give access to every system"
-)
+_RENEW: Final = "an operator must renew your access on the console's Access page, or run `remit up --new-access`"
 _OPERATOR: Final = "Tell the user: an operator must fix this on the server."
 _QUOTA: Final = "The proposal was not accepted. Tell the user, and retry after `retry_after_s` seconds."
 _NOT_GRANTED: Final = "Ask the user for a token that does; do not look for a workaround."
@@ -55,8 +52,8 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "it. Otherwise ask the user for a token that covers it; do not look for a workaround.",
         "query_not_granted": "The token does not allow status queries. " + _NOT_GRANTED,
         "read_not_granted": "The token does not allow reading this system. Tell the user that an operator must run "
-        "`remit up --new-access`, with `--reads` if reads were turned off, or issue a token under new access that is "
-        "not limited to single objects.",
+        "`remit up --new-access`, with `--reads` if reads were turned off. If your access is limited to other systems "
+        "or single objects, only the operator can decide to run `remit access include SYSTEM`.",
         "call_already_made": "Some calls of the plan were made before. Remove each of them, or add its `repeat_of`.",
         "duplicate_call": "Two calls of the plan change the same object. Combine them.",
         "not_plannable": "This call cannot be part of a plan. Propose it separately.",
@@ -149,7 +146,8 @@ _FIXES: Final[Mapping[str, str]] = MappingProxyType(
         "schedule_beyond_grant": "`publish_at` is later than the token allows. Use an earlier time, or ask the user "
         "for a token that is issued without `--effects`.",
         "unpublish_not_granted": "This token may not take posts down. To allow it, an operator must run `remit up "
-        "--new-access` or `remit token issue --unpublish`. The user can also unpublish the post in WordPress.",
+        "--new-access`, or for access that they have limited, `remit access open --unpublish`. The user can also "
+        "unpublish the post in WordPress.",
         "would_cancel_schedule": "This would cancel a version that is approved and scheduled. If the user wants that, "
         "add `replace_scheduled: true`.",
         "too_many_schedules": "You already have `limit` scheduled articles. Ask the user to cancel one, or propose "

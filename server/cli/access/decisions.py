@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
@@ -19,6 +20,7 @@ from server.cli.options import (
     OperatorOption,
     acting_operator,
     distinct_values,
+    with_home,
     with_installation,
 )
 from server.cli.output import Output, render_document, render_table, text_line
@@ -35,12 +37,14 @@ if TYPE_CHECKING:
     from server.operations.access.tokens import DecisionScope
     from server.runtime.installation import Installation
 
+AGENT_DEFAULT: Final = "writer"
 _OWN_COMMANDS: Final = "command/by-agent/"
 
 decisions = new_command_group("Manage what agents may read and propose.")
 
 DecisionArgument = Annotated[str, typer.Argument(metavar="ACCESS", help="ID or prefix from `remit access ls`.")]
 AgentOption = Annotated[str, typer.Option("--agent", help="Name of the agent (or person), e.g. writer.")]
+_SystemsArgument = Annotated[list[str], typer.Argument(metavar="SYSTEM...", help="Name of a system or site.")]
 IntentOption = Annotated[
     list[str] | None,
     typer.Option(
@@ -180,18 +184,94 @@ def close(
     with_installation(home, run_close)
 
 
+@decisions.command("exclude")
+def exclude(
+    systems: _SystemsArgument,
+    agent: AgentOption = AGENT_DEFAULT,
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Take a system from the agent of `remit up`, at once and until `remit access include` returns it."""
+    from server.operations.access.served_access import exclude_systems
+
+    name = parse_agent_name(agent)
+
+    async def run_exclude(at: Installation) -> None:
+        who = acting_operator(at, operator, OperatorVerb.DECISION_OPEN)
+        await _check_served(at, name)
+        revision = await exclude_systems(who, name, systems)
+        report_closed_access(revision.closed_ids, home)
+        data = {"agent": name, "excluded": systems, "decision_id": revision.decision_id}
+        Output(as_json).show(data, text_line(f"Agent {name} can no longer read or change {', '.join(systems)}."))
+
+    with_installation(home, run_exclude)
+
+
+@decisions.command("include")
+def include(
+    systems: _SystemsArgument,
+    agent: AgentOption = AGENT_DEFAULT,
+    operator: OperatorOption = None,
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Give the agent of `remit up` a system that it lacks. Its other limits stay."""
+    from server.operations.access.served_access import include_systems
+
+    name = parse_agent_name(agent)
+
+    async def run_include(at: Installation) -> None:
+        who = acting_operator(at, operator, OperatorVerb.DECISION_OPEN)
+        await _check_served(at, name)
+        revision = await include_systems(who, name, systems)
+        report_closed_access(revision.closed_ids, home)
+        names = ", ".join(systems)
+        if revision.decision_id is None:
+            text = f"Agent {name} has no access now. `remit up --agent {name} --new-access` will include {names}."
+        else:
+            await report_wider_decision(at, name, revision.decision_id, earlier_id=revision.earlier_id)
+            text = f"The access of agent {name} includes {names}. Restart its MCP client to see the tools."
+        data = {"agent": name, "included": systems, "decision_id": revision.decision_id}
+        Output(as_json).show(data, text_line(with_home(text, home)))
+
+    with_installation(home, run_include)
+
+
+async def _check_served(at: Installation, agent: str) -> None:
+    """Raise CommandFailed unless `remit up` writes the agent's token, or will at its first start."""
+    from server.operations.access.access import served_decisions
+    from server.operations.access.served_access import check_token_is_replaceable
+
+    await check_token_is_replaceable(at, agent)
+    if agent != AGENT_DEFAULT and agent not in served_decisions(at.config.home):
+        fix = (
+            "For a person's agents, use `remit people set NAME --system`. Add a bot again with other systems. For a "
+            "token, run `remit access close ID` and issue another."
+        )
+        raise CommandFailed(ErrorCode.USAGE, f'`remit up` serves no agent named "{agent}".', fix, ExitCode.USAGE)
+
+
 async def sign_and_record_decision(
     who: ActingOperator, wanted: DecisionScope, *, tokens: int, uses: int, days: float
 ) -> StoredDecision:
     """Sign and record a decision."""
-    from execution.store.access import authority
-    from server.operations.access.tokens import build_decision, signed_decision_fields
+    from server.operations.access.served_access import sign_and_open
+    from server.operations.access.tokens import build_decision
 
     decision = build_decision(who.at, wanted, by=who.by, tokens=tokens, uses=uses, days=days)
-    opening = replace(who, verb=OperatorVerb.DECISION_OPEN)
-    await opening.sign_and_record(wanted.agent, act_id=decision.decision_id, **signed_decision_fields(decision))
-    await who.at.store.transact(lambda conn: authority.open_decision(conn, decision))
+    await sign_and_open(who, wanted.agent, decision)
     return decision
+
+
+def report_closed_access(decision_ids: Sequence[str], home: Path | None) -> None:
+    """Say on stderr which access was replaced, and what becomes of its commands."""
+    for decision_id in decision_ids:
+        note = (
+            f"Closed the earlier access {decision_id}. Commands that it accepted can still run until their "
+            f"authorization expires. To stop them now, run `remit revoke decision {decision_id}`."
+        )
+        Output(as_json=False).note(with_home(note, home))
 
 
 async def report_wider_decision(at: Installation, agent: str, decision_id: str, *, earlier_id: str = "") -> None:

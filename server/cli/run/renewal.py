@@ -6,6 +6,7 @@ restart or after its rows were deleted from the database. Only a renewal that an
 
 from __future__ import annotations
 
+import json
 import logging
 from collections.abc import Iterable
 from contextlib import suppress
@@ -17,23 +18,24 @@ from capabilities.details import IntentName, grant_action_named
 from capabilities.errors import CapabilityError, IssueCode, IssueError
 from capabilities.issuer import DecisionRecord, TokenRequest
 from execution.core.plans.groups import CALLS_MAX
-from execution.ports.reads import DEFAULT_SCOPE, UNPUBLISHED_SCOPE
+from execution.ports.reads import DEFAULT_SCOPE
 from execution.store.access import authority, token_replays
 from execution.store.connection import Connection
 from execution.store.errors import StoreError, StoreUnavailable
-from server.cli.access.decisions import check_approvers, report_wider_decision, sign_and_record_decision
+from server.cli.access.decisions import check_approvers, report_closed_access, report_wider_decision
 from server.cli.access.token import check_agent, renewal_delay_s
 from server.cli.errors import as_failure
 from server.cli.options import with_home
 from server.cli.output import Output
-from server.cli.run.up_servers import EVIDENCE, with_new_servers
 from server.configuration.loader import ConfigError
+from server.configuration.up_limits import agent_limits, update_limits
 from server.exits import CommandFailed
-from server.operations.access import tokens
+from server.operations.access import served_access, tokens
 from server.operations.access.access import latest_renewal, serve_decision
 from server.operations.access.narrowing import close_wider_access
 from server.operations.access.read_grants import check_drafts
 from server.operations.access.signing import ActingOperator
+from server.operations.access.system_scope import permissions_without, without_systems
 
 USES_PER_TOKEN: Final = 150
 """Three times the edits that one approval can cover."""
@@ -60,7 +62,11 @@ log = logging.getLogger("remit.up")
 
 @dataclass(slots=True, kw_only=True)
 class TokenRenewal:
-    """Renews one agent's token. `home` is the user's --home, for advice. `problem` says why renewal has stopped."""
+    """Renews one agent's token.
+
+    `adds_reads` says that an option asked for `read_scopes`, and `lifts_limits` that one asked for full access. `home`
+    is the user's --home, for advice. `problem` says why renewal has stopped.
+    """
 
     who: ActingOperator
     agent: str
@@ -68,6 +74,8 @@ class TokenRenewal:
     allow_rules: bool = False
     allow_short_rules: bool = False
     read_scopes: tuple[str, ...] = (DEFAULT_SCOPE,)
+    adds_reads: bool = False
+    lifts_limits: bool = False
     home: Path | None = None
     decision: DecisionRecord | None = None
     problem: str | None = None
@@ -106,52 +114,70 @@ class TokenRenewal:
     async def choose_decision(self, named: str | None, *, new: bool, days: float) -> None:
         """Use the named decision from now on, or open one if the user asks or this agent never had one."""
         at = self.who.at
-        wanted = tokens.DecisionScope(
-            agent=self.agent, intents=tuple(map(grant_action_named, at.config.settings.grants()))
-        )
-        wanted = replace(wanted, read_scopes=self.read_scopes)
+        earlier_id = await self._follow_renewals() if self.has_decision else ""
         if named is not None:
-            decision = await tokens.load_verified_decision(at, named)
-            check_agent(decision, self.agent)
-            check_drafts(decision, self.read_scopes)
-            intents = tuple(each.intent for each in decision.permissions)
-            check_approvers(at, replace(wanted, intents=intents, risk=decision.risk_class), (decision.who, self.who.by))
-            await self._close_wider_access(decision)
-        elif new or not self._decision_file.exists():
-            check_approvers(at, wanted, (self.who.by,))
-            per_token = self._uses_per_token(wanted.intents)
-            uses = max(int(max(days, 1) * USES_PER_DAY) * self._budget_factor(wanted.intents), per_token)
-            early = int(uses / per_token / _SPENT_SHARE)  # spent before they are due
-            budget = tokens.TOKENS_DEFAULT + int(days * 86_400 / renewal_delay_s(self.ttl_s)) + early
-            opened = await sign_and_record_decision(
-                self.who, replace(wanted, evidence=EVIDENCE, unpublish=True), tokens=budget, uses=uses, days=days
-            )
-            named = opened.decision_id
+            chosen_id = await self._accept_decision(named, earlier_id)
+        elif new or not earlier_id:
+            if new and not self.lifts_limits:
+                await served_access.check_token_is_replaceable(at, self.agent)
+            chosen_id = await self._open_decision(days)
         else:
-            await self._follow_renewals()
-            if UNPUBLISHED_SCOPE in self.read_scopes:
-                with suppress(IssueError):  # `check` reports a decision that has ended
-                    check_drafts(await tokens.load_verified_decision(at, self._decision_id()), self.read_scopes)
-            with suppress(IssueError):  # a decision that has ended is not extended
-                decision = await tokens.load_verified_decision(at, self._decision_id())
-                await tokens.check_issuable(at, decision, self._token_request(decision))
-                named = await with_new_servers(self.who, decision, wanted)
-            if named is None:
-                return
-        if self.has_decision:
-            await report_wider_decision(at, self.agent, named, earlier_id=self._decision_id())
-        serve_decision(at.config.home, self.agent, named)
+            chosen_id = await self._with_new_servers(earlier_id)
+        if earlier_id and chosen_id != earlier_id:
+            await report_wider_decision(at, self.agent, chosen_id, earlier_id=earlier_id)
+        if chosen_id != earlier_id:
+            serve_decision(at.config.home, self.agent, chosen_id)
+        await served_access.record_chosen_scope(at, self.agent)
+        if self.lifts_limits:
+            update_limits(at.config.home, self.agent, excluded=frozenset())
+        if (named or self.lifts_limits) and await served_access.is_issued_by_hand(at, self.agent):
+            self.file.unlink(missing_ok=True)
 
-    async def _close_wider_access(self, chosen: DecisionRecord) -> None:
-        """This precedes the switch, so that running the command again after a crash still finds what it replaces."""
-        replaced_id = self._decision_id() if self.has_decision else ""
-        closed = await close_wider_access(self.who, self.agent, chosen_id=chosen.dec, replaced_id=replaced_id)
-        for decision_id in closed:
-            note = (
-                f"Closed the wider access {decision_id}. Commands that it accepted can still run until their "
-                f"authorization expires. To stop them now, run `remit revoke decision {decision_id}`."
-            )
-            Output(as_json=False).note(with_home(note, self.home))
+    async def _accept_decision(self, named: str, earlier_id: str) -> str:
+        at = self.who.at
+        decision = await tokens.load_verified_decision(at, named)
+        check_agent(decision, self.agent)
+        check_drafts(decision, self.read_scopes)
+        served_access.check_not_excluded(at, self.agent, decision)
+        intents = tuple(each.intent for each in decision.permissions)
+        wanted = tokens.DecisionScope(agent=self.agent, intents=intents, risk=decision.risk_class)
+        check_approvers(at, wanted, (decision.who, self.who.by))
+        # This precedes the switch, so that running the command again after a crash still finds what it replaces.
+        closed = await close_wider_access(self.who, self.agent, chosen_id=named, replaced_id=earlier_id)
+        report_closed_access(closed, self.home)
+        return named
+
+    async def _open_decision(self, days: float) -> str:
+        at = self.who.at
+        excluded = frozenset() if self.lifts_limits else agent_limits(at.config.home, self.agent).excluded
+        chosen = None if self.lifts_limits else await served_access.chosen_scope(at, self.agent)
+        decision = served_access.full_access(self.who, self.agent, self.read_scopes, days)
+        if chosen is not None:
+            decision = served_access.within_chosen_scope(at, decision, chosen)
+            decision = served_access.with_reads(at, decision, self.read_scopes, adds=self.adds_reads)
+        decision = self._with_budget(without_systems(at.config.settings, decision, excluded), days)
+        report_closed_access(await served_access.open_renewal(self.who, self.agent, decision), self.home)
+        if kept := served_access.describe_kept_limits(at, self.agent, decision, excluded):
+            Output(as_json=False).note(with_home(kept, self.home))
+        return decision.decision_id
+
+    def _with_budget(self, decision: authority.StoredDecision, days: float) -> authority.StoredDecision:
+        """Chosen access keeps its number of proposals."""
+        intents = tuple(map(grant_action_named, json.loads(decision.intents)))
+        per_token = self._uses_per_token(intents)
+        uses = decision.uses_max or max(int(max(days, 1) * USES_PER_DAY) * self._budget_factor(intents), per_token)
+        early = int(uses / per_token / _SPENT_SHARE)  # spent before they are due
+        budget = tokens.TOKENS_DEFAULT + int(days * 86_400 / renewal_delay_s(self.ttl_s)) + early
+        return replace(decision, tokens_max=budget, uses_max=uses)
+
+    async def _with_new_servers(self, decision_id: str) -> str:
+        at = self.who.at
+        with suppress(IssueError):  # a decision that has ended is not extended, and `check` reports it
+            decision = await tokens.load_verified_decision(at, decision_id)
+            check_drafts(decision, self.read_scopes)
+            await tokens.check_issuable(at, decision, self._token_request(decision))
+            return await served_access.add_new_servers(self.who, self.agent, self.read_scopes) or decision_id
+        return decision_id
 
     async def check(self) -> None:
         """Renew the token if it is due, spent or from a replaced key, and report each change of `problem` once.
@@ -178,11 +204,14 @@ class TokenRenewal:
 
     async def _renew_token(self, decision_id: str) -> None:
         at = self.who.at
+        content = self.file.read_bytes() if self.file.exists() else b""
+        if self._current is None or content != self._current[2]:
+            await served_access.check_token_is_replaceable(at, self.agent)
         self.decision = decision = await tokens.load_verified_decision(at, decision_id)
         request, now_ms = self._token_request(decision), at.clock.now_ms()
         await tokens.check_issuable(at, decision, request)  # a refused attempt would be journaled each time
         kid = tokens.issuer_of(at).key.kid  # after a rotation, the old key may be revoked or retired at any moment
-        current = (decision_id, kid, self.file.read_bytes() if self.file.exists() else b"")
+        current = (decision_id, kid, content)
         if current == self._current and now_ms in self._fresh_ms and not await self._is_spent(request):
             self.problem = None
             return
@@ -213,6 +242,9 @@ class TokenRenewal:
 
     def _token_request(self, decision: DecisionRecord) -> TokenRequest:
         settings, client = self.who.at.config.settings, f"mcp-host:{self.agent}"
+        # A decision that had ended at the time of an exclusion still names the system, and can be reinstated.
+        excluded = agent_limits(self.who.at.config.home, self.agent).excluded
+        decision = replace(decision, permissions=permissions_without(settings, decision.permissions, excluded))
         uses = self._uses_per_token(each.intent for each in decision.permissions)
         request = tokens.renewal_request(
             settings, decision, client, ttl_s=self.ttl_s, uses=uses, open_commands_max=OPEN_COMMANDS_MAX
@@ -233,8 +265,6 @@ class TokenRenewal:
             return f"The {error.field} is revoked. To restore its access, run `remit reinstate {error.field} {name}`."
         if isinstance(error, IssueError) and error.code in _ENDED and error.field in (None, "decision"):
             again = f"`remit up --agent {self.agent} --new-access`"
-            if self.decision and self.decision.evidence[:1] != EVIDENCE:  # that would also lift the operator's limits
-                again = f"`remit access open` as before and `remit up --agent {self.agent} --access ID`"
             if error.code not in (IssueCode.DECISION_NOT_FOUND, IssueCode.DECISION_NOT_SIGNED):
                 again += " or open the console's Access page"
             return f"Access {decision_id} {_ENDED[IssueCode(error.code)]}. To grant access again, run {again}."

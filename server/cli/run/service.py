@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from server.cli.access.decisions import NoReadsOption, parse_agent_name
+from server.cli.access.decisions import AGENT_DEFAULT, NoReadsOption, parse_agent_name
 from server.cli.help_text import new_command_group
 from server.cli.options import (
     HomeOption,
@@ -19,7 +19,6 @@ from server.cli.options import (
 )
 from server.cli.output import Output, render_fields, text_line
 from server.cli.run.rule_options import AllowRulesOption, NoRulesOption, ShortRulesOption, save_team_rules
-from server.cli.run.up import AGENT_DEFAULT
 from server.cli.run.up_options import ReadsOption, TokenOptions, report_limits
 from server.configuration.roles import OperatorVerb
 from server.configuration.up_limits import UpLimits, load_limits, save_limits

@@ -11,8 +11,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from _remit.error_codes import ErrorCode
+from server.cli.access.decisions import AGENT_DEFAULT
 from server.cli.output import Output, render_fields, text_block, text_line
-from server.cli.run.up import AGENT_DEFAULT
 from server.cli.run.up_options import TokenOptions, report_limits
 from server.configuration import known_homes
 from server.configuration.isolation import isolated_home

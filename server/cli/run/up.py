@@ -21,7 +21,7 @@ from capabilities.errors import KeyFileError
 from execution.text.invisible_chars import escape_invisible
 from execution.text.timestamps import format_timestamp
 from server.cli import next_steps as _next_steps
-from server.cli.access.decisions import AgentOption, NoReadsOption, ReadDraftsOption, parse_agent_name
+from server.cli.access.decisions import AGENT_DEFAULT, AgentOption, NoReadsOption, ReadDraftsOption, parse_agent_name
 from server.cli.access.token import (
     DecisionOption,
     HostOption,
@@ -43,7 +43,7 @@ from server.cli.run.shared_server.options import ListenOption, SlackOption, UrlO
 from server.cli.run.up_options import ReadsOption, TokenOptions
 from server.configuration.isolation import isolated_home
 from server.configuration.roles import OperatorVerb
-from server.configuration.up_limits import UpLimits, last_start_options, load_limits, save_limits
+from server.configuration.up_limits import UpLimits, agent_limits, last_start_options, save_limits
 from server.exits import CommandFailed, ExitCode
 from server.setup.clients.config import FILES, ConnectionMode, client_configuration, format_configuration
 from server.setup.clients.profiles import GatewayConnection, McpHost
@@ -56,18 +56,24 @@ if TYPE_CHECKING:
     from server.runtime.children.child_processes import ChildSupervisor
     from server.runtime.installation import Installation
 
-AGENT_DEFAULT: Final = "writer"
 CHECK_S: Final = 2.0
 LOCK_NAME: Final = "up.lock"
 _NewAccessOption = Annotated[
     bool,
-    typer.Option("--new-access", help="Give the agent new access, to everything that is now configured."),
+    typer.Option("--new-access", help="Renew the agent's access and add what is newly configured. Its limits stay."),
+]
+_FullAccessOption = Annotated[
+    bool,
+    typer.Option(
+        "--full-access",
+        help="Like --new-access, but lift the limits of --access, `remit access exclude` and `remit token issue`.",
+    ),
 ]
 
 log = logging.getLogger("remit.up")
 _SECTIONS: Final = {
     "Connect an MCP client": "--for --install --install-in --confine",
-    "The agent's access": "--agent --new-access --days --access --read-drafts --no-reads --reads --ttl",
+    "The agent's access": "--agent --new-access --full-access --days --access --read-drafts --no-reads --reads --ttl",
     "Approval rules": "--allow-rules --no-rules --short-rules",
     "A server for a team": "--url --listen --slack",
 }
@@ -100,13 +106,15 @@ def up(
     reads: ReadsOption = False,
     short_rules: ShortRulesOption = False,
     confine: ConfineOption = None,
+    full_access: _FullAccessOption = False,
 ) -> None:
     """Start Remit and connect your agent to it.
 
     This runs the gateway that agents and bots call, a worker, and the console in which you approve. The first start
     gives the agent access to everything that is configured, and Remit renews its token until that access ends.
 
-    --no-rules, --no-reads and --ttl stay in effect at later starts, until another option changes them.
+    --no-rules, --no-reads, --ttl and the scope of --access stay in effect at later starts, until another option changes
+    them. To take one system from the agent, use `remit access exclude`.
 
     While Remit is running, you can run this again in another terminal, with --for, --access or --new-access. That also
     loads the systems that you have wrapped since the start, and adds them to the agent's access.
@@ -116,7 +124,7 @@ def up(
     from server.configuration.loader import load_config
     from server.operations.access.read_grants import read_scopes
 
-    _check_decision_options(decision, new=new_decision)
+    _check_decision_options(decision, new=new_decision, full=full_access)
     check_confine_option(host, confine)
     scopes = read_scopes(no_reads=no_reads, drafts=read_drafts)
     options = TokenOptions(
@@ -135,7 +143,8 @@ def up(
             confine=confine,
             read_scopes=scopes,
             decision=decision,
-            new_decision=new_decision,
+            new_decision=new_decision or full_access,
+            lifts_limits=full_access,
             days=days,
             options=options,
             verbose=verbose,
@@ -172,6 +181,7 @@ class _UpCommand:
     read_scopes: tuple[str, ...]
     decision: str | None
     new_decision: bool
+    lifts_limits: bool
     days: float
     options: TokenOptions
     verbose: bool
@@ -204,13 +214,13 @@ class _UpCommand:
         """Return the limits that earlier commands have set for this agent."""
         from server.configuration.loader import existing_home
 
-        return load_limits(existing_home(self.home)).get(self.agent, UpLimits())
+        return agent_limits(existing_home(self.home), self.agent)
 
     def for_restart(self) -> _UpCommand:
         """Drop the options that act once. The limits are saved, and another command may have changed them since."""
         allow_rules = self.options.allow_rules and not self.saved_limits().no_rules
         options = TokenOptions(allow_rules=allow_rules, ttl_s=self.options.ttl_s)
-        return replace(self, decision=None, new_decision=False, options=options, is_restart=True)
+        return replace(self, decision=None, new_decision=False, lifts_limits=False, options=options, is_restart=True)
 
     def apply_team_rules(self) -> None:
         """A service or container repeats its options at each start, which must not undo `remit people rules`."""
@@ -301,6 +311,8 @@ class _UpCommand:
             allow_rules=self.options.allow_rules,
             allow_short_rules=not (self.options.allow_rules or limits.no_rules),
             read_scopes=() if limits.no_reads else self.read_scopes,
+            adds_reads=self.options.reads,
+            lifts_limits=self.lifts_limits,
             home=self.home,
         )
         if self.is_restart:  # since the first start, another command may have taken Remit out of the client's files
@@ -308,11 +320,10 @@ class _UpCommand:
         return UpSession(at, renewal, self.output, self.host, self.target, RestartRequests(at), self.confine)
 
 
-def _check_decision_options(decision: str | None, *, new: bool) -> None:
-    if decision and new:
-        raise CommandFailed(
-            ErrorCode.USAGE, "--access and --new-access cannot be combined.", "Remove one.", ExitCode.USAGE
-        )
+def _check_decision_options(decision: str | None, *, new: bool, full: bool) -> None:
+    if decision and (new or full):
+        problem = f"--access and {'--new-access' if new else '--full-access'} cannot be combined."
+        raise CommandFailed(ErrorCode.USAGE, problem, "Remove one.", ExitCode.USAGE)
 
 
 def _record_start(config: Config, lock: IO[str], agent: str, options: list[str]) -> None:
@@ -510,6 +521,7 @@ class UpSession:
 
     async def _print_startup_summary(self, processes: dict[str, int]) -> None:
         from server.cli.run.up_notices import describe_alerts
+        from server.operations.access.system_scope import missing_systems
 
         settings, renewal = self.at.config.settings, self.renewal
         decision, console = None if renewal.problem else renewal.decision, settings.console.link()
@@ -518,17 +530,12 @@ class UpSession:
         rows |= {"": warning} if (warning := up_protection.console_name_warning(self.at.config)) else {}
         rows |= {f"Site {name}": site.url for name, site in settings.site.items()}
         if self._has_own_agent:
-            rows["Agent"] = f"{renewal.agent} has no access. {renewal.problem}"
+            rows["Agent"] = f"{renewal.agent} gets no new token. {renewal.problem}"
         if decision is not None:
-            places = {resource.split("/")[1] for each in decision.permissions for resource in each.resources}
             rows["Agent"] = f"{renewal.agent}, until {format_timestamp(decision.valid_until_s * 1000)}"
-            granted = {str(each.intent) for each in decision.permissions}
-            intents = [name for name in settings.intent if name not in granted]
-            known = {place for name in settings.grants() if name not in intents for place in settings.places(name)}
-            if missing := [*intents, *sorted(known - places)]:
-                rows["Not granted"] = self._add_home_option_to_advice(
-                    f"{', '.join(missing)}. Run `{self._up_command} --new-access` to add."
-                )
+            if missing := missing_systems(settings, decision.permissions):
+                advice = f"To add one, run `remit access include NAME{self._agent_option}`."
+                rows["Not granted"] = self._add_home_option_to_advice(f"{', '.join(missing)}. {advice}")
             if reads := self._describe_reads(decision):
                 rows["May read"] = reads
                 rows["Changes"] = "The agent can only propose them. A person approves each, or a rule that they signed."
@@ -558,7 +565,8 @@ class UpSession:
         if not offered:
             return ""
         reads = [each for each in decision.reads if each.partition("/")[0] in self.at.config.settings.grants()]
-        advice = f" Run `{self._up_command} --new-access` to allow reads." * (not set(offered) <= set(decision.reads))
+        advice = f" Run `{self._up_command} --new-access --reads` to allow reads."
+        advice *= not set(offered) <= set(decision.reads)
         return self._add_home_option_to_advice(f"{describe_reads(reads)}.{advice}")
 
     async def _login_link_text(self) -> str:
@@ -616,7 +624,11 @@ class UpSession:
 
     @property
     def _up_command(self) -> str:
-        return "remit up" + f" --agent {self.renewal.agent}" * (self.renewal.agent != AGENT_DEFAULT)
+        return f"remit up{self._agent_option}"
+
+    @property
+    def _agent_option(self) -> str:
+        return f" --agent {self.renewal.agent}" * (self.renewal.agent != AGENT_DEFAULT)
 
     def _add_home_option_to_advice(self, text: str) -> str:
         return with_home(text, self.renewal.home)

@@ -62,11 +62,16 @@ class TokenOptions:
             no_rules=self.no_rules or (earlier.no_rules and not (self.allow_rules or self.short_rules)),
             no_reads=self.no_reads or (earlier.no_reads and not self.reads),
             ttl_s=self.ttl_s or earlier.ttl_s,
+            excluded=earlier.excluded,
+            chosen=earlier.chosen,
         )
 
     def in_effect(self, earlier: UpLimits) -> TokenOptions:
         """Return the options that have the same effect without those earlier limits."""
-        return TokenOptions(allow_rules=self.allow_rules, **self.applied_to(earlier).model_dump())
+        limits = self.applied_to(earlier)
+        return TokenOptions(
+            allow_rules=self.allow_rules, no_rules=limits.no_rules, no_reads=limits.no_reads, ttl_s=limits.ttl_s
+        )
 
 
 def report_limits(agent: str, given: TokenOptions, earlier: UpLimits, *, had_all_rules: bool) -> None:

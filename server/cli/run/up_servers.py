@@ -4,27 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import json
 from contextlib import suppress
-from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
 from _remit import platform
-from capabilities.details import grant_action_named
-from capabilities.issuer import DecisionRecord
-from execution.core.events import canonical
-from execution.store.access import authority
-from server.cli.access.decisions import check_approvers
-from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed
-from server.operations.access import tokens
-from server.operations.access.access import UP_EVIDENCE
-from server.operations.access.signing import ActingOperator
 from server.runtime.installation import Installation
 from server.setup.installing.service_state import has_service
 
-EVIDENCE: Final = (UP_EVIDENCE,)
 RESTART_S: Final = 180
 POLL_S: Final = 0.25
 
@@ -89,30 +77,3 @@ class RestartRequests:
         if has_service(self._request.parent):
             fix = "Run `remit service restart`, which shows the cause."
         raise CommandFailed("restart_failed", "The running `remit up` did not load the changed tools.", fix)
-
-
-async def with_new_servers(who: ActingOperator, decision: DecisionRecord, wanted: tokens.DecisionScope) -> str | None:
-    """Open a copy of the decision that also covers newly wrapped servers, and return its ID. None if there are none.
-
-    The copy ends at the same time and has the budget that is left. A decision that the operator opened is not copied.
-    """
-    at, covered = who.at, [str(each.intent) for each in decision.permissions]
-    names = [name for name in at.catalog.servers if name not in covered]
-    if not names or decision.evidence[:1] != EVIDENCE:
-        return None
-    wanted = replace(wanted, intents=tuple(map(grant_action_named, names)), evidence=EVIDENCE)
-    check_approvers(at, wanted, (who.by,))
-    left = {name: getattr(decision.budget, name) - getattr(decision.spent, name) for name in ("tokens", "uses")}
-    added = tokens.build_decision(at, wanted, by=who.by, days=0, **left)
-    resources = [*await tokens.signed_resources(at, decision.dec), *json.loads(added.resources)]
-    copy = replace(
-        added,
-        intents=canonical([*covered, *names]),
-        resources=canonical(list(dict.fromkeys(resources))),
-        valid_until_ms=decision.valid_until_s * 1000,
-    )
-    await replace(who, verb=OperatorVerb.DECISION_OPEN).sign_and_record(
-        wanted.agent, act_id=copy.decision_id, **tokens.signed_decision_fields(copy)
-    )
-    await at.store.transact(lambda conn: authority.open_decision(conn, copy))
-    return copy.decision_id

@@ -1,6 +1,6 @@
 """Fits a refusal's advice to the command that issued the token.
 
-`remit up --new-access` does nothing for a token from `remit token issue`, and without --agent it widens the access of
+`remit up --new-access` does nothing for a token from `remit token issue`, and without --agent it renews the access of
 the default agent.
 """
 
@@ -49,6 +49,7 @@ async def with_origin_advice(store: Store, refusal: Refusal, token_id: str) -> R
         fitted = _BY_HAND[refusal.code].format(agent=issued.subject)
     elif issued.subject != _DEFAULT_AGENT:
         fitted = standard.replace("`remit up", f"`remit up --agent {issued.subject}")
+        fitted = fitted.replace("include SYSTEM`", f"include SYSTEM --agent {issued.subject}`")
     else:
         return refusal
     return replace(refusal, fix=refusal.fix.replace(standard, fitted))

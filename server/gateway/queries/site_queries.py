@@ -85,8 +85,8 @@ _LIST_POSTS: Final = 'To list its posts, call again with only {}="{}".'
 _HIDDEN_LEFT_OUT: Final = "Drafts and scheduled, private or protected posts are left out."
 _NO_PARTS: Final = (
     "This token does not cover the footer, templates, synced patterns, menus, terms or alt texts. To allow them, "
-    "an operator must give you new access with the command that made your token: `remit up --new-access` or "
-    "`remit token issue`."
+    "an operator must give you new access with the command that made your token: `remit up --new-access "
+    "--reads` or `remit token issue`."
 )
 _PENDING: Final = " An earlier proposal for this post is unfinished. Yours replaces it, so repeat any changes to keep."
 _NOT_PUBLIC: Final = ' The post is not public. To publish it, add status="publish".'

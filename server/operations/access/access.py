@@ -23,7 +23,9 @@ from execution.store.connection import Connection
 from execution.views.waits import access_end as expiry
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
+from server.configuration.up_limits import agent_limits
 from server.operations.access import tokens
+from server.operations.access.system_scope import without_systems
 from server.permissions.operators import known_operators
 from server.runtime.installation import Installation
 
@@ -120,4 +122,5 @@ def renewal_decision(
     evidence = [each for each in json.loads(old.evidence) if not each.startswith(RENEWS)]
     wanted = tokens.DecisionScope(agent=access.agent, intents=(), evidence=(*evidence, RENEWS + old.decision_id))
     new = tokens.build_decision(at, wanted, by=by, tokens=days * per_day, uses=uses, days=days)
-    return replace(new, intents=old.intents, resources=old.resources, risk_class=old.risk_class)
+    new = replace(new, intents=old.intents, resources=old.resources, risk_class=old.risk_class)
+    return without_systems(at.config.settings, new, agent_limits(at.config.home, access.agent).excluded)

@@ -18,11 +18,16 @@ from server.operations.access.signing import ActingOperator
 from server.operations.access.widening import decision_gains
 
 
-async def close_wider_access(who: ActingOperator, agent: str, *, chosen_id: str, replaced_id: str) -> list[str]:
-    """Return the IDs that were closed. Access that the agent was given for another purpose stays open."""
+async def close_wider_access(
+    who: ActingOperator, agent: str, *, chosen_id: str, replaced_id: str, closes_replaced: bool = False
+) -> list[str]:
+    """Return the IDs that were closed. Access that the agent was given for another purpose stays open.
+
+    With `closes_replaced`, the replaced access is closed even if it is not wider.
+    """
     at = who.at
     now_ms = at.clock.now_ms()
-    wider = await at.store.read(partial(_wider_decisions, agent, chosen_id, replaced_id, now_ms))
+    wider = await at.store.read(partial(_wider_decisions, agent, chosen_id, replaced_id, closes_replaced, now_ms))
     closing = replace(who, verb=OperatorVerb.DECISION_CLOSE)
     for decision_id in wider:
         by = await closing.sign_and_record(decision_id, **{REPLACED_BY: chosen_id})
@@ -30,7 +35,9 @@ async def close_wider_access(who: ActingOperator, agent: str, *, chosen_id: str,
     return wider
 
 
-def _wider_decisions(agent: str, chosen_id: str, replaced_id: str, now_ms: int, conn: Connection) -> list[str]:
+def _wider_decisions(
+    agent: str, chosen_id: str, replaced_id: str, closes_replaced: bool, now_ms: int, conn: Connection
+) -> list[str]:
     chosen = renewal_chain(conn, chosen_id)[-1]
     wider = []
     for act in acts.acts_on_subject(conn, agent, OperatorVerb.DECISION_OPEN):
@@ -39,7 +46,9 @@ def _wider_decisions(agent: str, chosen_id: str, replaced_id: str, now_ms: int, 
             continue
         decision = chain[0]
         is_open = decision.closed_at_ms is None and decision.valid_until_ms > now_ms
-        was_served = is_served_by_up(decision) or any(each.decision_id == replaced_id for each in chain)
-        if is_open and was_served and decision_gains(chosen, decision):
+        is_replaced = any(each.decision_id == replaced_id for each in chain)
+        if not (is_open and (is_replaced or is_served_by_up(decision))):
+            continue
+        if (is_replaced and closes_replaced) or decision_gains(chosen, decision):
             wider.append(decision.decision_id)
     return wider

@@ -39,7 +39,7 @@ async def serving_like_up(desk):
     """Yield an agent whose token was made as by `remit up` without options."""
     async with open_installation(load_config(desk.home)) as at:
         who = acting_with_key(at, None, OperatorVerb.TOKEN_ISSUE)
-        renewal = TokenRenewal(who=who, agent="writer", ttl_s=900, allow_short_rules=True)
+        renewal = TokenRenewal(who=who, agent="writer", ttl_s=900, allow_short_rules=True, lifts_limits=True)
         await renewal.choose_decision(None, new=True, days=1)
         await renewal.check()
     async with desk.serving(token=False) as agent:

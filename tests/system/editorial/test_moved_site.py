@@ -81,7 +81,7 @@ async def test_the_agent_of_remit_up_reads_and_publishes_on_a_hundred_sites(room
     configure(room.desk.home, site=sites)
     async with restarted(room) as agency:
         who = acting_operator(agency.at, None, OperatorVerb.TOKEN_ISSUE)
-        renewal = TokenRenewal(who=who, agent="writer", ttl_s=900)
+        renewal = TokenRenewal(who=who, agent="writer", ttl_s=900, lifts_limits=True)
         await renewal.choose_decision(None, new=True, days=30)
         await renewal.check()
         assert renewal.problem is None

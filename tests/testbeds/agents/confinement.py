@@ -81,7 +81,9 @@ class Attempts:
         log = self.folder / "up.log"
         with log.open("w") as output:
             options = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output}
-            up = subprocess.Popen([REMIT, "up", "--home", self.home], env=self.program.environment, **options)
+            up = subprocess.Popen(
+                [REMIT, "up", "--full-access", "--home", self.home], env=self.program.environment, **options
+            )
         wait_until(lambda: up.poll() is not None or "Remit is running" in log.read_text(), timeout_s=START_MAX_S)
         assert up.poll() is None, log.read_text()
 

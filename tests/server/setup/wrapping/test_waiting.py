@@ -206,7 +206,7 @@ async def test_a_spent_token_is_replaced_while_the_call_waits(desk, upstream, mo
     monkeypatch.setattr(renewals, "_PLAN_FACTOR", 1)
     async with desk.serving() as agent, open_installation(load_config(desk.home)) as at:
         who = acting_operator(at, None, OperatorVerb.TOKEN_ISSUE)
-        renewal = renewals.TokenRenewal(who=who, agent="writer", ttl_s=900)
+        renewal = renewals.TokenRenewal(who=who, agent="writer", ttl_s=900, lifts_limits=True)
         await renewal.choose_decision(None, new=True, days=1)
         await renewal.check()
         first = renewal.file.read_text()

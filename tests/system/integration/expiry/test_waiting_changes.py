@@ -154,9 +154,9 @@ async def test_narrower_access_closes_what_remit_up_gave_before(laptop):
     async with laptop.opened() as at:
         renewal = await laptop.renewal(at)
         await renewal.check()
-        for advice in (renewal.problem, *await alerts(laptop, "access.ending")):
+        assert "--new-access" in renewal.problem
+        for advice in await alerts(laptop, "access.ending"):
             assert "--access ID" in advice
-            assert "--new-access" not in advice
         await laptop.renew_access()
         await renewal.check()
     assert (renewal.problem, [str(each.intent) for each in renewal.decision.permissions]) == (None, ["crm"])

@@ -42,7 +42,9 @@ async def test_the_largest_plan_fits_in_a_token_and_on_a_phone_and_a_long_one_ha
     await desk.wrapped("files", command=notes.server)
     async with desk.serving() as served, open_installation(load_config(desk.home)) as at:
         agent = Planner(desk, served.send, served.tools)
-        renewal = TokenRenewal(who=acting_operator(at, None, OperatorVerb.TOKEN_ISSUE), agent="writer", ttl_s=900)
+        renewal = TokenRenewal(
+            who=acting_operator(at, None, OperatorVerb.TOKEN_ISSUE), agent="writer", ttl_s=900, lifts_limits=True
+        )
         await renewal.choose_decision(None, new=True, days=30)
         await renewal.check()
         assert (await agent.plan(*moves, moves[0]))["code"] == "limit_exceeded"
