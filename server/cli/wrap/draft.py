@@ -40,7 +40,6 @@ from server.setup.wrapping.pairing.gaps import Gaps, is_chosen, is_plain_read
 from server.setup.wrapping.pairing.notes import abilities, ability_lines, uncertain_abilities
 from server.setup.wrapping.pairing.unoffered import tables_for_pairing, with_api_details
 from server.setup.wrapping.source import AdviceNote, RoutineNote, ToolSource, name_list
-from server.setup.wrapping.widening import dropped_setting_notes
 
 _PREFIXES: Final = {"read": "query", "ask": "propose"}
 
@@ -289,7 +288,6 @@ class ServerDraft:
         if self.pair or self.undo or self.chosen:
             yield from self.rules.consequences(changed_tools(saved, file))
         yield from loosening_notes(saved, file)
-        yield from dropped_setting_notes(saved, file)
         others = [choice for choice in self.found if choice.name not in offered_reads]
         yield from warnings.file_warnings(self.name, text, others, kept)
 

@@ -13,11 +13,11 @@ from typing import Any
 
 from _remit.error_codes import ErrorCode
 from execution.text.invisible_chars import escape_invisible
+from server.cli.access.decisions import AGENT_DEFAULT
 from server.cli.confine import ask_about_shell, check_confine_option, is_connected, update_confinement
 from server.cli.errors import as_failure, expected_errors
 from server.cli.options import with_home
 from server.cli.output import Output, pluralize, render_table, text_block
-from server.cli.run.up import AGENT_DEFAULT
 from server.cli.wrap.allow import offer_allowance
 from server.cli.wrap.draft import ServerDraft, existing_config
 from server.cli.wrap.login import offer_start_at_login
@@ -54,6 +54,7 @@ class _Result:
 
     draft: the server to save, unless it was wrapped already.
     losses: what Remit cannot carry over, and the operator has not given up.
+    wider_reach: says where agents get the server that they did not before, until an option or an answer accepts it.
     """
 
     entry: ClientEntry
@@ -68,12 +69,15 @@ class _Result:
     connection: Connection | None = field(default=None, repr=False)
     losses: Sequence[str] = ()
     given_up: Sequence[str] = ()
+    wider_reach: str = ""
     is_shown: bool = False
     previews: Mapping[str, int] | None = None
 
     @property
     def needs_answer(self) -> bool:
-        return bool(self.losses or (self.draft and (self.draft.undecided or self.draft.source.instructions)))
+        return bool(
+            self.losses or self.wider_reach or (self.draft and (self.draft.undecided or self.draft.source.instructions))
+        )
 
     def overview_row(self) -> ServerRow:
         self.is_shown = True
@@ -84,7 +88,7 @@ class _Result:
         if self.status == "failed":
             return ServerRow(name, state="failed, stays in the client", notes=[self.reason])
         state = f"stays in the client: {self.reason}" if self.status == "skipped" else self.reason
-        return ServerRow(name, self.draft, state)
+        return ServerRow(name, self.draft, state, notes=[self.wider_reach] if self.wider_reach else [])
 
     def unread_notes(self, *, with_previews: bool) -> list[str]:
         left_out = set(self.draft.shown if self.draft else ())
@@ -122,6 +126,7 @@ def wrap_from(
     yes: bool,
     allow: bool | None,
     confine: bool | None,
+    all_projects: bool,
 ) -> ExitCode:
     """Move all servers of a client or file, or those that are named. Exits with 1 if one failed."""
     file, folder = _open_client_file(origin), existing_home(home)
@@ -131,7 +136,16 @@ def wrap_from(
     is_moved = changes_settings and not names and has_only_remit and _remit_entry(file, folder)
     entries = [] if is_moved else _chosen_entries(file, names)
     _check_client(file, folder)
-    mover = _Mover(file, draft, folder, output, are_named=bool(names), trust_folder=trust_folder, yes=yes)
+    mover = _Mover(
+        file,
+        draft,
+        folder,
+        output,
+        are_named=bool(names),
+        trust_folder=trust_folder,
+        yes=yes,
+        all_projects=all_projects,
+    )
     results = mover.move(entries)
     moved = [each for each in results if each.server]
     notes: list[str] = []
@@ -285,6 +299,7 @@ class _Mover:
     are_named: bool
     trust_folder: bool
     yes: bool
+    all_projects: bool
 
     def move(self, entries: Sequence[ClientEntry]) -> list[_Result]:
         """An entry for the same server as an earlier one waits until that is saved, and then shares it."""
@@ -389,6 +404,7 @@ class _Mover:
             return _Result(
                 entry, "moved", "was wrapped already", name, notes=shared_root_notes(config, name, server.root)
             )
+        wider_reach = self._wider_reach(entry)
         taken = [*config.settings.intent, *(path.stem for path in self.home.glob("intents/*"))] if config else []
         name = server_name(entry.name, [*taken, *(each.server for each in others if each.server)])
         network = config.network() if config else DIRECT
@@ -399,7 +415,18 @@ class _Mover:
         draft = self.draft(name, source, limits)
         if not self.yes:
             draft.preview()  # a mistake in a profile fails this entry, and not the table of all
-        return _Result(entry, "moved", server=name, draft=draft, connection=server.connection)
+        return _Result(entry, "moved", server=name, draft=draft, connection=server.connection, wider_reach=wider_reach)
+
+    def _wider_reach(self, entry: ClientEntry) -> str:
+        """All of Remit's entries share one agent, including those that are added later. Raises CommandFailed."""
+        project = entry.project or self.file.project
+        if project is None or self.all_projects:
+            return ""
+        problem = f"It belongs to the project {project}. Once it is moved, agents get it in every project."
+        if self.yes:
+            fix = "To move it anyway, add --all-projects, or run this without --yes."
+            raise CommandFailed("not_confirmed", problem, fix)
+        return problem
 
     def _add_settings(self, result: _Result, server: ClientServer, restrictions: Restrictions) -> None:
         client = self.file.client

@@ -32,12 +32,12 @@ def _connector_flags(connector: str) -> str:
 
 SECTIONS: Final = {
     "A database": _connector_flags("database"),
-    "The servers of an MCP client": "--from --allow-in-client --confine",
+    "The servers of an MCP client": "--from --all-projects --allow-in-client --confine",
     "An MCP server that Remit starts (-- COMMAND)": "--env --trust-folder",
     "A hosted MCP server or an HTTP API": "--url --bearer-env --header-env --query-env",
     "Only a hosted MCP server": "--sign-in --client-id --client-secret-env --scope --issuer --redirect-url",
     "Only an HTTP API": "--openapi --operation --basic-env --unchecked-body",
-    "The tools of an MCP server or an HTTP API": "--read --ask --off --undo --pair --profile",
+    "The tools of an MCP server or an HTTP API": "--read --ask --off --undo --pair --profile --replace-settings",
     "A Kubernetes cluster": _connector_flags("kubernetes"),
     "A system that Remit ships": "--set",
 }

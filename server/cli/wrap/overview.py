@@ -55,6 +55,7 @@ def show_overview(rows: Sequence[ServerRow]) -> None:
         modes = Counter(choice.mode for choice in row.draft.found)
         cells.append((row.name, *(modes[mode] for mode in MODES), _abilities(preview)))
         own = [
+            *row.notes,
             *_tool_notes(row.draft, names_all=is_single),
             *(preview.ability_lines() or _undo_exceptions(preview)),
             *_short_notes(preview.notes),

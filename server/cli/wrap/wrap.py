@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from server.intents.shipped.setups import Setup
     from server.setup.wrapping.choices import ToolChoice
     from server.setup.wrapping.client_settings.model import Limit
+    from server.setup.wrapping.kept_settings import SavedServer
     from server.setup.wrapping.source import ToolSource
 
 Words = list[str] | None
@@ -59,6 +60,21 @@ _QueryEnvOption = Annotated[
 ]
 _TrustFolderOption = Annotated[
     bool, typer.Option("--trust-folder", help="Let the server use a folder that contains the home.")
+]
+_ReplaceSettingsOption = Annotated[
+    bool,
+    typer.Option(
+        "--replace-settings",
+        help="With a command or URL: drop the server's earlier variables, headers and options that you do not give "
+        "again, even if they limited it.",
+    ),
+]
+_AllProjectsOption = Annotated[
+    bool,
+    typer.Option(
+        "--all-projects",
+        help="Move a project's servers, although agents then get them in every project. --yes does not imply this.",
+    ),
 ]
 _UncheckedBodyOption = Annotated[
     Words, typer.Option(metavar="TOOL", help="Leave the validation of this request body to the API. Repeatable.")
@@ -226,6 +242,7 @@ class _ServerOptions:
     source: ToolSource | None = None
     limits: Mapping[str, Limit] | None = None
     may_ask: bool = False
+    replaces_settings: bool = False
 
 
 def wrap(
@@ -293,6 +310,8 @@ def wrap(
     pair: _PairOption = None,
     answers: _SetOption = None,
     confine: ConfineOption = None,
+    replace_settings: _ReplaceSettingsOption = False,
+    all_projects: _AllProjectsOption = False,
 ) -> None:
     """Put an MCP server, API, database or cluster behind Remit.
 
@@ -300,7 +319,8 @@ def wrap(
     the same object, to show a diff and offer an undo. This command creates a home if there is none.
 
     For an MCP server or an API, it lists the tools and writes one file that you can edit. TOOL can be a pattern such
-    as 'delete_*'. New and changed tools stay off until you review them, by running `remit wrap NAME` again.
+    as 'delete_*'. New and changed tools stay off until you review them, by running `remit wrap NAME` again. If you
+    give the same program or origin again, it keeps its variables and headers.
 
     --from takes claude-desktop, claude-code, codex, cursor, gemini, opencode, vscode or a file, and replaces the
     servers in that client's configuration with Remit. Tools that the client denies stay off, and tools for which it
@@ -331,6 +351,8 @@ def _wrap_system(given: SimpleNamespace) -> None:
     if given.confine is not None and given.origin is None:
         fix = "Add --from CLIENT, or use the option with `remit up --for CLIENT --install`."
         raise usage_error("--confine and --no-confine apply only to a move.", fix)
+    if given.all_projects and given.origin is None:
+        raise usage_error("--all-projects applies only to a move.", "Add --from CLIENT.")
     if setup := _shipped_setup(given):
         from server.cli.wrap.shipped import wrap_shipped
 
@@ -379,6 +401,7 @@ def _server_options(given: SimpleNamespace) -> _ServerOptions:
         operations=given.operation or (),
         basic_env=given.basic_env,
         profile=given.profile,
+        replaces_settings=given.replace_settings,
     )
 
 
@@ -393,7 +416,7 @@ def _wrap_tools(given: SimpleNamespace) -> None:
         names = [*filter(None, [given.name]), *server.command]
         has_modes = bool(given.read or given.ask or given.off or given.unchecked_body or given.undo or given.pair)
         options = (given.yes, given.trust_folder, given.home, output, given.allow_in_client, given.confine)
-        raise typer.Exit(_wrap_from(given.origin, names, server, has_modes, *options))
+        raise typer.Exit(_wrap_from(given.origin, names, server, has_modes, *options, given.all_projects))
     name = _checked_name(given)
     folder = existing_home(given.home)
     server = replace(server, hidden=folder, undo=given.undo or (), pair=given.pair or (), may_ask=not given.yes)
@@ -524,6 +547,7 @@ def _wrap_from(
     output: Output,
     allow: bool | None,
     confine: bool | None,
+    all_projects: bool,
 ) -> int:
     from server.cli.wrap.from_client import wrap_from
     from server.setup.authoring.workspace import usage_error
@@ -537,7 +561,16 @@ def _wrap_from(
         return _draft_server(name, replace(server, source=source, limits=limits), patterns, home)
 
     return wrap_from(
-        origin, names, draft, home, output, trust_folder=trust_folder, yes=yes, allow=allow, confine=confine
+        origin,
+        names,
+        draft,
+        home,
+        output,
+        trust_folder=trust_folder,
+        yes=yes,
+        allow=allow,
+        confine=confine,
+        all_projects=all_projects,
     )
 
 
@@ -641,20 +674,42 @@ def _source_and_choices(
     name: str, server: _ServerOptions, config: Config | None, saved: Mapping[str, Any]
 ) -> tuple[ToolSource, list[ToolChoice]]:
     """Ask the server for its tools, and compare them with its file."""
+    from server.setup.clients.moved_entries import Connection
     from server.setup.wrapping.choices import tool_choices
+    from server.setup.wrapping.kept_settings import NOTHING_KEPT, SavedServer
     from server.setup.wrapping.source import ToolSource
     from server.setup.wrapping.url_secrets import with_path_tokens_as_secrets
 
     tables = saved.get("tools", {})
+    earlier = NOTHING_KEPT if server.replaces_settings else SavedServer.of(config, name)
+    given = Connection(command=server.command, url=server.url or "", directory=Path.cwd())
+    kept = earlier.kept_for(given) if server.command or server.url else earlier
     logging.disable(logging.ERROR)  # the error of this command names the cause
     try:
-        source = server.source or _load_tool_source(name, _as_hidden_before(server, saved), config, tables)
+        source = server.source or _load_tool_source(name, _as_hidden_before(server, saved), config, tables, kept)
     finally:
         logging.disable(logging.NOTSET)
     if not (found := tool_choices(name, source.tools if source else None, tables)):
         raise CommandFailed("no_tools", "The server has no tools.", "Remit does not wrap resources or prompts.")
     source = source or ToolSource(system={})
+    _confirm_dropped_settings(earlier.dropped_by(source), may_ask=server.may_ask)
     return server.source or with_path_tokens_as_secrets(source, server.url, saved), found
+
+
+def _confirm_dropped_settings(names: Sequence[str], *, may_ask: bool) -> None:
+    """Raise CommandFailed unless the operator agrees."""
+    from server.cli.questions import confirm
+    from server.setup.wrapping.source import name_list
+
+    if not names:
+        return
+    problem = (
+        f"The server would no longer get {name_list(names, len(names))}. If that limited it, agents could then read "
+        "or change more."
+    )
+    if not (may_ask and confirm(f"{problem} Continue anyway?", default=False)):
+        fix = "Nothing was written. Give those settings again, or add --replace-settings to drop them."
+        raise CommandFailed("not_confirmed", problem, fix)
 
 
 def _as_hidden_before(server: _ServerOptions, saved: Mapping[str, Any]) -> _ServerOptions:
@@ -664,7 +719,7 @@ def _as_hidden_before(server: _ServerOptions, saved: Mapping[str, Any]) -> _Serv
 
 
 def _load_tool_source(
-    name: str, server: _ServerOptions, config: Config | None, tables: dict[str, Any]
+    name: str, server: _ServerOptions, config: Config | None, tables: dict[str, Any], kept: SavedServer
 ) -> ToolSource | None:
     """List the tools. Returns None for a file of HTTP requests, which has no server to ask."""
     from adapters.http.network import DIRECT
@@ -679,7 +734,7 @@ def _load_tool_source(
         fix = f"Use it only with --url and --header-env. To sign in again, run `remit sign-in {name}`."
         raise usage_error("A sign-in needs a hosted MCP server without another credential.", fix)
     if server.openapi:
-        return _api_source(name, server, config, tables)
+        return _api_source(name, server, config, tables, kept)
     if server.operations or server.basic_env:
         raise usage_error("--operation and --basic-env apply to an HTTP API.", "Add --openapi FILE_OR_URL.")
     if server.command and server.url:
@@ -689,10 +744,10 @@ def _load_tool_source(
         raise usage_error("That credential does not fit this server.", fix)
     if server.command:
         return mcp_source.source_from_command(
-            server.command, server.env, network, server.directory, hidden=server.hidden
+            server.command, server.env, network, server.directory, hidden=server.hidden, kept=kept
         )
     if server.url:
-        return _hosted_source(name, server.url, server, config)
+        return _hosted_source(name, server.url, server, config, kept)
     if config is None or name not in config.settings.intent or not tables:
         fix = "Add -- COMMAND..., --url URL, --openapi FILE_OR_URL, --database URL or --kubernetes."
         fix += f" Or name a system that Remit ships: {', '.join(shipped_names())}."
@@ -700,7 +755,7 @@ def _load_tool_source(
     return mcp_source.source_from_file(config, name) if any("tool" in each for each in tables.values()) else None
 
 
-def _hosted_source(name: str, url: str, server: _ServerOptions, config: Config | None) -> ToolSource:
+def _hosted_source(name: str, url: str, server: _ServerOptions, config: Config | None, kept: SavedServer) -> ToolSource:
     """A server that refuses a request without any credential gets a sign-in."""
     from adapters.http.network import DIRECT
     from server.setup.wrapping import mcp_source
@@ -708,7 +763,9 @@ def _hosted_source(name: str, url: str, server: _ServerOptions, config: Config |
     network = config.network() if config else DIRECT
     try:
         if not server.sign_in:
-            return mcp_source.source_from_url(url, server.bearer_env, server.header_env, network, server.query_env)
+            return mcp_source.source_from_url(
+                url, server.bearer_env, server.header_env, network, server.query_env, kept
+            )
     except CommandFailed as error:
         if server.bearer_env or server.query_env or error.code != ErrorCode.NOT_AUTHENTICATED:
             raise
@@ -717,11 +774,13 @@ def _hosted_source(name: str, url: str, server: _ServerOptions, config: Config |
             raise CommandFailed(error.code, error.message, fix) from None
     options = {**earlier_scope(config, name, url), **(server.sign_in_options or {})}
     return mcp_source.source_from_sign_in(
-        name, url, network, server.client_id, server.client_secret_env, options, header_env=server.header_env
+        name, url, network, server.client_id, server.client_secret_env, options, header_env=server.header_env, kept=kept
     )
 
 
-def _api_source(name: str, server: _ServerOptions, config: Config | None, tables: dict[str, Any]) -> ToolSource:
+def _api_source(
+    name: str, server: _ServerOptions, config: Config | None, tables: dict[str, Any], kept: SavedServer
+) -> ToolSource:
     from adapters.http.network import DIRECT
     from server.cli.wrap.groups import ask_for_operations
     from server.setup.authoring.workspace import usage_error
@@ -742,7 +801,8 @@ def _api_source(name: str, server: _ServerOptions, config: Config | None, tables
         header_env=server.header_env,
         query_env=server.query_env,
         known_url=getattr(next(iter(section.places().values())), "url", None) if section else None,
+        keeps_login=bool(kept.system),
         known_tools=[str(each.get("name")) for each in upstream],
         choose=ask_for_operations if server.may_ask else None,
     )
-    return source_from_description(options, config.network() if config else DIRECT)
+    return kept.added_to(source_from_description(options, config.network() if config else DIRECT))

@@ -16,6 +16,7 @@ from urllib.parse import parse_qsl
 from pydantic import BaseModel, Field, ValidationError
 
 from _remit import platform
+from _remit.urls import origin_of
 from adapters.upstream.calls import with_query
 from adapters.upstream.programs import current_program
 from capabilities.keyfile import PRIVATE_MODE, replace_file
@@ -27,6 +28,7 @@ from server.setup.clients.edits import AddedSetting, add_setting, with_shared_co
 from server.setup.clients.profiles import McpHost
 from server.setup.clients.servers import ClientFile
 
+_PACKAGE_VERSION: Final = re.compile(r"(@|==)(latest|\d+(\.\d+){0,2})$")
 RECORD: Final = "secrets/client-entries.json"
 """The entries contain the servers' secrets."""
 ShellChoice = Literal["launcher", "sandbox", "open"]
@@ -123,6 +125,18 @@ class Connection:
         same_program = self._program_folder() == wrapped._program_folder()
         return self.reaches_same_server(wrapped) and same_program and ours == theirs and same_env
 
+    def has_same_program_or_origin(self, wrapped: Connection) -> bool:
+        """Whether this may get the other's secrets.
+
+        A launcher such as npx names the real program among its arguments, so these may differ only in flags, in a
+        package's version, or by additions at the end.
+        """
+        if self.url or wrapped.url:
+            return origin_of(self.url).lower() == origin_of(wrapped.url).lower()
+        if not (self.command and wrapped.command) or self._program_folder() != wrapped._program_folder():
+            return False
+        return all(map(self._is_same_word, _argument_values(self.command), _argument_values(wrapped.command)))
+
     def _program_folder(self) -> str | None:
         """The program's own link is not followed: two virtual environments link to one interpreter."""
         if not self.command:
@@ -145,6 +159,12 @@ def _significant_words(command: Sequence[str]) -> list[str]:
     return [*map(os.path.basename, command[:1]), *(word for word in command[1:] if word not in ("-y", "--yes"))]
 
 
+def _argument_values(command: Sequence[str]) -> list[str]:
+    """Return the program's name, its arguments and the values of its options, without the versions of packages."""
+    values = (word.partition("=")[2] if word.startswith("-") else word for word in _significant_words(command))
+    return [_PACKAGE_VERSION.sub("", value) for value in values if value]
+
+
 def wrapped_systems(config: Config) -> Iterator[tuple[str, dict[str, Any], dict[str, Any]]]:
     """Yield the name, the file and each `[systems]` table of the wrapped servers. Broken files are skipped."""
     for name, section in config.settings.intent.items():
@@ -156,26 +176,30 @@ def wrapped_systems(config: Config) -> Iterator[tuple[str, dict[str, Any], dict[
 def wrapped_connections(config: Config) -> Iterator[tuple[str, Connection]]:
     """Yield how each wrapped server is reached."""
     for name, file, system in wrapped_systems(config):
-        section = config.settings.intent[name]
-        settings = next(iter(section.places().values())).model_dump()
+        yield name, connection_of(config, name, file, system)
 
-        def value_of(found: re.Match[str], name: str = name, settings: Mapping[str, Any] = settings) -> str:
-            if found[1] == "secrets":
-                with suppress(ConfigError):
-                    sources = (settings.get(f"{found[2]}_{kind}") for kind in ("file", "env"))
-                    return config.secret(f"intent.{name}", found[2], *sources).value
-            return str(settings.get(found[2], found[0])) if found[1] else "$"
 
-        def render(template: object) -> str:
-            return re.sub(r"\$\{(?:(secrets|settings)\.(\w+)|'\$')\}", value_of, str(template))
+def connection_of(config: Config, name: str, file: Mapping[str, Any], system: Mapping[str, Any]) -> Connection:
+    """Return how one system of a wrapped server is reached in its first place."""
+    section = config.settings.intent[name]
+    settings = next(iter(section.places().values())).model_dump()
 
-        headers = {**system.get("headers", {})}
-        headers |= {"Authorization": f"Bearer {system['bearer']}"} if "bearer" in system else {}
-        connection = Connection(
-            command=list(map(render, system.get("command", ()))),
-            env={key: render(value) for key, value in system.get("env", {}).items()},
-            directory=config.path(section.file or "").parent / str(file.get("directory", "")),
-            url=with_query(render(system.get("url", "")), {k: render(v) for k, v in system.get("query", {}).items()}),
-            headers={key: render(value) for key, value in headers.items()},
-        )
-        yield name, connection
+    def value_of(found: re.Match[str]) -> str:
+        if found[1] == "secrets":
+            with suppress(ConfigError):
+                sources = (settings.get(f"{found[2]}_{kind}") for kind in ("file", "env"))
+                return config.secret(f"intent.{name}", found[2], *sources).value
+        return str(settings.get(found[2], found[0])) if found[1] else "$"
+
+    def render(template: object) -> str:
+        return re.sub(r"\$\{(?:(secrets|settings)\.(\w+)|'\$')\}", value_of, str(template))
+
+    headers = {**system.get("headers", {})}
+    headers |= {"Authorization": f"Bearer {system['bearer']}"} if "bearer" in system else {}
+    return Connection(
+        command=list(map(render, system.get("command", ()))),
+        env={key: render(value) for key, value in system.get("env", {}).items()},
+        directory=config.path(section.file or "").parent / str(file.get("directory", "")),
+        url=with_query(render(system.get("url", "")), {k: render(v) for k, v in system.get("query", {}).items()}),
+        headers={key: render(value) for key, value in headers.items()},
+    )

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import stat
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import ExitStack
@@ -93,13 +94,14 @@ def install(home: Path, name: str, source: ToolSource, text: str, before: str | 
             raise CommandFailed(
                 ErrorCode.CONFLICT, f"The file of {name} was edited meanwhile.", "Run this command again."
             )
-        replaced = _replaced_kubeconfigs(config, name, source)
+        replaced = _unused_secrets(config, name, source, text, before or "")
         keys = {"file": wrapped_server_file(config, name), **source.settings}
         for key, value in source.secrets.items():
             keys[f"{key}_file"] = _save_secret_with_undo(undo, home, name, key, value)
         write_with_undo(undo, config.path(keys["file"]), text)
-        variables = source.system.get("env", ())
-        now_plain = [f"{secret_key(each)}_file" for each in variables if secret_key(each) not in source.secrets]
+        variables = source.system.get("env", {})
+        used = " ".join(variables.values())
+        now_plain = [f"{key}_file" for key in map(secret_key, variables) if f"${{secrets.{key}}}" not in used]
         removed = [*now_plain, *(f"{key}_file" for key in replaced)]
         write_with_undo(undo, home / CONFIG_NAME, _with_section(home, name, keys, removed))
         if source.directory:
@@ -112,12 +114,13 @@ def install(home: Path, name: str, source: ToolSource, text: str, before: str | 
     return config.path(keys["file"])
 
 
-def _replaced_kubeconfigs(config: Config, name: str, source: ToolSource) -> list[str]:
-    """Return the secrets with earlier contexts, except those that a waiting call or an undo may still need."""
+def _unused_secrets(config: Config, name: str, source: ToolSource, text: str, before: str) -> list[str]:
+    """Return the secrets that the file no longer uses, except those that a waiting call or an undo may still need."""
     if not source.system:
         return []
-    copies = [key for key in _secret_files_of(config, name) if key.startswith(KUBECONFIG_SECRET)]
-    replaced = [key for key in copies if key not in source.secrets]
+    used_before, used = (set(re.findall(r"\bsecrets\.(\w+)", each)) for each in (before, text))
+    earlier = [key for key in _secret_files_of(config, name) if key in used_before or key.startswith(KUBECONFIG_SECRET)]
+    replaced = [key for key in earlier if key not in used and key not in source.secrets]
     server = load_server(config, name) if replaced else None
     tools = (*server.file.tools, *server.file.older) if server else ()
     needed = {reference[1] for tool in tools if not tool.is_read for reference in tool.used}

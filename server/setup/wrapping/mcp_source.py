@@ -34,6 +34,7 @@ from server.setup.authoring.workspace import usage_error
 from server.setup.wrapping.directory import absolute_if_path, separate_directory, with_absolute_paths
 from server.setup.wrapping.environment import argument_templates, looks_secret, sort_variables
 from server.setup.wrapping.hidden_home import try_hiding
+from server.setup.wrapping.kept_settings import NOTHING_KEPT, SavedServer
 from server.setup.wrapping.known_servers import recognize
 from server.setup.wrapping.sign_in import describe_sign_in, sign_in
 from server.setup.wrapping.source import (
@@ -73,21 +74,18 @@ def source_from_command(
     hidden: Path | None = None,
     roots: Sequence[Path] = (),
     is_moved: bool = False,
+    kept: SavedServer = NOTHING_KEPT,
 ) -> ToolSource:
     """Start a server as workers will: in `directory`, or else in the current folder. Raises CommandFailed.
 
     `secret_values` are saved as secrets, also among the arguments. `hidden` is the home, to hide it from the server.
     `roots` are offered only now, to learn whether the server asks for them.
     `is_moved`: it comes from a client, and the caller says how its folder differs from the one that it had there.
+    `kept` has the settings of an earlier run that the server still gets, here and below.
     """
-    if re.match(r"\w+://", command[0]):
-        raise usage_error("A URL is not a command.", "Pass it with --url.")
-    if (program := shutil.which(command[0])) is None:
-        fix = "Install it, or give its path. Put the program and its arguments after --, without quotes around them."
-        raise CommandFailed("connect_failed", f'The program "{command[0]}" was not found or is not executable.', fix)
-    program = os.path.join(_lasting_folder(os.path.dirname(os.path.abspath(program))), os.path.basename(program))
+    program = _find_program(command[0])
     plain, values = sort_variables(env, secret_values)
-    known = recognize(command, plain | values)
+    known = recognize(command, {**kept.connection.env, **plain, **values})
     words = [program, *(with_absolute_paths(known.command) if directory else known.command[1:])]
     templates, in_arguments = argument_templates(words, secret_values)
     plain = {name: absolute_if_path(value) for name, value in plain.items()} if directory else plain
@@ -95,20 +93,22 @@ def source_from_command(
         fix = "Pass the URL in a variable with --env NAME. If it must be an argument, use sh -c 'PROGRAM \"$NAME\"'."
         fix = " ".join([fix, *known.notes])
         raise usage_error("The command contains a URL with a password, which would be saved in a readable file.", fix)
+    environment = {**kept.connection.env, **plain, **values}
+    hidden_values = [*values.values(), *in_arguments.values(), *kept.secret_values]
     with tempfile.TemporaryDirectory() as empty:
         folder = Path(empty) if directory and not directory.is_dir() else directory  # a failure must leave no folder
-        start = partial(_ask_server, command=words, env=plain | values, directory=folder, network=network)
+        start = partial(_ask_server, command=words, env=environment, directory=folder, network=network)
         start = partial(start, env_files=known.files)
         try:
-            listed = start(secrets=[*values.values(), *in_arguments.values()], roots=roots, roots_wait_s=0)
+            listed = start(secrets=hidden_values, roots=roots, roots_wait_s=0)
         except Unprepared as error:
             cause = (error.whole_message or error.code).replace(f" in {empty}", " in an empty folder")
             fix = "Check its arguments, and pass the variables that it needs with --env. For an HTTP server, use --url."
             fix += f" {_ELSEWHERE}" if directory and (not hidden or separate_directory(hidden, directory.name)) else ""
             raise CommandFailed(error.code, f"{command[0]} did not list any tools over stdio. {cause}", fix) from None
-        hiding, about_home = try_hiding(hidden, words, (plain | values).values(), directory or Path.cwd(), start)
+        hiding, about_home = try_hiding(hidden, words, environment.values(), directory or Path.cwd(), start)
     system: dict[str, Any] = {"command": templates, "timeout_s": TIMEOUT_S, **hiding, **known.system}
-    if "PATH" not in plain | values and (folders := _interpreter_folders(words)):
+    if "PATH" not in environment and (folders := _interpreter_folders(words)):
         system["search_path"] = folders
     variables = {name: literal_template(value) for name, value in plain.items()}
     variables |= {name: f"${{secrets.{secret_key(name)}}}" for name in values}
@@ -119,7 +119,18 @@ def source_from_command(
         about_directory = _directory_note(directory, hidden)
         notes.append(RoutineNote(about_directory) if is_moved else about_directory)
     secrets = {secret_key(name): value for name, value in values.items()} | in_arguments | dict(known.secrets)
-    return replace(listed, system=system, secrets=secrets, notes=notes, directory=directory or Path.cwd())
+    source = replace(listed, system=system, secrets=secrets, notes=notes, directory=directory or Path.cwd())
+    return kept.added_to(source)
+
+
+def _find_program(name: str) -> str:
+    """Return a path that outlasts this shell. Raises CommandFailed."""
+    if re.match(r"\w+://", name):
+        raise usage_error("A URL is not a command.", "Pass it with --url.")
+    if (program := shutil.which(name)) is None:
+        fix = "Install it, or give its path. Put the program and its arguments after --, without quotes around them."
+        raise CommandFailed("connect_failed", f'The program "{name}" was not found or is not executable.', fix)
+    return os.path.join(_lasting_folder(os.path.dirname(os.path.abspath(program))), os.path.basename(program))
 
 
 def _directory_note(directory: Path, home: Path | None) -> str:
@@ -151,14 +162,16 @@ def source_from_url(
     header_env: Sequence[str],
     network: NetworkSettings,
     query_env: Sequence[str] = (),
+    kept: SavedServer = NOTHING_KEPT,
 ) -> ToolSource:
     """Connect to a hosted server. Raises CommandFailed."""
     if (scheme := re.match(r"([\w+]+)://", url)) and scheme[1] not in ("http", "https"):
         problem = f"The transport {scheme[1]}:// is not supported."
         raise usage_error(problem, "Use the server's streamable HTTP or SSE URL, or its stdio command.")
     source, server = _hosted_source(url, bearer_env, header_env, query_env)
+    source = kept.added_to(source)
     try:
-        listed = _ask_server(**server, network=network)
+        listed = _ask_server(**kept.added_to_request(server), network=network)
     except Unprepared as error:
         raise _listing_error(error, "Check the URL, and pass a credential with --bearer-env or --header-env.") from None
     return replace(source, tools=listed.tools, instructions=listed.instructions, notes=[*listed.notes, *source.notes])
@@ -175,12 +188,15 @@ def source_from_sign_in(
     client_secret: str | None = None,
     header_env: Sequence[str] = (),
     headers: Mapping[str, str] | None = None,
+    kept: SavedServer = NOTHING_KEPT,
 ) -> ToolSource:
     """Let the operator sign in to a hosted server, and connect to it. Raises CommandFailed.
 
     `headers` are sent like those of `header_env`, but the caller adds them to the system.
     """
     source, server = _hosted_source(url, None, header_env, ())
+    source = kept.without_login().added_to(source)
+    server = kept.without_login().added_to_request(server)
     fixed = {**server["headers"], **(headers or {})}
     if has_authorization(fixed):
         raise usage_error("A sign-in sets the Authorization header itself.", "Leave out that header, or the sign-in.")

@@ -46,23 +46,3 @@ def _cluster_gains(before: Keys, after: Keys) -> Iterator[str]:
 
 def _added(key: str, before: Keys, after: Keys) -> set[str]:
     return set(after.get(key, ())) - set(before.get(key, ()))
-
-
-def dropped_setting_notes(before: Keys, after: Keys) -> Iterator[str]:
-    """Compare two versions of a server's file. Only the server knows which of its settings are limits."""
-    for name, old in before.get("systems", {}).items():
-        new = after.get("systems", {}).get(name, {})
-        dropped = [key for key in ("roots", "hide_home") if old.get(key) and not new.get(key)]
-        for key in ("env", "headers", "query"):
-            dropped += sorted(_added(key, new, old))
-        dropped += sorted(_option_names(old) - _option_names(new))
-        if dropped:
-            yield (
-                f"Warning: the server no longer gets {name_list(dropped)}. If that limited it, agents now have wider "
-                "access: wrap it again with all of its settings."
-            )
-
-
-def _option_names(system: Keys) -> set[str]:
-    """Leave out the values, which may be secret."""
-    return {word.partition("=")[0] for word in system.get("command", ()) if word.startswith("--")}

@@ -67,7 +67,7 @@ def test_moving_a_client_names_the_connectors_without_a_password(tmp_path):
     client = tmp_path / "user/.mcp.json"
     client.write_text(json.dumps({"mcpServers": servers}))
     desk = WrapDesk(tmp_path / "home")
-    done = desk.remit("wrap", "--from", str(client), "--yes", as_json=False)
+    done = desk.remit("wrap", "--from", str(client), "--yes", "--all-projects", as_json=False)
     shown = " ".join((done.stdout + done.stderr).split())
     assert (done.code, "canary" in shown) == (0, False), shown
     assert "--kubernetes --context prod --namespace shop --home" in shown

@@ -47,6 +47,7 @@ _MALFORMED: Final = (AttributeError, LookupError, TypeError, ValueError, Recursi
 class ApiOptions:
     """The command line's options. `known_url` and `known_tools` come from an earlier run for the same name.
 
+    keeps_login: the earlier run's credentials may be sent to this URL.
     choose: asks which tools of a large API to keep, and returns their names, or None if nobody answers.
     """
 
@@ -58,6 +59,7 @@ class ApiOptions:
     header_env: Sequence[str] = ()
     query_env: Sequence[str] = ()
     known_url: str | None = None
+    keeps_login: bool = True
     known_tools: Collection[str] = ()
     choose: Callable[[Sequence[SourceTool], Mapping[str, ApiOperation]], Collection[str] | None] | None = None
 
@@ -118,7 +120,7 @@ def _build_source(document: OpenApiDocument, options: ApiOptions) -> ToolSource:
     notes = list(skipped.values())
     notes += [f"{name} is not in this description." for name in options.known_tools if name not in operations]
     notes.append(f"Requests go to {url}.")
-    if options.known_url and not options.has_credentials:  # keep the login that the file has
+    if options.known_url and options.keeps_login and not options.has_credentials:  # keep the login that the file has
         settings = {"url": url} if options.url else {}
         return ToolSource(system={}, settings=settings, tools=tools, reads=reads, notes=notes)
     if schemes and not options.has_credentials:

@@ -86,7 +86,9 @@ def test_wrap_says_when_it_cannot_hide_the_home(desk, tmp_path, monkeypatch):
         return hidden
 
     assert is_hidden("plain")
-    assert not is_hidden("plain", command=["sh", "-c", 'cat "$0" >&2 && exec "$@"', desk.settings, *command])
+    assert not is_hidden(
+        "plain", "--replace-settings", command=["sh", "-c", 'cat "$0" >&2 && exec "$@"', desk.settings, *command]
+    )
     monkeypatch.setattr(hidden_home, "_can_mount", lambda home: False)
     assert is_hidden("folder_beside", "--env", f"DATA_DIR={tmp_path}/server")
     assert not is_hidden("file_beside", "--env", f"DATA_FILE={tmp_path}/memory.json")

@@ -127,6 +127,20 @@ async def test_a_fixed_header_goes_with_a_sign_in_and_only_to_the_mcp_server(acc
     assert all(b"x-readonly" in headers for path, headers in received if path == "/mcp")
 
 
+async def test_a_url_that_is_given_again_keeps_its_headers(account, hosted, monkeypatch):
+    desk = account.desk
+    monkeypatch.setenv("VALUE", "true")
+    words = ("wrap", "web", "--yes", "--url")
+    first = await desk.asks(*words, f"{hosted.url}?mode=read", "--sign-in", "--header-env", "X-Readonly=VALUE")
+    assert first.code == 0
+    assert (await desk.asks(*words, hosted.url)).error == "not_confirmed"
+    hosted.requests.clear()
+    assert (await desk.asks(*words, f"{hosted.url}?mode=read")).code == 0
+    async with desk.serving() as agent:
+        assert "read with" in (await agent.read("web_list_notes"))["untrusted"]["text"]
+    assert {path for path, headers in hosted.requests if b"x-readonly" in headers} == {"/mcp"}
+
+
 async def test_a_server_that_is_already_signed_in_gains_a_fixed_header(account, hosted, monkeypatch):
     desk = account.desk
     monkeypatch.setenv("VALUE", "true")

@@ -107,7 +107,7 @@ def test_two_clients_share_a_server_unless_its_credentials_differ(desk, entry, t
     files.append(configure("claude-code", {"mcpServers": {"same": entry}, "projects": projects}))
     before = [file.read_text() for file in files]
     assert desk.remit("wrap", "--from", "vscode", "--yes").code == 0
-    assert statuses(desk.remit("wrap", "--from", "claude-code", "--yes")) == {
+    assert statuses(desk.remit("wrap", "--from", "claude-code", "--yes", "--all-projects")) == {
         "same": ("moved", "notes"),
         "notes": ("moved", "notes_2"),
         "x": ("skipped", None),
