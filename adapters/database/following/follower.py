@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager, nullcontext, suppress
 from dataclasses import replace
 from typing import Any, Final
 from weakref import WeakKeyDictionary
@@ -26,6 +26,7 @@ _RETRY_S: Final = 300.0
 """The pause after a refused login, and between attempts at what only a person can fix."""
 _CALL_WAIT_S: Final = 15.0
 _OBSTACLES_MAX: Final = 3
+_UNCHECKED: Final = "The schema has changed, and Remit has not yet checked it for secrets. Try again."
 _Function = Callable[[Call[Any, Database]], Awaitable[Any]]
 
 
@@ -36,6 +37,7 @@ class _Follower:
         self._configured = configured
         self._result: Followed | None = None
         self._fingerprint = ""
+        self._followed = ""
         self._has_state = False
         self._is_resting = False
         self._is_login_refused = False
@@ -67,6 +69,27 @@ class _Follower:
             self._is_resting = False
             await asyncio.wait([self._shared_look(client)], timeout=_CALL_WAIT_S)
         await self.load(client)
+
+    @asynccontextmanager
+    async def known_schema(self, client: Database) -> AsyncIterator[None]:
+        """Run the block on a schema that has been followed. Raises Unavailable in place of its result otherwise.
+
+        A server grants nothing on a new table, but on SQLite only Remit's own decisions hide one.
+        """
+        granter = Granter.of(self._configured.kind)(self._configured)
+        fingerprint = await granter.fingerprint(client)
+        for _ in range(2):  # a look that is already running may have started before the change
+            if fingerprint != self._followed:
+                await asyncio.wait([self._shared_look(client)], timeout=_CALL_WAIT_S)
+        # A home in which following has never worked has only the decisions of its setup, and says so.
+        is_broken = not self._followed and self._result is not None and bool(self._result.obstacle)
+        if fingerprint != self._followed and not is_broken:
+            raise Unavailable(message=_UNCHECKED)
+        try:
+            yield
+        finally:
+            if not _is_cancelled() and await granter.fingerprint(client) != fingerprint:
+                raise Unavailable(message=_UNCHECKED) from None
 
     async def load(self, client: Database) -> None:
         if self._has_state:
@@ -111,6 +134,7 @@ class _Follower:
         snapshot = await asyncio.to_thread(granter.snapshot, state.decisions.applied_to(self._configured))
         state, obstacles = await Migration(client, granter, state, snapshot).follow()
         self._fingerprint = fingerprint
+        self._followed = fingerprint
         self._report(state.history, obstacles)
 
     def _record_driver_error(self, error: Exception) -> None:
@@ -156,6 +180,11 @@ def _now_s() -> float:
     return asyncio.get_running_loop().time()
 
 
+def _is_cancelled() -> bool:
+    task = asyncio.current_task()
+    return task is not None and task.cancelling() > 0
+
+
 async def follow(client: Database) -> Followed | None:
     """Follow any migration since the last call. Returns None until the database has been reached."""
     if not client.settings.is_following:
@@ -175,11 +204,15 @@ async def load_decisions(client: Database) -> None:
 
 
 def with_current_schema(function: _Function) -> _Function:
-    """Wrap a read or a preview, so that the first one after a start or a long pause knows of the latest migration."""
+    """Wrap a read or a preview, so that it can reach nothing that the latest migration should have hidden."""
 
     async def run(call: Call[Any, Database]) -> Any:
-        if call.client.settings.is_following:
-            await _follower_of(call.client).prepare_call(call.client)
-        return await function(call)
+        client = call.client
+        if not client.settings.is_following:
+            return await function(call)
+        follower = _follower_of(client)
+        await follower.prepare_call(client)
+        async with follower.known_schema(client) if client.settings.path else nullcontext():
+            return await function(call)
 
     return run

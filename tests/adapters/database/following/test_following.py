@@ -1,6 +1,7 @@
 """After a default setup, a running Remit follows migrations without the owner, and shows nothing that was left out."""
 
 import re
+from types import SimpleNamespace
 
 import psycopg
 import pymysql
@@ -9,6 +10,7 @@ import pytest
 from adapters.database.following import follower
 from adapters.database.following.granter import Granter
 from adapters.database.mysql.names import grant_procedure_name
+from adapters.database.reads.query import result_of
 from adapters.database.settings import Settings
 from adapters.database.setup.followed_state import generation
 from remit import Unavailable
@@ -17,6 +19,7 @@ from server.intents.places import validated_places
 from tests.adapters.database.conftest import on_all_databases, on_servers
 from tests.adapters.database.migrating import HASH, assert_hidden, running
 from tests.adapters.database.wrapping import doctors_warnings, rows_as, section, traces, unwrap, wrap, wrapped
+from tests.support.database.reads import client_of
 from tests.testbeds.mysql_server import run_script
 
 pytestmark = pytest.mark.slow
@@ -29,6 +32,28 @@ INSERT INTO orders VALUES (1, 'first');
 INSERT INTO payroll VALUES (1, 'private');
 """
 CHOICES = ("--leave-out", "payroll", "--leave-out", "users.salary")
+
+
+async def test_a_read_on_sqlite_first_notices_a_new_copy_of_a_left_out_table(lite, desk):
+    lite.sql(SHOP)
+    await wrapped(desk, lite, *CHOICES)
+    async with running(desk) as agent:
+        assert await agent.rows("SELECT note FROM orders") == [["first"]]
+        lite.sql("CREATE TABLE payroll_copy AS SELECT * FROM payroll; CREATE TABLE city (name text)")
+        await assert_hidden(agent, lite, "SELECT amount FROM payroll_copy")
+        assert await agent.rows("SELECT name FROM city") == []
+
+
+async def test_a_result_is_dropped_if_the_schema_of_sqlite_changed_during_the_read(lite, desk):
+    lite.sql(SHOP)
+    await wrapped(desk, lite, *CHOICES)
+
+    async def read_during_migration(call):
+        lite.sql("CREATE TABLE payroll_copy AS SELECT * FROM payroll")
+        return await result_of(call.client, "SELECT amount FROM payroll_copy")
+
+    with pytest.raises(Unavailable):
+        await follower.with_current_schema(read_during_migration)(SimpleNamespace(client=client_of(desk, lite)))
 
 
 @on_all_databases
