@@ -94,7 +94,7 @@ if TYPE_CHECKING:
     )
     from execution.intents.previews.compare import compare
     from execution.secrets.credentials import find_secrets, mask_credentials
-    from execution.secrets.names import is_secret_name, may_name_secret
+    from execution.secrets.names import SECRET_KEYWORD, is_secret_name, may_name_secret
     from execution.secrets.secrecy import Judgment, Secrecy, judge_setting, judge_values
     from execution.store.drivers.libpq import libpq_parameters
     from execution.text.diffs.cut_text import is_cut_copy
@@ -104,6 +104,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "CREDENTIAL_MASK",
+    "SECRET_KEYWORD",
     "Absent",
     "AgentRead",
     "Batch",

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from execution.secrets.key_files import Span
-from execution.secrets.names import KEYWORD, Naming, naming_of
+from execution.secrets.names import SECRET_KEYWORD, Naming, naming_of
 from execution.secrets.randomness import is_generated_key, is_random
 from execution.secrets.values import is_secret_value
 
@@ -53,7 +53,7 @@ _LONG_VALUE: Final = re.compile(r"""[:=] {0,8}+["']?(?P<value>[\w+/-]{20,}+=*+)(
 def assigned_spans(text: str, lower: str, *, is_data: bool) -> Iterator[Span]:
     """Yield the spans of the values that are secrets under their names. `lower` is the text in lower case."""
     position = 0
-    while keyword := KEYWORD.search(lower, position):
+    while keyword := SECRET_KEYWORD.search(lower, position):
         start = _name_start(text, keyword.start())
         position = _part_end(text, keyword.start())
         separator = _SEPARATOR.match(text, position)
@@ -132,7 +132,7 @@ def _is_pair(before: str, separator: re.Match[str]) -> bool:
     end = _PAIR_END.match(separator.string, separator.end())
     if not (end and _PAIR_START.search(before)):
         return False
-    return not (end["value"].replace(" ", "").isalpha() and KEYWORD.search(end["value"].lower()))
+    return not (end["value"].replace(" ", "").isalpha() and SECRET_KEYWORD.search(end["value"].lower()))
 
 
 def _takes_word(name: str, before: str, first: str) -> bool:

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 from execution.secrets.key_files import Span
-from execution.secrets.names import KEYWORD
+from execution.secrets.names import SECRET_KEYWORD
 from execution.secrets.nesting import OUTSIDE, Nesting
 
 _START: Final = re.compile(r'\s*+[\[{"]')
@@ -109,7 +109,7 @@ def json_strings(text: str, name: str, nesting: Nesting = OUTSIDE) -> list[JsonS
         strings.append(JsonString(key if is_flag else flag or key, raw, string.start(2), place.nesting))
         may_start_pair = "[" in between and _PAIR_START.search(between[-_INDENT_CHARS_MAX:])
         starts_pair = may_start_pair and _PAIR_END.match(text, position)
-        flag = raw if is_flag or (starts_pair and KEYWORD.search(raw.lower())) else ""
+        flag = raw if is_flag or (starts_pair and SECRET_KEYWORD.search(raw.lower())) else ""
         if key.lower() in _LABELS:
             label = raw
     return strings

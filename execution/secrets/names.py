@@ -9,7 +9,7 @@ from functools import lru_cache
 from typing import Final
 
 NAME_CHARS_MAX: Final = 200
-KEYWORD: Final = re.compile(
+SECRET_KEYWORD: Final = re.compile(
     r"pass|pw|secret|token|key|cred|auth|cookie|salt|pepper|psk|seed|sig|sess|licen[sc]e|hmac|jwt|otp|bearer|crypt"
     r"|community|code|dsn|cv[vc]|[cx]srf"
 )

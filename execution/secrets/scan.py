@@ -13,7 +13,7 @@ from execution.secrets.formats import format_spans
 from execution.secrets.json_strings import embedded_strings, json_strings
 from execution.secrets.key_files import Span, credential_spans
 from execution.secrets.key_records import key_spans
-from execution.secrets.names import KEYWORD, Naming, naming_of
+from execution.secrets.names import SECRET_KEYWORD, Naming, naming_of
 from execution.secrets.nesting import OUTSIDE, Nesting
 from execution.secrets.values import is_secret_value
 from execution.secrets.yaml_values import nested_yaml_values
@@ -30,7 +30,7 @@ def secret_spans(text: str, name: str, path: Sequence[str | int] | None) -> Iter
     `path` leads to the text in its document. With None, the objects around a value do not count at any depth.
     """
     nesting = None if path is None else OUTSIDE.along(path or [name])
-    is_plain = not (KEYWORD.search(_lower(text)) or _MAY_HAVE_FORMAT.search(text))
+    is_plain = not (SECRET_KEYWORD.search(_lower(text)) or _MAY_HAVE_FORMAT.search(text))
     if not is_plain:
         yield from credential_spans(text)
     is_nested = nesting is not None and bool(nesting.container)
@@ -57,7 +57,7 @@ def _spans(text: str, name: str, nesting: Nesting | None, *, is_data: bool, dept
     if nesting is not None and nesting.is_secret(text, is_data=is_data):
         yield 0, len(text)
         return
-    if KEYWORD.search(lower) or _MAY_HAVE_FORMAT.search(text):
+    if SECRET_KEYWORD.search(lower) or _MAY_HAVE_FORMAT.search(text):
         if nesting is not None:
             yield from _embedded_spans(text, is_data=is_data)
         yield from format_spans(text, lower, name, is_data=is_data)

@@ -34,7 +34,7 @@ from adapters.database.preview.sequence import Requested
 from adapters.database.preview.time_limit import TOO_LARGE, query_timeout_s
 from adapters.database.preview.trigger_scope import TriggerScope
 from adapters.database.privacy.probes.refusals import refuse_probes
-from adapters.database.privacy.probes.search import Inspected
+from adapters.database.privacy.probes.statements import Inspected
 from adapters.database.privacy.secret_sources import finder_of
 from adapters.database.review.summary import rows
 from adapters.database.rows import display

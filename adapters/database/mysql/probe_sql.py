@@ -11,6 +11,8 @@ from adapters.database.privacy.probes.sql import ProbeSql
 class MysqlProbeSql(ProbeSql):
     """A text column is not cast, because it would lose its collation."""
 
+    whole_types = frozenset({"char", "json"})
+
     def literal(self, text: str) -> str:
         """Return a string constant."""
         return literal(text)
@@ -29,6 +31,10 @@ class MysqlProbeSql(ProbeSql):
         if _is_text(type_name):
             return text
         return f"CAST({text} AS {'JSON' if type_name == 'json' else 'BINARY'})"
+
+    def subquery_end(self, query: str) -> str:
+        """JSON_TABLE fails on an expression of a subquery that was merged into the query, which LIMIT prevents."""
+        return f" LIMIT {2**63}" if "json_table" in query.lower() else ""
 
     def replaced(self, text: str, pattern: str, mask: str) -> str:
         """MySQL writes a group as `$1`, and MariaDB with a backslash."""

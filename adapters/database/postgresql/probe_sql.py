@@ -12,6 +12,7 @@ class PostgresqlProbeSql(ProbeSql):
 
     matches = "{} ~ {}"
     system_columns = frozenset({"ctid", "tableoid", "xmin", "xmax"})
+    whole_types = ProbeSql.whole_types | {"json", "jsonb"}
 
     def identity(self, columns: Sequence[str]) -> str:
         """Return the text of a row value."""

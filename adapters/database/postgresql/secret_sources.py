@@ -25,6 +25,15 @@ JOIN pg_attribute ON attrelid = c.oid AND attnum > 0 AND NOT attisdropped
 WHERE c.relkind IN ('r', 'p', 'm', 'v') AND {USER_SCHEMAS}
   AND has_schema_privilege(n.oid, 'USAGE') AND has_column_privilege(c.oid, attnum, 'SELECT')
 """
+READS_ANY_TABLE: Final = """(
+  prolang IN (SELECT oid FROM pg_language WHERE lanname IN ('internal', 'c')) AND provolatile <> 'i'
+  AND proparallel <> 's' AND proargtypes::oid[] && '{{text,name,regclass,refcursor}}'::regtype[]::oid[]
+  AND (prorettype IN ('xml'::regtype, 'tsquery'::regtype) OR proretset)
+)"""
+"""Recognizes the compiled functions that run a query or read a table which an argument names.
+
+Running SQL is never immutable or safe in a parallel worker, and only these types can return a table's values.
+"""
 # A partition counts as a view of its parent too, where its columns are judged.
 _NAMED: Final = f"""{_TABLES} AND c.relname = {{names}}
 UNION ALL
@@ -34,9 +43,9 @@ FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
 WHERE (relkind IN ('v', 'm') OR EXISTS (SELECT FROM pg_inherits WHERE inhrelid = c.oid))
   AND {USER_SCHEMAS} AND relname = {{names}}
 UNION ALL
-SELECT n.nspname, proname, NULL, pg_get_functiondef(p.oid), '', 0, true
+SELECT n.nspname, proname, NULL, CASE WHEN NOT ({READS_ANY_TABLE}) THEN pg_get_functiondef(p.oid) END, '', 0, true
 FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
-WHERE prokind = 'f' AND {USER_SCHEMAS} AND proname = {{names}}
+WHERE prokind = 'f' AND (({USER_SCHEMAS}) OR {READS_ANY_TABLE}) AND proname = {{names}}
 """
 _DEFINERS: Final = f"""
 SELECT DISTINCT n.nspname::text, proname::text FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace

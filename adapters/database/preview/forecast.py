@@ -32,7 +32,7 @@ from adapters.database.preview.trigger_guard import change_guard
 from adapters.database.preview.trigger_scope import TriggerScope, trigger_scope
 from adapters.database.preview.undo_triggers import UndoTriggers, predicted_undo_triggers, untestable
 from adapters.database.privacy.probes.refusals import is_refused_unparsed, refuse_probes
-from adapters.database.privacy.probes.search import Inspected
+from adapters.database.privacy.probes.statements import Inspected
 from adapters.database.privacy.secret_sources import finder_of
 from adapters.database.review.labels import Labels, labels_in
 from adapters.database.review.listing import Part, list_changes
@@ -166,7 +166,9 @@ async def _forecast(
     timeout_s = query_timeout_s(database.settings, max(each.rows for each in statements))
     async with database.reading(timeout_s) as session:
         catalog.queries.read_ahead(database, session, hash(frozenset(_WORD.findall(sql))))
-        inspected = Inspected([each.sql for each in statements], database.settings.kind, is_write=True)
+        inspected = Inspected(
+            [each.sql for each in statements], database.settings.kind, is_write=True, pending=earlier.rows
+        )
         probes = await finder_of(database).learn(session, sql, catalog.secrets, inspected if is_new else None)
         source = RowSource(session, catalog, overlay, finds_patterns=for_page)
         if is_refused_unparsed(probes):

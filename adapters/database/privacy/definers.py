@@ -36,7 +36,7 @@ def refuse_definers(settings: Settings, reached: Reached, definers: Sequence[Row
     while pending:
         code = pending.pop()
         text = tokens_of(code, settings.kind)
-        called = _called_names(text, columns)
+        called = called_names(text, columns)
         if not text:  # the database may understand what the tokenizer does not
             called |= {name for name in closed if name.lower() in code.lower()}
         if _ESCAPED_NAME.search(code) or _runs_built_text(text):
@@ -58,7 +58,7 @@ def refuse_definers(settings: Settings, reached: Reached, definers: Sequence[Row
         pending += (_body(reached.code.get(name, "")) for name in used)
 
 
-def _called_names(text: Fragment, columns: Collection[str]) -> set[str]:
+def called_names(text: Fragment, columns: Collection[str]) -> set[str]:
     """PostgreSQL also reads `x.name` and `(x).name` as the call `name(x)`."""
     fields = {token.text for index, token in enumerate(text.tokens) if token.is_name and text.at(index - 1) == "."}
     return {*text.calls, *fields.difference(columns), *text.words & {"execute"}}

@@ -126,7 +126,7 @@ class StoredTable:
 class Reached:
     """A statement with the code that it uses, the tables and views that those name, and the others that it may reach.
 
-    `code` has that of the views and functions, by their names in lower case.
+    `code` has that of the views and functions, by their names in lower case. It is blank if it cannot be read.
     """
 
     reach: Reach
@@ -150,14 +150,19 @@ class Relations:
         """Return a copy of what is known by each lower-case name, which other statements cannot change."""
         return dict(self._described)
 
-    def reached(self, rounds: QueryRounds, sql: str, described: dict[str, list[Row]]) -> Reached:
-        """Return the best estimate so far, and update `described`. It is certain once no query is waiting."""
-        reach = self._follow(sql, described)
+    def reached(
+        self, rounds: QueryRounds, sql: str, described: dict[str, list[Row]], names: Collection[str] = ()
+    ) -> Reached:
+        """Return the best estimate so far, and update `described`. It is certain once no query is waiting.
+
+        `names` are those among the statement's tokens, if the caller has them.
+        """
+        reach = self._follow(sql, described, names)
         for _ in range(_VIEW_DEPTH_MAX):
             rows = rounds.rows(self._sources.relations(self._settings, sorted(reach.names)), is_required=True)
             if rows is None or not self._update(described, reach.names, rows):
                 break
-            reach = self._follow(sql, described)
+            reach = self._follow(sql, described, names)
         found = [row for name in set(map(str.lower, reach.names)) for row in described.get(name, ())]
         stored = self._stored(found)
         named = [table for table in stored if not table.is_view]
@@ -170,8 +175,8 @@ class Relations:
             return Reached(reach, named, [], views, code)
         if (rows := rounds.rows(self._sources.relations(self._settings, None), is_required=True)) is not None:
             self._all_tables = rows
-        names = {table.name for table in named}
-        others = self._stored(row for row in self._all_tables if row[:2] not in names)
+        known = {table.name for table in named}
+        others = self._stored(row for row in self._all_tables if row[:2] not in known)
         return Reached(reach, named, [table for table in others if not table.is_view], views, code)
 
     def tables(self, rounds: QueryRounds, names: Collection[str]) -> list[StoredTable] | None:
@@ -179,8 +184,9 @@ class Relations:
         rows = rounds.rows(self._sources.relations(self._settings, sorted(names)), is_required=True)
         return None if rows is None else [table for table in self._stored(rows) if not table.is_view]
 
-    def _follow(self, sql: str, described: Mapping[str, list[Row]]) -> Reach:
+    def _follow(self, sql: str, described: Mapping[str, list[Row]], tokens: Collection[str]) -> Reach:
         reach = Reach(self._settings.kind, sql)
+        reach.names.update(name for name in tokens if "\0" not in name)
         followed: set[str] = set()
         for _ in range(_VIEW_DEPTH_MAX):
             names = set(map(str.lower, reach.names)) - followed

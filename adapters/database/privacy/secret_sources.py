@@ -21,8 +21,11 @@ from adapters.database.privacy.definers import refuse_definers
 from adapters.database.privacy.first_values import FirstValues
 from adapters.database.privacy.known_secrets import KnownSecrets
 from adapters.database.privacy.origins import Origins
-from adapters.database.privacy.probes.refusals import refuse_indirect_probes
-from adapters.database.privacy.probes.search import ROWS_MAX, SETTING_ROWS_MAX, Inspected, Probe, ProbeSearch
+from adapters.database.privacy.probes.indirect import refuse_indirect_probes
+from adapters.database.privacy.probes.probe import Probe
+from adapters.database.privacy.probes.rows import ROWS_MAX, SETTING_ROWS_MAX
+from adapters.database.privacy.probes.search import ProbeSearch
+from adapters.database.privacy.probes.statements import Inspected
 from adapters.database.privacy.query_rounds import QueryRounds
 from adapters.database.privacy.relations import Reached, Relations, SecretSources, StoredTable
 from adapters.database.privacy.settings_tables import SettingsTable, name_columns
@@ -86,9 +89,9 @@ class SecretFinder:
         if not self.settings.mask_credentials:
             inspected = None
         if inspected and len(sql) > _INLINE_SQL_CHARS_MAX:
-            await asyncio.to_thread(lambda: inspected.trees)  # parsing it here would hold up other agents
+            await asyncio.to_thread(lambda: inspected.names)  # parsing it here would hold up other agents
         for _ in range(_ROUNDS_MAX):
-            reached = self._relations.reached(rounds, sql, described)
+            reached = self._relations.reached(rounds, sql, described, inspected.names if inspected else ())
             origins = self._origins(reached, self._judge_columns(rounds, reached, now))
             secrets = []
             if self.settings.mask_credentials:
@@ -102,7 +105,7 @@ class SecretFinder:
             refuse_definers(self.settings, reached, definers or ())
             known.add(secrets)
             known.origins = origins
-            if self._probes.judge(probes, known):
+            if inspected and self._probes.judge(probes, known, inspected):
                 continue
             if inspected:
                 refuse_indirect_probes(inspected, reached, self._probes.holders)

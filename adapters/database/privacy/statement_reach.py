@@ -15,8 +15,8 @@ _UNCLEAR_QUOTES: Final = re.compile(r"\\'|/\*|\$\w*\$|#")
 _NAMES_MAX: Final = 2_000
 _PLAIN_WORD: Final = re.compile(r"\w+")
 _PLAIN_CHARS_MAX: Final = 5_000
-# These return values of tables that the statement need not name.
-_INDIRECT: Final = re.compile(r"\bpg_stats|\bpg_statistic|_to_xml|\bts_stat\b|\bcrosstab|\bconnectby\b", re.I)
+# Statistics have values of tables that the statement need not name.
+_INDIRECT: Final = re.compile(r"\bpg_stats|\bpg_statistic", re.I)
 _ALL_COLUMNS: Final = re.compile(r"(?:\bselect|\bdistinct|[,.)])\s*\*\s*(?:from\b|[,):])|\btable\b", re.I)
 _AFTER_SOURCES: Final = ("where", "group", "order", "limit", "offset", "fetch", ";")
 

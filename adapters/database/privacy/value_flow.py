@@ -10,10 +10,10 @@ from sqlglot import exp
 
 from adapters.database.privacy.origins import Origins
 from adapters.database.privacy.secret_names import is_secret_key
+from adapters.database.statement.json_paths import EXTRACTIONS
 from adapters.database.statement.syntax import parse, syntax_of
 from remit import may_name_secret
 
-EXTRACTIONS: Final = (exp.JSONExtract, exp.JSONExtractScalar, exp.JSONBExtract, exp.JSONBExtractScalar, exp.Bracket)
 KEY_WORD: Final = re.compile(r"\w[\w-]*")
 _CONSTANT_PATH: Final = re.compile(r"'[$.{]*[A-Za-z_][\w.,]*\}?'")
 _VAGUE_KEY: Final = re.compile(r"value|community|ur[il]", re.I)
@@ -93,7 +93,9 @@ def _is_ordinary_part(column: Any) -> bool:
         if isinstance(node, EXTRACTIONS):
             keys += (path.sql() for path in (node.expression, *node.expressions) if path)
     is_constant = bool(keys) and all(map(_CONSTANT_PATH.fullmatch, keys))
-    return is_constant and not any(
-        _VAGUE_KEY.search(word) or may_name_secret(word) or is_secret_key(word)
-        for word in KEY_WORD.findall(" ".join(keys))
-    )
+    return is_constant and all(map(is_ordinary_key, KEY_WORD.findall(" ".join(keys))))
+
+
+def is_ordinary_key(key: str) -> bool:
+    """Return whether nothing in a document's key suggests that its value is a secret, or contains one."""
+    return not (_VAGUE_KEY.search(key) or may_name_secret(key) or is_secret_key(key))

@@ -10,7 +10,10 @@ from adapters.database.connection.client import Database
 from adapters.database.connection.session import Rows, Session
 from adapters.database.preview.inserts import derive
 from adapters.database.preview.screening import screen
+from adapters.database.privacy.probes.refusals import refuse_probes
+from adapters.database.privacy.probes.statements import Inspected
 from adapters.database.privacy.screening import require_screened
+from adapters.database.privacy.secret_sources import finder_of
 from adapters.database.rows.source import RowSource, open_catalog
 from adapters.database.statement.clauses import ACTIONS
 from adapters.database.statement.text import Fragment
@@ -70,8 +73,11 @@ async def screened_write(database: Database, sql: str) -> str:
         raise Rejected(ErrorCode.PERMISSION_DENIED, "This database is read-only, so only a query can be explained.")
     catalog = await open_catalog(database)
     async with database.reading() as session:
+        inspected = Inspected([sql], database.settings.kind, is_write=True)
+        probes = await finder_of(database).learn(session, sql, catalog.secrets, inspected)
         source = RowSource(session, catalog)
         screened = await screen(source, sql)
+        refuse_probes(probes)
         await (await derive(source, screened)).check()
     return screened.statement.sql
 

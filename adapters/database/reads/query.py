@@ -10,8 +10,8 @@ from adapters.database.connection.session import Session
 from adapters.database.privacy.known_secrets import KnownSecrets
 from adapters.database.privacy.masks import with_pseudonyms
 from adapters.database.privacy.probes.refusals import is_refused_unparsed
-from adapters.database.privacy.probes.search import Inspected
 from adapters.database.privacy.probes.shadows import with_shadows
+from adapters.database.privacy.probes.statements import Inspected
 from adapters.database.privacy.secret_sources import finder_of
 from adapters.database.reads.denials import explain_denial, explain_effects, selects_all_columns
 from adapters.database.reads.diagnostics import Explain, shown_name
@@ -96,7 +96,7 @@ async def _result(reader: Reader, sql: str, explain: Explain | None, known: Know
         except Rejected as error:
             if shadowed.sql != query and "GROUP BY" in error.message:
                 raise Rejected(error.code, f"{error.message} {_AS_SUBQUERY}") from None
-            if explain or shadowed.columns or not _may_use_left_out(error):  # the writer would see the real values
+            if explain or shadowed.sql != query or not _may_use_left_out(error):  # the writer would see the real values
                 raise
             denial = error
     if result := await read_with_null_tests(reader, sql, known):

@@ -14,7 +14,8 @@ from sqlglot import exp
 
 from adapters.database.privacy.secret_names import is_secret_key
 from adapters.database.privacy.settings_tables import SettingsTable
-from adapters.database.privacy.value_flow import EXTRACTIONS, KEY_WORD
+from adapters.database.privacy.value_flow import KEY_WORD
+from adapters.database.statement.json_paths import EXTRACTIONS
 from adapters.database.statement.syntax import parse
 from remit import ErrorCode, Rejected
 

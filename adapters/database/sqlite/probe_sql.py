@@ -7,7 +7,7 @@ import sqlite3
 from collections.abc import Sequence
 from typing import Final
 
-from adapters.database.privacy.probes.coarse_masks import is_secret_setting, without_secret_parts
+from adapters.database.privacy.probes.coarse_masks import has_hint, is_secret_setting, without_secret_parts
 from adapters.database.privacy.probes.sql import ProbeSql
 
 _TEXT_AFFINITY: Final = re.compile(r"(?!.*int).*(char|clob|text)", re.I)
@@ -34,6 +34,10 @@ class SqliteProbeSql(ProbeSql):
         """Return the test of a setting."""
         return f"remit_is_secret({_bytes(name)}, {_bytes(text)})"
 
+    def has_hint(self, text: str) -> str:
+        """Return the test of a value or a name."""
+        return f"remit_has_hint({_bytes(text)})"
+
     def has_secret_parts(self, text: str) -> str:
         """Return the test of a value. Each pattern has a colon or `=>`."""
         return f"(({text} LIKE '%:%' OR {text} LIKE '%=>%') AND {self.without_secret_parts(text)} <> {text})"
@@ -46,6 +50,7 @@ class SqliteProbeSql(ProbeSql):
 def add_coarse_masks(connection: sqlite3.Connection) -> None:
     """Create the functions that those expressions call."""
     connection.create_function("remit_is_secret", 2, lambda name, text: is_secret_setting(_text(name), _text(text)))
+    connection.create_function("remit_has_hint", 1, lambda text: has_hint(_text(text)))
     connection.create_function("remit_masked", 1, lambda text: without_secret_parts(_text(text)))
 
 

@@ -8,9 +8,10 @@ from typing import Final
 
 from sqlglot import exp
 
-from adapters.database.statement.syntax import Node, constant_of, uncast
+from adapters.database.statement.syntax import Node, constant_of, function_call, uncast
 
 Path = tuple[str, ...]
+EXTRACTIONS: Final = (exp.JSONExtract, exp.JSONExtractScalar, exp.JSONBExtract, exp.JSONBExtractScalar, exp.Bracket)
 _STEP: Final = re.compile(r'\.(?:([^\s."\[*\\]+)|"([^"\\]*)")|\[(\d+)\]')
 _PLAIN_ELEMENT: Final = re.compile(r'\s*(?:"([^"\\]*)"|([^"\\{}]+?))\s*')
 _FROM_END: Final = re.compile(r"-\d+")
@@ -60,3 +61,16 @@ def _parsed_path(path: Node) -> Path | None:
             return None
         steps.append(str(part.this))
     return tuple(steps)
+
+
+def extracted_path(node: Node) -> Path | None:
+    """Return the path by which an expression takes one member from its first operand, if that is all it does."""
+    name, arguments = function_call(node)
+    if isinstance(node, exp.Bracket):
+        return path_of_steps(node.expressions)
+    if isinstance(node, exp.Anonymous):
+        return path_of_steps(arguments[1:]) if name in ("jsonb_extract_path", "jsonb_extract_path_text") else None
+    if isinstance(node, (*EXTRACTIONS, exp.JSONValue)) and len(arguments) == 2:
+        is_cast = isinstance(arguments[1], exp.Cast)  # it may cut the path
+        return None if is_cast else path_of(arguments[1])
+    return None

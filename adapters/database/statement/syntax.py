@@ -42,12 +42,17 @@ class Syntax:
     trees: tuple[Node, ...]
 
     @cached_property
+    def text(self) -> Fragment:
+        """Their tokens. Raises Rejected."""
+        return tokenize(self.sql, self.kind)
+
+    @cached_property
     def lost_names(self) -> frozenset[str]:
         """The words, in lower case, that could name a table or a column where the trees have no such name.
 
         Most of them are keywords, so compare them with the names of the tables and columns that matter.
         """
-        text = tokenize(self.sql, self.kind)
+        text = self.text
         names = (node for tree in self.trees for node in tree.find_all(exp.Identifier, exp.Literal))
         starts = {node.meta.get("start") for node in names if _has_known_meaning(node)}
         return frozenset(

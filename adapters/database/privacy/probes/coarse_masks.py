@@ -1,6 +1,7 @@
-"""Masks with patterns that a database can apply itself, for the rows that are too many for Remit to read first.
+"""Patterns that a database can apply itself, for the rows that are too many for Remit to read first.
 
-They find only the commonest forms of secrets. The regular expressions mean the same in Python and on every server.
+One chooses the rows that Remit must judge, and the others mask the commonest forms of secrets. The regular
+expressions mean the same in Python and on every server.
 """
 
 from __future__ import annotations
@@ -8,7 +9,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from remit import CREDENTIAL_MASK
+from remit import CREDENTIAL_MASK, SECRET_KEYWORD
 
 _NAME: Final = (
     r"(?:pass(?:word|wd|phrase)?|pwd|secret|token|credentials?|(?:api|secret|private|access|auth|license)[_.-]?key)"
@@ -17,9 +18,21 @@ SETTING_NAME: Final = rf"(?i){_NAME}$"
 SWITCH: Final = r"(?i)^(?:\d{0,3}|true|false|yes|no|on|off)$"
 PARTS: Final = (
     rf'(?i)({_NAME}"(?:\s*(?::|=>)\s*|;s:\d+:)")(?:[^"\\]|\\.)+',
+    rf'(?i)("(?:name|key)": ?"[^"]*(?:{_NAME}|authorization)",\s*"value": ?")(?:[^"\\]|\\.)+',
     r'(://[^/:@\s"]*:)[^/@\s"]+(?=@)',
 )
 """Each matches a secret inside a value, after a group that stays."""
+HINT: Final = (
+    rf"(?i)(?:{SECRET_KEYWORD.pattern})[a-z0-9_.-]{{0,20}}(?:$|[\\\"' ]*(?:=>|[:=,;])[\s\"]*(?:[^\s\">\[]|\[[^r]))"
+    r"|[a-z0-9]{16}|://[^/:@\s]*:[^\[@\s][^@\s]*@|@(?:tcp|unix)\("
+)
+"""Matches a name like a secret's before a value that is not masked, a long random word, and a login in a URL."""
+_HINT: Final = re.compile(HINT)
+
+
+def has_hint(text: str) -> bool:
+    """Return False if a value, or the name of a setting, shows no sign of a secret."""
+    return bool(_HINT.search(text))
 
 
 def is_secret_setting(name: str, text: str) -> bool:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import takewhile
 from typing import Any, Final
 
 from sqlglot import exp
 
-from adapters.database.privacy.probes.references import Reference
 from adapters.database.privacy.probes.uses import is_assignment
+from adapters.database.statement.columns import Reference
 from adapters.database.statement.syntax import conjuncts, sql_of
 
 # None of these is true for the NULLs of an outer join, so a row that fails one has no effect on the result.
@@ -17,17 +18,16 @@ _CONNECTIVES: Final = (exp.And, exp.Or, exp.Not, exp.Paren)
 _OPERANDS: Final = (exp.Literal, exp.Boolean, exp.Neg, exp.Identifier)
 
 
-def row_condition(trees: Sequence[Any], reference: Reference, usable: Mapping[str, str], kind: str) -> str:
+def row_condition(trees: Sequence[Any], reference: Reference, usable: Mapping[str, str]) -> str:
     """Return the statement's plain tests of some columns as one condition, which may be empty.
 
     `usable` has the names of those columns by their lower case.
     """
-    if reference.node.alias_column_names:
-        return ""
-    assignments = (node for tree in trees[: reference.position] for node in tree.find_all(exp.EQ))
+    earlier = takewhile(lambda tree: tree is not reference.node.root(), trees)
+    assignments = (node for tree in earlier for node in tree.find_all(exp.EQ))
     assigned = {each.name.lower() for node in filter(is_assignment, assignments) for each in node.this.walk()}
     usable = {name: usable[name] for name in usable.keys() - assigned}
-    own = {id(node) for node in reference.columns if node.name.lower() in usable}
+    own = {id(node) for node in reference.columns if node.name.lower() in usable and reference.owns(node)}
 
     def unqualified(node: Any) -> Any:
         return exp.column(usable[node.name.lower()], quoted=True) if isinstance(node, exp.Column) else node
@@ -36,7 +36,17 @@ def row_condition(trees: Sequence[Any], reference: Reference, usable: Mapping[st
         tests = _conflicting_rows(reference.scope, usable)
     else:
         tests = [test for test in _required_tests(reference) if _is_plain(test, own)]
-    return " AND ".join(f"({sql_of(test.transform(unqualified), kind)})" for test in tests)
+    return " AND ".join(f"({sql_of(test.transform(unqualified), reference.kind)})" for test in tests)
+
+
+def is_fixed(reference: Reference, column: str) -> bool:
+    """Return whether the statement reaches only rows in which a column has one of the strings that it lists."""
+    for test in _required_tests(reference):
+        is_listed = all(each.is_string for each in test.iter_expressions() if each is not test.this)
+        is_own = reference.owns(test.this) and test.this.name.lower() == column.lower()
+        if isinstance(test, exp.EQ | exp.In) and is_listed and is_own:
+            return True
+    return False
 
 
 def _required_tests(reference: Reference) -> Iterator[Any]:

@@ -8,51 +8,85 @@ Rows are named by their keys, so no secret becomes part of the query's text, whi
 from __future__ import annotations
 
 import json
+import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Final
 
+from adapters.database.privacy.credentials import Masker
 from adapters.database.privacy.masks import MaskedQuery
-from adapters.database.privacy.probes.references import Reference
+from adapters.database.privacy.probes.coarse_masks import is_secret_setting, without_secret_parts
+from adapters.database.privacy.probes.probe import Probe, SecretValue
 from adapters.database.privacy.probes.refusals import refuse_probes
-from adapters.database.privacy.probes.search import Probe, is_secret_setting
 from adapters.database.privacy.probes.sql import ProbeSql
 from adapters.database.privacy.probes.uses import Depth
-from adapters.database.privacy.secret_names import is_secret_key
 from adapters.database.settings import Settings, quoted
+from adapters.database.statement.columns import Reference
 from remit import CREDENTIAL_MASK
+
+_DESCENDANTS: Final = re.compile(r"\s*\*")
+"""PostgreSQL accepts a star after a table's name."""
 
 
 def with_shadows(settings: Settings, query: str, probes: Sequence[Probe]) -> MaskedQuery:
     """Return the query to run, and the columns in which it meets masks. Raises Rejected if one cannot be shadowed."""
     by_reference: defaultdict[Reference, list[Probe]] = defaultdict(list)
     for probe in probes:
-        if not (probe.reference and probe.can_shadow) or probe.is_ambiguous:
+        if not (probe.reference and probe.can_shadow) or probe.has_failed or probe.is_ambiguous or _escapes(probe):
             refuse_probes([probe])
-        elif _meets_masks(probe) or (probe.is_holder and any(_is_blind_probe(probe))):
+        elif _meets_masks(probe) or _must_hide_rows(probe):
             by_reference[probe.reference].append(probe)
     sql = ProbeSql.of(settings.kind)()
-    for reference in sorted(by_reference, key=lambda each: -each.node.this.meta["start"]):
-        node = reference.node
-        start = node.parts[0].meta["start"]
-        end = node.this.meta["end"] + 1
-        alias = "" if node.alias else f" AS {query[node.this.meta['start'] : end]}"
-        items = ", ".join(_items(sql, reference, by_reference[reference]))
-        query = f"{query[:start]} (SELECT {items} FROM {query[start:end]}){alias} {query[end:]}"
+    edits = {edit for reference, own in by_reference.items() for edit in _edits(sql, query, reference, own)}
+    for start, end, text in sorted(edits, reverse=True):
+        query = f"{query[:start]}{text}{query[end:]}"
     labels = {probe.label for each in by_reference.values() for probe in each if _meets_masks(probe)}
     return MaskedQuery(query, sorted(labels))
 
 
+def _edits(sql: ProbeSql, query: str, reference: Reference, probes: Sequence[Probe]) -> Iterator[tuple[int, int, str]]:
+    """Yield the start and end of each part of the query that a shadow replaces, with its new text."""
+    node = reference.node
+    start = node.parts[0].meta["start"]
+    end = node.this.meta["end"] + 1
+    alias = "" if node.alias else f" AS {query[node.this.meta['start'] : end]}"
+    if descendants := _DESCENDANTS.match(query, end):
+        end = descendants.end()
+    items = ", ".join(_items(sql, reference, probes))
+    yield start, end, f" (SELECT {items} FROM {query[start:end]}{sql.subquery_end(query)}){alias} "
+    for column in (*reference.columns, *reference.rows):
+        if column.args.get("db"):  # a subquery has no schema
+            yield column.parts[0].meta["start"], column.args["table"].meta["start"], ""
+
+
 def _meets_masks(probe: Probe) -> bool:
-    if probe.is_exposed_by(Depth.WHOLE):
+    if any(probe.exposed_by(Depth.EQUATED)):
         return True
-    paths = (use.path for use in probe.uses if use.depth >= Depth.WHOLE)
-    may_be_secret = any(not path or any(is_secret_key(str(step)) for step in path) for path in paths)
-    return may_be_secret and not probe.is_complete and (probe.is_holder or bool(probe.name_column))
+    uses = () if probe.is_complete else probe.uses_from(Depth.EQUATED)
+    return any(use.names_secret or (probe.is_suspect and not use.is_ordinary_member) for use in uses)
 
 
-def _is_blind_probe(probe: Probe) -> Iterator[bool]:
-    """A database may test other rows than the reachable ones first, and an error would then tell about them."""
-    return (use.depth is Depth.PROBED and not use.path and bool(probe.condition) for use in probe.uses)
+def _must_hide_rows(probe: Probe) -> bool:
+    """Whether a use may see rows that were not read: beyond the search, or outside its condition."""
+    if not probe.is_complete and probe.is_holder and probe.uses_from(Depth.PROBED):
+        return True
+    early = [use for use in probe.uses if use.may_run_early and probe.condition]
+    return any(probe.is_suspect or use.names_secret for use in early)
+
+
+def _escapes(probe: Probe) -> bool:
+    """Whether rows that were not read are likely to have secrets that the coarse masks miss."""
+    return not probe.is_complete and any(_is_missed(value, probe) for value in probe.exposed_by(Depth.PROBED))
+
+
+def _is_missed(value: SecretValue, probe: Probe) -> bool:
+    if value.setting and is_secret_setting(value.setting, value.text):
+        return False
+    coarse = without_secret_parts(value.text)
+    masked = Masker(probe.table.settings.unmasked_names).value(coarse, [value.setting] if value.setting else ())
+    remaining = replace(value, text=coarse, masked=masked)
+    return coarse != masked and any(remaining.differs_at(use.path) for use in probe.uses_from(Depth.PROBED))
 
 
 def _items(sql: ProbeSql, reference: Reference, probes: Sequence[Probe]) -> Iterator[str]:
@@ -86,11 +120,20 @@ def _masked_column(sql: ProbeSql, probe: Probe) -> str:
         cases.append(f"WHEN {identity} IN ({', '.join(masked)}) THEN CASE {identity} {values} END")
     if not probe.is_complete:
         text = sql.text(column, type_name)
-        if is_secret := is_secret_setting(sql, probe):
-            cases.append(f"WHEN {is_secret} THEN {constant(CREDENTIAL_MASK)}")
+        if probe.name_column:
+            cases.append(f"WHEN {_is_secret_setting(sql, probe)} THEN {constant(CREDENTIAL_MASK)}")
         cases.append(f"WHEN {sql.has_secret_parts(text)} THEN {sql.typed(sql.without_secret_parts(text), type_name)}")
     value = f"CASE {' '.join(cases)} ELSE {column} END" if cases else column
     return sql.like_column(f"CASE WHEN {probe.condition} THEN {value} END" if probe.condition else value, type_name)
+
+
+def _is_secret_setting(sql: ProbeSql, probe: Probe) -> str:
+    """Return the coarse test of a setting's name and value."""
+    types = probe.table.types
+    name = sql.text(quoted(probe.name_column), types[probe.name_column])
+    test = sql.is_secret_setting(name, sql.text(quoted(probe.column), types[probe.column]))
+    readable = ", ".join(map(sql.literal, probe.table.settings.unmasked_names))
+    return f"({test} AND {name} NOT IN ({readable}))" if readable else test
 
 
 def _as_document(text: str) -> str:

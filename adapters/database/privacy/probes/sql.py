@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from adapters.database.parts import Part
-from adapters.database.privacy.probes.coarse_masks import PARTS, SETTING_NAME, SWITCH
+from adapters.database.privacy.probes.coarse_masks import HINT, PARTS, SETTING_NAME, SWITCH
 from adapters.database.settings import literal
 from remit import CREDENTIAL_MASK
 
@@ -18,10 +18,12 @@ class ProbeSql(Part):
     Attributes:
         matches: Tests a text with a regular expression.
         system_columns: Those that a query can name, but that `*` lacks.
+        whole_types: The types to which a cast keeps all of a text, as the parser spells them.
     """
 
     matches: ClassVar[str] = "{} REGEXP {}"
     system_columns: ClassVar[frozenset[str]] = frozenset()
+    whole_types: ClassVar[frozenset[str]] = frozenset({"text", "varchar"})
 
     def literal(self, text: str) -> str:
         """Return a string constant."""
@@ -43,10 +45,18 @@ class ProbeSql(Part):
         """Make an expression compare as the column does that it replaces."""
         return value
 
+    def subquery_end(self, query: str) -> str:
+        """Return what must follow the table in a subquery that replaces it in this query."""
+        return ""
+
     def is_secret_setting(self, name: str, text: str) -> str:
         """Return the test of `coarse_masks.is_secret_setting`."""
         is_switch = self.matches.format(text, self.literal(SWITCH))
         return f"({self.matches.format(name, self.literal(SETTING_NAME))} AND NOT ({is_switch}))"
+
+    def has_hint(self, text: str) -> str:
+        """Return the test of `coarse_masks.has_hint`."""
+        return self.matches.format(text, self.literal(HINT))
 
     def has_secret_parts(self, text: str) -> str:
         """Return a test of whether `without_secret_parts` changes a text."""

@@ -1,45 +1,57 @@
-"""Follows a column's values through statements, to find how much each use can tell about a secret in them.
+"""Says how much each use of a column can tell about a secret in it.
 
-Behind a subquery or an earlier write, it follows names without resolving them, so it errs on the side of a probe.
+A use is a probe unless it has one of the forms that this module shows to be plain. Nothing is followed through a
+subquery, a set operation or a later statement.
 """
 
 from __future__ import annotations
 
 import json
-import re
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import IntEnum
-from typing import Any, Final
+from typing import Final
 
 from sqlglot import exp
 
-from adapters.database.privacy.probes.references import Reference
-from adapters.database.privacy.value_flow import EXTRACTIONS
+from adapters.database.privacy.probes.sql import ProbeSql
+from adapters.database.privacy.secret_names import is_secret_key
+from adapters.database.privacy.value_flow import is_ordinary_key
+from adapters.database.statement.columns import SCOPES, Reference, clause_of
+from adapters.database.statement.json_paths import EXTRACTIONS, Path, extracted_path
+from adapters.database.statement.syntax import Node, constant_of, function_call
 
-Path = tuple[str | int, ...]
-_UNCHANGED: Final = (exp.Alias, exp.Paren, exp.Distinct, exp.Any, exp.Max, exp.Min, exp.Coalesce, exp.Collate)
-_COMPARISONS: Final = (
-    *(exp.EQ, exp.NEQ, exp.NullSafeEQ, exp.NullSafeNEQ, exp.In, exp.Is, exp.Nullif),
-    *(exp.Group, exp.Ordered, exp.Window),
+_EQUALITIES: Final = (exp.EQ, exp.NEQ, exp.NullSafeEQ, exp.NullSafeNEQ, exp.In)
+_SHAPE_TESTS: Final = frozenset(
+    {"count", "length", "octet_length", "pg_column_size", "json_length", "json_array_length", "jsonb_array_length"}
+    | {"json_valid", "json_type", "json_typeof", "jsonb_typeof"}
 )
-_SHAPE_TEST: Final = re.compile(r"count|exists|\w*(length|_size)|jsonb?_?(valid|type|typeof|contains\w*topkeys?)")
-_DOCUMENT_BUILDER: Final = re.compile(
-    r"tuple|array_?agg|(to_|row_to_)?jsonb?_?"
-    r"(set|insert|replace|remove|deleteatpath|patch|merge\w*|(un)?quote|(build_)?(object|array)\w*|keyvalue|agg"
-    r"|strip_?nulls|pretty|extract_path\w*)?"
+_KEY_TESTS: Final = (exp.JSONBContainsTopKey, exp.JSONBContainsAnyTopKeys, exp.JSONBContainsAllTopKeys)
+_DOCUMENT_EDITS: Final = frozenset(
+    f"{prefix}_{edit}"
+    for prefix in ("json", "jsonb")
+    for edit in ("set", "insert", "replace", "remove", "patch", "merge_patch", "strip_nulls", "array_append")
 )
-_WHOLE_TYPE: Final = re.compile(r"\w*text|(var)?char|jsonb?", re.I)
+_INFALLIBLE: Final = (
+    *(exp.Column, exp.Identifier, exp.Literal, exp.Null, exp.Boolean, exp.Star, exp.Alias, exp.Paren, exp.Subquery),
+    *(*_EQUALITIES, exp.GT, exp.GTE, exp.LT, exp.LTE, exp.Between, exp.Like, exp.ILike, exp.Is),
+    *(exp.And, exp.Or, exp.Not, exp.Lower, exp.Upper, exp.Trim, exp.Coalesce, exp.JSONPathPart, exp.JSONPath),
+    *EXTRACTIONS,
+)
+_NO_MEMBER: Final = ""
+"""A step that reaches a secret only if the value is no document."""
 
 
 class Depth(IntEnum):
     """How far a use looks into a value."""
 
     SHOWN = 0
-    """It is returned or stored as it is, so its secrets are masked there."""
-    WHOLE = 1
-    """Its secrets stay in one piece, but may be compared or lose their names."""
-    PROBED = 2
+    """It is returned or stored again as it is, so its secrets are masked there."""
+    EQUATED = 1
+    """It is compared with a constant, which tells only whether that is the whole value."""
+    WHOLE = 2
+    """Its secrets stay in one piece, but are sorted, compared with other values, or lose their names."""
+    PROBED = 3
 
 
 @dataclass(frozen=True)
@@ -48,226 +60,196 @@ class Use:
 
     Attributes:
         path: The member of a document to which it is limited.
-        replaced: The texts that replace() searches for, in a value that is stored again in its own place.
+        may_run_early: The database may evaluate it for rows that the statement's other conditions exclude, and an
+            error would tell about those.
+        replacements: The texts that replace() searches for and inserts, in order, in a value that is stored.
+        is_sorted: It orders or groups rows.
+        is_copy: The value is stored in another column or row.
     """
 
     depth: Depth
     path: Path = ()
-    replaced: frozenset[str] = frozenset()
+    may_run_early: bool = False
+    replacements: tuple[tuple[str, str], ...] = ()
+    is_sorted: bool = False
+    is_copy: bool = False
+
+    @property
+    def names_secret(self) -> bool:
+        """Whether its path has a key such as `password`."""
+        return any(map(is_secret_key, self.path))
+
+    @property
+    def is_ordinary_member(self) -> bool:
+        """Whether it is limited to a member whose keys suggest no secret."""
+        return bool(self.path) and all(map(is_ordinary_key, self.path))
 
 
-@dataclass(frozen=True)
-class _Value:
-    """What an expression has of a column's value.
-
-    Attributes:
-        is_member: It is exactly the member at `path`, and not something that contains it.
-        is_edited: Its text was changed, which only its own column's mask can follow.
-        is_in_place: It has not left its row.
-    """
-
-    path: Path = ()
-    is_member: bool = True
-    is_edited: bool = False
-    is_in_place: bool = True
-    replaced: frozenset[str] = frozenset()
-
-
-def uses_of(trees: Sequence[Any], reference: Reference, column: str) -> set[Use]:
+def uses_of(trees: Sequence[Node], reference: Reference, column: str) -> set[Use]:
     """Return the uses of one column of a table. `column` is in lower case."""
-    flow = _Flow(trees, column)
-    flow.add((node for node in reference.columns if node.name.lower() == column), _Value())
-    for node in reference.rows:
-        flow.add([node], _Value(is_member=node.is_star and isinstance(node.parent, exp.Select)))
+    reader = UseReader(trees, reference.kind, reference)
+    uses = {use for node in reference.columns if node.name.lower() == column for use in reader.of_value(node)}
+    uses.update(use for node in reference.rows for use in reader.of_row(node, column))
     if not reference.joined_names.isdisjoint((column, "*")):
-        flow.uses.add(Use(Depth.WHOLE))
-    return flow.follow()
+        uses.add(Use(Depth.WHOLE))
+    return uses
 
 
-def is_probed(trees: Sequence[Any], nodes: Iterable[Any]) -> bool:
-    """Return whether the statements probe the value of one of these expressions."""
-    flow = _Flow(trees, "")
-    flow.add(nodes, _Value())
-    return any(use.depth is Depth.PROBED for use in flow.follow())
-
-
-def function_name(node: Any) -> str:
-    """Return the name of a function that the parser does not know, or else the parser's name of the node."""
-    return str(node.name if isinstance(node, exp.Anonymous) else node.key).lower()
-
-
-def is_assignment(node: Any) -> bool:
+def is_assignment(node: Node) -> bool:
     """Return whether a node is an item of SET."""
     is_listed = isinstance(node.parent, exp.Update | exp.OnConflict) and node.arg_key == "expressions"
     return is_listed and isinstance(node, exp.EQ)
 
 
-class _Flow:
-    """The expressions that a value has reached."""
+class UseReader:
+    """Reads what the statements of one call do with an expression. `reference` is the table that it comes from."""
 
-    def __init__(self, trees: Sequence[Any], column: str) -> None:
-        self.uses: set[Use] = set()
+    def __init__(self, trees: Sequence[Node], kind: str, reference: Reference | None = None) -> None:
         self._trees = trees
-        self._column = column
-        self._pending: list[tuple[Any, _Value]] = []
-        self._seen: set[tuple[int, _Value]] = set()
+        self._whole_types = ProbeSql.of(kind).whole_types
+        self._reference = reference
 
-    def add(self, nodes: Iterable[Any], value: _Value) -> None:
-        for node in nodes:
-            if (id(node), value) not in self._seen:
-                self._seen.add((id(node), value))
-                self._pending.append((node, value))
-
-    def follow(self) -> set[Use]:
-        while self._pending:
-            self._step(*self._pending.pop())
-        return self.uses
-
-    def _step(self, node: Any, value: _Value) -> None:
-        parent = node.parent
-        if isinstance(parent, exp.Select | exp.Returning) and node.arg_key == "expressions":
-            self._select(node, value)
-        elif isinstance(parent, exp.Values) and isinstance(parent.parent, exp.Insert):
-            self._store(parent.parent, _inserted_names(parent.parent), replace(value, is_in_place=False))
-        elif is_assignment(parent):
-            if node is not parent.this:
-                self._store(parent, {each.name.lower() for each in parent.this.find_all(exp.Column)}, value)
-        elif carried := _carried(node, value):
-            self.add([parent], carried)
-        elif not _tests_shape(node):
-            self.uses.update(_tests(node, value))
-
-    def _select(self, item: Any, value: _Value) -> None:
-        """Pass a selected value on to whatever uses its query."""
-        value = replace(value, is_in_place=False, is_member=value.is_member and not value.path)
-        select = item.parent
-        query = select
-        names = {item.alias_or_name.lower()}
-        if isinstance(item, exp.Alias):  # SQLite and MySQL accept an alias in a condition
-            self.add((each for each in select.find_all(exp.Column) if each.name.lower() in names), value)
-        while isinstance(query.parent, exp.SetOperation | exp.Subquery):
-            query = query.parent
-            if isinstance(query, exp.SetOperation):  # sorted among the agent's constants, it could be searched for
-                self.uses.add(Use(Depth.PROBED if query.root().find(exp.Order) else Depth.WHOLE, value.path))
-                names.update(map(str.lower, query.named_selects))
-        if query.parent is None or isinstance(select, exp.Returning):
-            is_plain = value.is_member and not select.args.get("distinct")
-            self.uses.add(
-                Use(Depth.PROBED if value.is_edited else Depth.SHOWN if is_plain else Depth.WHOLE, value.path)
-            )
-        elif isinstance(query.parent, exp.Insert):
-            self._store(query.parent, _inserted_names(query.parent), value)
-        elif isinstance(query.parent, exp.CTE | exp.Lateral):
-            self._derive(query.parent, names, value)
-        elif isinstance(query.parent, exp.From | exp.Join) or query.alias:
-            self._derive(query, names, value)
+    def of_row(self, node: Node, column: str = "") -> Iterator[Use]:
+        """Yield the uses of a column by `*` or a row value."""
+        if _tests_shape(node) or (isinstance(node.parent, exp.Select) and isinstance(node.parent.parent, exp.Exists)):
+            return
+        if node.is_star and (use := self._shown(node, is_bare=True, column=column) or self._stored(node, None)):
+            yield use
         else:
-            self.add([query], value)
+            yield Use(Depth.PROBED, may_run_early=_may_run_early(node))
 
-    def _derive(self, table: Any, names: set[str], value: _Value) -> None:
-        """Reach the columns of a subquery in FROM or WITH."""
-        tree = table.root()
-        names = names | set(map(str.lower, table.alias_column_names))
-        aliases = {table.alias.lower()}
-        for use in tree.find_all(exp.Table):
-            if use.name.lower() == table.alias.lower():
-                aliases.add(use.alias.lower())
-                names.update(map(str.lower, use.alias_column_names))
-        if "*" in names:
-            names.add(self._column)
-        is_recursive = bool(table.parent.args.get("recursive"))
-        inner = set() if is_recursive else {id(node) for node in table.walk()}
-        for node in tree.find_all(exp.Column, exp.Star):
-            is_listed = isinstance(node, exp.Column) or isinstance(node.parent, exp.Select)
-            if id(node) in inner or not is_listed:
-                continue
-            if node.is_star or node.name.lower() in aliases:
-                self.add([node], replace(value, is_member=False))
-                # A star passes these names on, to a query that may not be outside this one.
-                self.add(_columns([tree], names - {"*"}) if node.find_ancestor(exp.CTE, exp.Subquery) else (), value)
-            elif node.name.lower() in names:
-                self.add([node], value)
+    def of_value(self, source: Node) -> Iterator[Use]:
+        """Yield the uses of a column, or of a function's result."""
+        if _is_assigned(source):
+            return
+        node = source
+        path: Path = ()
+        while (steps := self._steps_to_parent(node)) is not None:
+            node = node.parent
+            path += steps
+            if isinstance(node, exp.Cast) and node.is_type("json", "jsonb"):  # its error would quote the value
+                yield Use(Depth.WHOLE, (*path, _NO_MEMBER), _may_run_early(source))
+        if _tests_shape(node):
+            return
+        if (members := _equated_members(node)) is not None:
+            yield from (Use(Depth.EQUATED, path + each) for each in members)
+        elif use := self._shown(node, is_bare=node is source) or (None if path else self._stored(node, source)):
+            yield replace(use, path=path)
+        elif isinstance(node.parent, (*_EQUALITIES, exp.Group, exp.Ordered)):
+            yield Use(Depth.WHOLE, path, is_sorted=not isinstance(node.parent, _EQUALITIES))
+        else:
+            yield Use(Depth.PROBED, path, _may_run_early(source))
 
-    def _store(self, place: Any, names: Collection[str] | None, value: _Value) -> None:
-        """Write a value to columns, from which the later statements can read it. None stands for all columns."""
-        is_own = value.is_in_place and names == {self._column}
-        if value.is_edited and not is_own:
-            self.uses.add(Use(Depth.PROBED, value.path))
-        elif value.replaced:
-            self.uses.add(Use(Depth.WHOLE, value.path, value.replaced))
-        if value.path or not is_own:
-            position = next(index for index, tree in enumerate(self._trees) if tree is place.root())
-            self.add(_columns(self._trees[position + 1 :], names), _Value(value.path, False, is_in_place=False))
+    def _steps_to_parent(self, node: Node) -> Path | None:
+        """Return the path to the member that the parent is, which is empty if it is the value itself, or None."""
+        parent = node.parent
+        if isinstance(parent, exp.Paren | exp.Coalesce):
+            return ()
+        if not _is_subject(node):
+            return None
+        if isinstance(parent, exp.Cast):
+            return () if parent.to.sql().lower() in self._whole_types else None
+        if isinstance(parent, exp.Nullif):
+            return () if _is_text(parent.expression) else None
+        return () if function_call(parent)[0] == "json_unquote" else extracted_path(parent)
+
+    def _shown(self, node: Node, *, is_bare: bool, column: str = "") -> Use | None:
+        """Return the use by an item of the outermost SELECT or of RETURNING, or None if it is something else."""
+        item = node.parent if isinstance(node.parent, exp.Alias) else node
+        select = item.parent
+        if item.arg_key != "expressions":
+            return None
+        if isinstance(select, exp.Returning) and select.parent.parent is None:
+            return Use(Depth.SHOWN if is_bare else Depth.WHOLE)
+        if not isinstance(select, exp.Select) or select.parent is not None or select.args.get("into"):
+            return None
+        mentions = _mentions(item, is_bare=is_bare)
+        if not all(isinstance(each.parent, exp.Group | exp.Ordered) for each in mentions):
+            return None
+        is_sorted = bool(mentions or select.args.get("distinct")) or _may_be_key(select, self._position(item, column))
+        return Use(Depth.SHOWN if is_bare and not is_sorted else Depth.WHOLE, is_sorted=is_sorted)
+
+    def _position(self, item: Node, column: str) -> int | None:
+        """Return the number of a selected value in the result, if that is certain."""
+        select = item.parent
+        if any(each.is_star for each in select.expressions[: item.index]):
+            return None
+        if not item.is_star:
+            return int(item.index) + 1
+        names = [name.lower() for name in self._reference.names] if self._reference else []
+        return item.index + names.index(column) + 1 if column in names and not select.args.get("joins") else None
+
+    def _stored(self, node: Node, column: Node) -> Use | None:
+        """Return the use by a write that stores the whole value, possibly with edits, or None."""
+        replacements = []
+        while self._steps_to_parent(node) == () or _keeps_secrets(node):
+            node = node.parent
+            if isinstance(node, exp.Replace):
+                replacements.append((node.expression.name, node.args["replacement"].name))
+        node = node.parent if isinstance(node.parent, exp.Alias) else node
+        parent = node.parent
+        use = Use(Depth.SHOWN, replacements=tuple(replacements))
+        if is_assignment(parent) and self._is_own_place(parent.this, column):
+            return use
+        is_inserted = isinstance(parent, exp.Select) and isinstance(parent.parent, exp.Insert)
+        if is_inserted and node.arg_key == "expressions" and not _reorders(parent):
+            is_copy = not parent.parent.args.get("conflict")
+        else:  # on MySQL, the next assignment would see the copy
+            is_copy = is_assignment(parent) and parent is parent.parent.expressions[-1]
+        is_read_again = node.root() is not self._trees[-1] or node.root().args.get("returning")
+        return replace(use, is_copy=True) if is_copy and not is_read_again else None
+
+    def _is_own_place(self, target: Node, column: Node) -> bool:
+        reference = self._reference
+        if reference is None or column is None or target.name.lower() != column.name.lower():
+            return False
+        is_target = bool(target.table) or reference.node.parent.arg_key != "from_"
+        return is_target and reference.scope is target.root() and reference.owns(target) and reference.owns(column)
 
 
-def _columns(trees: Sequence[Any], names: Collection[str] | None) -> Iterator[Any]:
-    for tree in trees:
-        yield from (node for node in tree.find_all(exp.Column) if names is None or node.name.lower() in names)
+def _is_subject(node: Node) -> bool:
+    """Whether it is the first operand of its parent."""
+    if isinstance(node.parent, exp.Anonymous | exp.Concat):
+        return node.arg_key == "expressions" and not node.index
+    return bool(node.arg_key == "this")
 
 
-def _inserted_names(insert: Any) -> set[str] | None:
-    return {each.name.lower() for each in insert.this.expressions} or None
+def _is_assigned(column: Node) -> bool:
+    """Whether it only names the column that a write sets, or the key of an upsert."""
+    node = column
+    while isinstance(node.parent, exp.Tuple) or (
+        isinstance(node.parent, exp.Bracket | exp.Ordered) and _is_subject(node)
+    ):
+        node = node.parent
+    return node.arg_key == "conflict_keys" or (is_assignment(node.parent) and _is_subject(node))
 
 
-def _carried(node: Any, value: _Value) -> _Value | None:
-    """Return what a node's parent has of the value, if that is in one piece."""
-    parent = node.parent
-    is_subject = node is parent.this
-    contained = replace(value, is_member=False)
-    if isinstance(parent, _UNCHANGED):
-        return value
-    if isinstance(parent, exp.Cast):
-        return value if _WHOLE_TYPE.fullmatch(parent.to.sql()) else None
-    if isinstance(parent, exp.If | exp.Case):
-        return None if is_subject else value
-    if isinstance(parent, (*EXTRACTIONS, exp.JSONValue)) and is_subject:
-        steps = _path_steps(parent) if value.is_member and not value.is_edited else None
-        return contained if steps is None else replace(value, path=value.path + steps)
-    if isinstance(parent, exp.Concat | exp.DPipe):
-        return replace(contained, is_edited=True)
-    if isinstance(parent, exp.Replace) and is_subject and parent.expression.is_string:
-        return replace(contained, is_edited=True, replaced=value.replaced | {parent.expression.name})
-    is_removal = isinstance(parent, exp.Sub) and is_subject and parent.expression.is_string
-    return contained if is_removal or _DOCUMENT_BUILDER.fullmatch(function_name(parent)) else None
+def _is_text(node: Node) -> bool:
+    """MySQL compares a text with a number by its leading digits, so a number is no guess at the whole value."""
+    constant = constant_of(node)
+    return constant is not None and (constant.is_string or constant.text is None)
 
 
-def _path_steps(extraction: Any) -> Path | None:
-    """Return None unless it takes one member by constant keys."""
-    paths = [each for each in (extraction.expression, extraction.args.get("path"), *extraction.expressions) if each]
-    if len(paths) != 1:
-        return None
-    (path,) = paths
-    if isinstance(path, exp.JSONPath):
-        parts = path.expressions[1:]
-        steps = tuple(part.this for part in parts)
-        is_plain = all(isinstance(part, exp.JSONPathKey | exp.JSONPathSubscript) for part in parts)
-        return steps if is_plain and all(isinstance(step, str | int) for step in steps) else None
-    if path.is_string and isinstance(extraction, exp.Bracket):
-        return (path.name,)
-    is_list = path.is_string and re.fullmatch(r"\{[A-Za-z_]\w*(,[A-Za-z_]\w*)*\}", path.name)
-    return tuple(path.name[1:-1].split(",")) if is_list else None
-
-
-def _tests_shape(node: Any) -> bool:
+def _tests_shape(node: Node) -> bool:
+    """Whether the parent tells only its length, its type or its keys."""
+    if isinstance(node.parent, exp.Distinct) and len(node.parent.expressions) == 1:
+        return isinstance(node.parent.parent, exp.Count)
     parent = node.parent
     is_null_test = isinstance(parent, exp.Is) and isinstance(parent.expression, exp.Null)
-    return is_null_test or bool(_SHAPE_TEST.fullmatch(function_name(parent)))
+    return _is_subject(node) and (
+        is_null_test or isinstance(parent, _KEY_TESTS) or function_call(parent)[0] in _SHAPE_TESTS
+    )
 
 
-def _tests(node: Any, value: _Value) -> list[Use]:
-    """Return the uses by a parent that passes nothing on."""
+def _equated_members(node: Node) -> list[Path] | None:
+    """Return the members that the parent compares with constants, or None if it does anything else."""
     parent = node.parent
-    if value.is_edited:
-        return [Use(Depth.PROBED, value.path)]
-    if isinstance(parent, exp.ArrayContainsAll) and value.is_member and parent.expression.is_string:
-        return [Use(Depth.WHOLE, value.path + path) for path in _contained_paths(parent.expression.name)]
-    return [Use(Depth.WHOLE if isinstance(parent, _COMPARISONS) else Depth.PROBED, value.path)]
-
-
-def _contained_paths(text: str) -> list[Path]:
-    """Return the members that `@>` compares."""
+    if isinstance(parent, _EQUALITIES) and not is_assignment(parent):
+        return [()] if all(_is_text(each) for each in parent.iter_expressions() if each is not node) else None
+    if not (isinstance(parent, exp.ArrayContainsAll) and _is_subject(node) and _is_text(parent.expression)):
+        return None
     try:
-        return list(_leaves(json.loads(text)))
+        return list(_leaves(json.loads(parent.expression.name)))
     except ValueError, RecursionError:
         return [()]
 
@@ -278,3 +260,72 @@ def _leaves(document: object) -> Iterator[Path]:
         return
     for key, member in document.items():
         yield from ((key, *path) for path in _leaves(member))
+
+
+def _mentions(item: Node, *, is_bare: bool) -> list[Node]:
+    """Return the other places that may use a selected value by its name. MySQL names an expression by its text."""
+    if is_bare and (not item.alias or item.alias.lower() == item.this.name.lower()):
+        return []
+    inside = {id(each) for each in item.find_all(exp.Column)}
+    others = (each for each in item.parent.find_all(exp.Column) if id(each) not in inside and not each.table)
+    if item.alias:
+        return [each for each in others if each.name.lower() == item.alias.lower()]
+    return [each for each in others if not each.name.isidentifier()]
+
+
+def _may_be_key(select: Node, position: int | None) -> bool:
+    """Whether GROUP BY or ORDER BY may name the value at a position by its number."""
+    clauses = (each for each in select.find_all(exp.Group, exp.Order) if each.parent_select is select)
+    keys = (key for clause in clauses for key in clause.iter_expressions() if not key.find(exp.Column, exp.Func))
+    numbers = (each for key in keys for each in key.find_all(exp.Literal, exp.HexString))
+    return any(position is None or not each.is_int or int(each.name) == position for each in numbers)
+
+
+def _reorders(select: Node) -> bool:
+    return any(select.args.get(clause) for clause in ("distinct", "group", "having", "order"))
+
+
+def _keeps_secrets(node: Node) -> bool:
+    """Whether the parent edits a text or a document, and leaves what it does not change in its place."""
+    parent = node.parent
+    if isinstance(parent, exp.If | exp.Case):
+        return not _is_subject(node)
+    if not _is_subject(node):
+        return False
+    if isinstance(parent, exp.Replace):
+        return all(each is not None and each.is_string for each in (parent.expression, parent.args.get("replacement")))
+    if isinstance(parent, exp.Sub):
+        return _is_text(parent.expression)
+    return (
+        isinstance(parent, exp.Concat | exp.DPipe | exp.JSONBDeleteAtPath)
+        or function_call(parent)[0] in _DOCUMENT_EDITS
+    )
+
+
+def _may_run_early(node: Node) -> bool:
+    """A planner orders the conditions as it likes, and merges a subquery in FROM with the query around it."""
+    clause = clause_of(node)
+    if clause.arg_key in ("where", "having", "joins", "from_"):
+        test = node
+        while test is not clause and not isinstance(test.parent, exp.And | exp.Where | exp.Having | exp.Join):
+            test = test.parent
+        return _may_fail(test)
+    query = clause.parent
+    while query is not None and isinstance(query.parent, exp.Subquery | exp.SetOperation):
+        query = query.parent
+    if query is None or not isinstance(query.parent, exp.From | exp.Join | exp.CTE | exp.Lateral):
+        return False
+    tree = node.root()
+    inner = (each for each in tree.find_all(exp.Select) if each.parent and not isinstance(each.parent, exp.Insert))
+    tests = [each.this for each in tree.find_all(exp.Where, exp.Having)]
+    tests += (each.args["on"] for each in tree.find_all(exp.Join) if each.args.get("on"))
+    tests += (item for select in inner for item in select.expressions)
+    return any(map(_may_fail, tests))
+
+
+def _may_fail(expression: Node) -> bool:
+    """A pattern that ends with a backslash fails only if the text matches up to there."""
+    nodes = (
+        each for each in expression.walk(prune=lambda each: isinstance(each, SCOPES)) if not isinstance(each, SCOPES)
+    )
+    return not all(isinstance(each, _INFALLIBLE) and not (each.is_string and "\\" in each.name) for each in nodes)

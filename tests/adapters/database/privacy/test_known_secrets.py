@@ -2,10 +2,12 @@
 
 import json
 from dataclasses import replace
+from unittest.mock import patch
 
 import pytest
 
 from adapters.database.markers import Marker
+from adapters.database.preview import forecast
 from adapters.database.privacy import secret_sources
 from adapters.database.privacy.known_secrets import KnownSecrets
 from adapters.database.undo.layouts import WITHHELD
@@ -31,6 +33,13 @@ INSERT INTO integration VALUES (1, 'Pay', '{"mode": "live", "api_key": "HUSH, do
 INSERT INTO log VALUES (1, 'admin');
 """
 MASKING = {"mask_credentials": True, "settings_tables": ("site_settings.value=name",)}
+
+
+async def propose_accepted(writer, *statements):
+    """Preview a copy of a secret, which is refused unless the call was accepted before the secret was there."""
+    assert (await writer.refused(writer.propose(*statements))).code == "masked_value", statements
+    with patch.object(forecast, "refuse_probes"):
+        return await writer.propose(*statements)
 
 
 @pytest.mark.parametrize("others", [0, 200])
@@ -146,9 +155,10 @@ async def test_pages_name_the_setting_and_show_only_the_secrets_that_the_agent_w
         edited("HUSH, doc-2", "doc-3"): ({"config.api_key": MASK}, {"config.api_key": "doc-3"}),
         f"UPDATE log SET line = (SELECT {member(db, 'api_key')} FROM integration)": ({"line": "admin"}, {"line": MASK}),
     }.items():
-        proposed = await writer.propose(sql)
+        proposed = await (propose_accepted(writer, sql) if "log" in sql else writer.propose(sql))
         assert proposed.shown[0][2:] == sides, sql
-        assert "HUSH" not in str([proposed.preview, await SQL_WRITE.dry_run(replace(proposed.call, planned={}))])
+        with patch.object(forecast, "refuse_probes"):
+            assert "HUSH" not in str([proposed.preview, await SQL_WRITE.dry_run(replace(proposed.call, planned={}))])
 
 
 async def test_the_summary_of_many_rows_keeps_its_patterns_and_quotes_no_secret(lite):
@@ -158,7 +168,7 @@ async def test_the_summary_of_many_rows_keeps_its_patterns_and_quotes_no_secret(
     harmless = await writer.propose(("UPDATE integration SET config = json_set(config, '$.mode', 'x') WHERE id > 1", 9))
     assert 'gets mode = "x" in 9 rows' in harmless.preview.changes.summary[0]
     for value in ("json_set(config, '$.mode', config ->> 'token')", "config || (config ->> 'token')"):
-        proposed = await writer.propose((f"UPDATE integration SET config = {value} WHERE id > 1", 9))
+        proposed = await propose_accepted(writer, (f"UPDATE integration SET config = {value} WHERE id > 1", 9))
         assert "HUSH" not in str([proposed.preview, proposed.preview.changes.all_changes])
 
 
@@ -241,7 +251,8 @@ async def test_a_new_value_that_equals_a_weak_password_is_masked_only_if_it_may_
             value = f"SELECT role FROM ({value} LIMIT 1) AS found"
         sql = f"UPDATE staff SET role = ({value}) WHERE id = 1"
         for statements in ([sql], [sql, "UPDATE staff SET role = 'guest' WHERE id = 2"]):
-            assert (await writer.propose(*statements)).shown[0][3] == {"role": shown}, statements
+            proposed = await (propose_accepted(writer, *statements) if shown == MASK else writer.propose(*statements))
+            assert proposed.shown[0][3] == {"role": shown}, statements
 
 
 async def test_a_preset_is_changed_by_its_id_and_restored(lite):

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from adapters.database.privacy.probes import search
+from adapters.database.privacy.probes import rows as probe_rows
 from remit import CREDENTIAL_MASK as MASK
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.wrapping import change, wrapped
@@ -70,8 +70,8 @@ async def test_functions_and_conditions_of_a_read_see_the_mask(db):
 
 @on_all_databases
 async def test_rows_beyond_those_that_are_read_first_are_masked_too(db, monkeypatch):
-    monkeypatch.setattr(search, "SETTING_ROWS_MAX", 1)
-    monkeypatch.setattr(search, "ROWS_MAX", 1)
+    monkeypatch.setattr(probe_rows, "SETTING_ROWS_MAX", 1)
+    monkeypatch.setattr(probe_rows, "ROWS_MAX", 1)
     writer = Writer(db, SITE, **MASKING)
     for sql, rows in {
         "SELECT substr(note, 11, 5) FROM provider WHERE id = 2": [[MASK[:5]]],
@@ -93,7 +93,8 @@ async def test_what_cannot_be_shadowed_is_refused_only_if_it_can_reach_a_secret(
     refused = [
         "SELECT substr(shown, 1, 3) FROM v",
         "SELECT setting FROM v WHERE shown LIKE 'HU%'",
-        "SELECT setting FROM v WHERE setting = 'smtp_password' AND shown > 'A'",
+        "SELECT setting FROM v ORDER BY shown",
+        "SELECT * FROM v ORDER BY 2",
         "SELECT substr(payload, 12, 3) FROM jobs",
     ]
     if db.is_postgresql:
@@ -109,6 +110,8 @@ async def test_what_cannot_be_shadowed_is_refused_only_if_it_can_reach_a_secret(
         assert await query(client, "SELECT left(histogram_bounds::text, 9) FROM pg_stats WHERE tablename = 'x'")
     for sql in refused:
         assert (await refusal(db.connect(**MASKING), sql)).code == "masked_value", sql
+    one_row = "SELECT substr(shown, 1, 3) FROM v WHERE setting = 'smtp_password'"
+    assert (await query(client, one_row))["rows"] == [[MASK[:3]]]
     assert (await query(client, "SELECT upper(shown) FROM v WHERE setting = 'title'"))["rows"] == [["MY SITE"]]
     assert (await query(client, "SELECT setting FROM v WHERE shown = '5'"))["rows"] == [["size"]]
 

@@ -1,0 +1,108 @@
+"""Reads a probed column's values. Of a large table, it reads those that show a sign of a secret."""
+
+# ruff: noqa: S608 (names are quoted, and conditions are rebuilt from constants)
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from adapters.database.connection.session import Row
+from adapters.database.privacy.probes.probe import ColumnName, Probe
+from adapters.database.privacy.probes.sql import ProbeSql
+from adapters.database.privacy.probes.uses import Depth
+from adapters.database.privacy.query_rounds import QueryRounds
+from adapters.database.settings import quoted
+
+SETTING_ROWS_MAX: Final = 10_000
+ROWS_MAX: Final = 2_000
+SCANNED_ROWS_MAX: Final = 100_000
+_CHARS_MAX: Final = 1_000_000
+_SCANNED_CHARS_MAX: Final = 30_000_000
+
+
+class ProbeRows:
+    """The queries for one probe. Each further one is needed only if the last had too many rows."""
+
+    def __init__(self, sql: ProbeSql, rounds: QueryRounds, probe: Probe) -> None:
+        self._sql = sql
+        self._rounds = rounds
+        self._probe = probe
+        self._rows_max = SETTING_ROWS_MAX if probe.name_column else ROWS_MAX
+
+    def read(self, scan_limits: dict[ColumnName, int]) -> None:
+        """Give the probe the rows that have arrived.
+
+        `scan_limits` remembers the large columns, so that their scan can travel with the first query.
+        """
+        probe = self._probe
+        if probe.condition and self._rounds.has_failed(self._query(self._source(self._rows_max + 1))):
+            probe.condition = ""
+        source = self._source(self._rows_max + 1)
+        is_waiting = self._rounds.rows(self._query(source)) is None
+        probe.has_all_rows = self._add(source)
+        probe.is_complete = probe.has_all_rows
+        if not _is_worth_scanning(probe):
+            return
+        if not probe.has_all_rows:
+            chars = sum(len(row[2] or "") for row in probe.rows) or 1
+            scan_limits[probe.name] = min(SCANNED_ROWS_MAX, _SCANNED_CHARS_MAX * len(probe.rows) // chars)
+            probe.is_complete = self._scan(scan_limits[probe.name])
+        elif is_waiting and probe.name in scan_limits and not probe.condition:
+            self._scan(scan_limits[probe.name])
+
+    def _scan(self, limit: int) -> bool:
+        """Return whether every reachable row was scanned, and all that may have a secret were read."""
+        probe = self._probe
+        sql = self._sql
+        source = self._source(limit)
+        counted = self._rounds.rows(f"SELECT count(*) FROM ({self._source(limit + 1, '1')}) AS head")
+        hints = [sql.has_hint("c1")] if probe.name_column else []
+        is_read = self._add(source, sql.has_hint("c2"), *hints)
+        if not is_read and (probe.is_suspect or any(use.path for use in probe.uses) or _has_documents(probe.rows)):
+            # The rows with common forms of secrets must not crowd out those with other forms, nor the reverse.
+            settings = [sql.is_secret_setting("c1", "c2")] if probe.name_column else []
+            has_common = self._add(source, sql.has_secret_parts("c2"), *settings)
+            has_others = self._add(source, sql.has_hint(sql.without_secret_parts("c2")), *hints)
+            is_read = has_common and has_others
+        return is_read and counted is not None and int(counted[0][0]) <= limit
+
+    def _add(self, source: str, *tests: str) -> bool:
+        """Add the rows that pass one of the tests, if there are any tests. Return False if there are too many."""
+        query = self._query(source, " OR ".join(tests))
+        rows = self._rounds.rows(query) or []
+        self._probe.has_failed |= self._rounds.has_failed(query)
+        is_all = len(rows) <= self._rows_max and not (rows and float(rows[-1][-1]) > _CHARS_MAX)
+        self._probe.rows = [*self._probe.rows, *(rows if is_all else rows[:-1])]  # the last value may be cut
+        return is_all
+
+    def _source(self, limit: int, items: str = "") -> str:
+        """Return the query for the first reachable rows, each with its identity, its setting's name and its text."""
+        probe = self._probe
+        types = probe.table.types
+        text = self._sql.text(quoted(probe.column), types[probe.column])
+        name = self._sql.text(quoted(probe.name_column), types[probe.name_column]) if probe.name_column else "''"
+        items = items or f"{probe.identity or "''"} AS c0, {name} AS c1, substr({text}, 1, {_CHARS_MAX + 1}) AS c2"
+        where = f" WHERE {probe.condition}" if probe.condition else ""
+        return f"SELECT {items} FROM {quoted(*probe.table.name)}{where} LIMIT {limit}"
+
+    def _query(self, source: str, test: str = "") -> str:
+        """Return the query for a bounded part of the rows. Each ends with the number of characters so far."""
+        limit = self._rows_max + 1
+        head = f"SELECT * FROM ({source}) AS scanned WHERE {test} LIMIT {limit}" if test else source
+        size = "coalesce(length(c2), 0)"
+        sized = f"SELECT c0, c1, c2, sum({size}) OVER (ROWS UNBOUNDED PRECEDING) AS total FROM ({head}) AS head"
+        return f"SELECT * FROM ({sized}) AS sized WHERE total - {size} <= {_CHARS_MAX} ORDER BY total LIMIT {limit}"
+
+
+def _is_worth_scanning(probe: Probe) -> bool:
+    """A value that stays whole is masked in the result. So only its order or a missing name can tell something."""
+    is_stored = any(use.replacements or (use.is_copy and probe.is_suspect) for use in probe.uses)
+    if is_stored or probe.is_survey or probe.uses_from(Depth.PROBED):
+        return True
+    wide = [use for use in probe.uses_from(Depth.WHOLE) if not use.is_ordinary_member]
+    return any(probe.is_suspect or use.path or use.is_sorted for use in wide)
+
+
+def _has_documents(rows: Sequence[Row]) -> bool:
+    return any(str(row[2]).startswith(("{", "[", "a:")) for row in rows)
