@@ -34,14 +34,13 @@ SKIPS = "leaves only that customer, and counts it"
 GUARDS = {
     ("change", "after the page"): (STOPS, STOPS, STOPS, STOPS, STOPS),
     ("undo", "after the page"): (STOPS, STOPS, STOPS, STOPS, STOPS),
-    # A new child exceeds the approved number of cascaded rows.
-    ("change in batches", "after the page"): (SKIPS, STOPS, STOPS, STOPS, STOPS),
+    ("change in batches", "after the page"): (SKIPS, SKIPS, STOPS, STOPS, STOPS),
     ("change in batches", "between batches"): (SKIPS, SKIPS, STOPS, STOPS, STOPS),
     ("undo in batches", "after the page"): (SKIPS, SKIPS, STOPS, STOPS, SKIPS),
     ("undo in batches", "between batches"): (SKIPS, SKIPS, STOPS, STOPS, SKIPS),
 }
 SITUATIONS = [(write, moment) for write, moment in product(WRITES, MOMENTS) if "batches" in write or "page" in moment]
-STOP_CODES = ("current_value_changed", "changed_since", "schema_changed", "row_limit_reached")
+STOP_CODES = ("current_value_changed", "changed_since", "schema_changed")
 
 
 def interfere(db, interference):
@@ -75,8 +74,6 @@ async def outcome_of(db, pending):
     except Rejected as error:
         after = dump(db)
         changed = [name for name in before if before[name] != after[name]]
-        if error.code == "row_limit_reached":  # the batches before that customer's are within the approval
-            changed = [name for name in changed if not name.endswith("customer")]
         return STOPS if error.code in STOP_CODES and not changed else f"fails with {error}, and changes {changed}"
     if db.sql("SELECT id FROM invoice") != [(TOUCHED,)]:
         return "damages the invoice"

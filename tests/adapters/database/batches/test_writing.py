@@ -135,6 +135,8 @@ async def test_no_more_than_the_approved_rows_change(db):
     writer = Writer(db, items(400) + FAMILIES + "UPDATE item SET other = 1 WHERE id BETWEEN 51 AND 350")
     update = await propose(writer, f"{INCREMENT} WHERE other = 0", 100)
     delete = await propose(writer, "DELETE FROM person", 200)
+    # Without the preview's checksums, as for rows that the reader cannot compare, the new posts go unnoticed.
+    delete.preview = replace(delete.preview, memo={})
     db.sql(f"UPDATE item SET other = 0; {numbers(500)} INSERT INTO post SELECT i + 400, 100 FROM n")
     for change in (update, delete):
         with pytest.raises(Rejected, match="row_limit_reached"):
