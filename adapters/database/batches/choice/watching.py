@@ -11,6 +11,9 @@ from adapters.database.rows.catalog import ForeignKey, Table
 
 _PATHS_MAX: Final = 400
 """Each is a part of one UNION, of which SQLite allows 500."""
+_CYCLE_DEPTH_MAX: Final = 8
+_CYCLE_PATHS_MAX: Final = 32
+"""Each level of a cycle joins all those above it again, so only the first ones are watched."""
 _Path = tuple[Link, ...]
 
 
@@ -57,6 +60,7 @@ class Watching:
         self._ignored = ignored
         self._target = feedback.target
         self._endless: set[str] = set()
+        self._cut: list[_Path] = []
         self.family = [self._watched(self._target.table, self._counting(self._target.table))]
         self.unwatched: set[str] = set()
 
@@ -69,6 +73,20 @@ class Watching:
                 for key in parent.referenced_by:
                     child = await self._target.source.table(key.child)
                     self._add((*path, Link(key, parent, child, is_deletion=True)), cascades)
+        await self._follow_cycles()
+
+    async def _follow_cycles(self) -> None:
+        """Watch the nearest of the rows that `Target.paths` leaves out, such as the replies to a reply."""
+        room = min(_CYCLE_PATHS_MAX, _PATHS_MAX - len(self.family))
+        for path in self._cut:  # the list grows, level by level
+            link = path[-1]
+            if not room or len(path) > _CYCLE_DEPTH_MAX or not all(map(self._can_watch, path)):
+                continue
+            room -= 1
+            self._watch(path)
+            for key in link.child.referenced_by if link.action == "delete" else ():
+                child = await self._target.source.table(key.child)
+                self._cut.append((*path, Link(key, link.child, child, is_deletion=True)))
 
     def _add(self, path: _Path, cascades: Collection[_Path]) -> None:
         link = path[-1]
@@ -77,11 +95,16 @@ class Watching:
         if not is_blocking and path not in cascades:  # a cycle, or more chains than a preview follows
             self._endless.add(child.root)
             self.unwatched.add(child.label)
+            self._cut.append(path)
         elif all(map(self._can_watch, path)) and len(self.family) < _PATHS_MAX:
-            names = self._counting(child) if link.action == "delete" else child.key
-            self.family.append(self._watched(child, names, path))
+            self._watch(path)
         elif not is_blocking:  # otherwise the database refuses the batch
             self.unwatched.add(child.label)
+
+    def _watch(self, path: _Path) -> None:
+        link = path[-1]
+        names = self._counting(link.child) if link.action == "delete" else link.child.key
+        self.family.append(self._watched(link.child, names, path))
 
     def _counting(self, table: Table) -> list[str]:
         return [name for name in table.columns if f"{table.label}.{name}" not in self._ignored]

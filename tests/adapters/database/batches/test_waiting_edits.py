@@ -92,6 +92,24 @@ async def test_a_deletion_skips_a_row_whose_family_was_edited_or_has_grown(db):
     assert "does not notice" not in change.text
 
 
+@on_all_databases
+async def test_a_reply_deep_in_a_thread_keeps_its_root(db):
+    schema = """CREATE TABLE post (
+        id integer PRIMARY KEY, parent_id integer, body varchar(10),
+        FOREIGN KEY (parent_id) REFERENCES post (id) ON DELETE CASCADE
+    );
+    INSERT INTO post VALUES (1, NULL, ''), (2, NULL, ''), (3, NULL, ''), (4, NULL, '');
+    INSERT INTO post SELECT id + 10, id, '' FROM post;
+    INSERT INTO post SELECT id + 10, id, '' FROM post WHERE id > 10;"""
+    change = await propose(Writer(db, schema), "DELETE FROM post WHERE id < 10", 4)
+    db.sql("UPDATE post SET body = 'edited' WHERE id = 21; INSERT INTO post VALUES (32, 22, 'new')")
+    await change.choose()
+    db.sql("INSERT INTO post VALUES (33, 23, 'new')")
+    await change.apply()
+    assert change.result.output["skipped_rows"] == ["post 1", "post 2", "post 3"]
+    assert db.sql("SELECT count(*) FROM post") == [(11,)]
+
+
 async def test_an_edited_row_with_two_parents_keeps_both(lite):
     schema = f"""CREATE TABLE person (name text PRIMARY KEY);
     CREATE TABLE message (
