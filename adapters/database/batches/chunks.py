@@ -15,7 +15,7 @@ from adapters.database.rows.source import RowSource
 from adapters.database.sets.columns import Columns, row_count
 from adapters.database.sets.packing import pack_numbers, pack_values, unpack_numbers, unpack_values
 from adapters.database.sets.row_set import RowSet
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 from adapters.database.undo import saved_rows
 from adapters.database.undo.migrations import Migration, record_layouts
 

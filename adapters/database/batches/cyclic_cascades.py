@@ -10,7 +10,7 @@ from adapters.database.rows.cascades import Link
 from adapters.database.rows.catalog import Table
 from adapters.database.rows.dialect import column_list
 from adapters.database.settings import quoted
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 
 
 def has_cycle(target: Target) -> bool:

@@ -9,7 +9,7 @@ from adapters.database.batches.batcher import Batcher
 from adapters.database.batches.stored_code import assigned_in, is_for_own_row
 from adapters.database.rows.cascades import BLOCKING, Link
 from adapters.database.rows.catalog import Table, Trigger
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 
 
 @dataclass(frozen=True)

@@ -22,7 +22,7 @@ from adapters.database.preview.explicit_ids import ExplicitIds
 from adapters.database.preview.findings import Findings, with_finding
 from adapters.database.preview.forecast import Forecast, broken_values
 from adapters.database.preview.overwritten_columns import overwrite_notes
-from adapters.database.preview.time_limit import ATTEMPT_S, query_timeout_s
+from adapters.database.preview.time_limit import query_timeout_s
 from adapters.database.preview.trigger_guard import BATCHES_GUARD
 from adapters.database.review.labels import read_labels
 from adapters.database.review.listing import Part, counted_entry, list_changes
@@ -30,6 +30,7 @@ from adapters.database.review.relatives import read_relatives
 from adapters.database.review.summary import rows
 from adapters.database.rows import display
 from adapters.database.rows.catalog import Table, Trigger
+from adapters.database.tools import ATTEMPT_S
 from remit import Call, ChangeList, Fact, Finding, Preview, RiskKind
 
 NOT_ATOMIC: Final = (

@@ -6,8 +6,9 @@ import re
 from collections.abc import Collection, Iterator
 from typing import Final, NamedTuple
 
-from adapters.database.statement.clauses import ACTIONS, Action
+from adapters.database.statement.clauses import ACTIONS
 from adapters.database.statement.text import fold
+from adapters.database.tools import Action
 
 _FLAGS: Final = re.I | re.S
 _QUOTES: Final = "\"`[]'"

@@ -16,8 +16,8 @@ from adapters.database.preview.screening import Screened, screen
 from adapters.database.rows.cascades import BLOCKING, Link, paths
 from adapters.database.rows.catalog import Column, Table, Trigger
 from adapters.database.rows.source import RowSource
-from adapters.database.statement.clauses import Action
 from adapters.database.statement.text import Fragment
+from adapters.database.tools import Action
 from remit import ErrorCode, Rejected
 
 

@@ -19,7 +19,7 @@ from adapters.database.preview.reversibility import suspected_deletions, table_o
 from adapters.database.rows.catalog import Table
 from adapters.database.rows.changes import RowChange, Unknown
 from adapters.database.settings import quoted
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 
 _MEASURED_ROWS: Final = 1_000
 _BYTES_PER_VALUE: Final = 4

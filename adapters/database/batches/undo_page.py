@@ -27,7 +27,7 @@ from adapters.database.rows.source import RowSource, open_catalog
 from adapters.database.sets.judgement import judge
 from adapters.database.sets.row_set import RowSet
 from adapters.database.sets.storage import storage_of
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 from adapters.database.undo.reversal import reversed_changes
 from adapters.database.undo.transaction import original_marker, page_relatives, require_record
 from adapters.database.undo.trigger_choices import ChoicePage, choice_note

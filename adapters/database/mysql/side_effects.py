@@ -21,7 +21,8 @@ from adapters.database.rows.changes import RowChange
 from adapters.database.rows.source import RowSource
 from adapters.database.side_effects.model import ROWS_MAX, Counts, TableEffect, excess
 from adapters.database.side_effects.monitor import Monitor
-from adapters.database.statement.clauses import ACTIONS, Action
+from adapters.database.statement.clauses import ACTIONS
+from adapters.database.tools import Action
 
 
 @dataclass

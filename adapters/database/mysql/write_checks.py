@@ -27,7 +27,7 @@ from adapters.database.rows.catalog import Name, Table, Trigger
 from adapters.database.rows.dialect import Dialect
 from adapters.database.rows.display import joined
 from adapters.database.rows.source import RowSource
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 from remit import ErrorCode, Rejected, RiskKind
 
 _OTHER_DATABASES: Final = "If other databases on this server have foreign keys to these rows, Remit may not see them."

@@ -14,9 +14,9 @@ from adapters.database.preview.row_tests import attempt
 from adapters.database.preview.trigger_adjustments import certain_assignment, settable_columns
 from adapters.database.rows.catalog import Column, Table
 from adapters.database.rows.source import RowSource
-from adapters.database.statement.clauses import Action
 from adapters.database.statement.routine_code import tokens_of
 from adapters.database.statement.text import Fragment
+from adapters.database.tools import Action
 
 
 async def null_from_session(

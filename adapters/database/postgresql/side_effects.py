@@ -24,7 +24,7 @@ from adapters.database.side_effects.counters import RowCounter
 from adapters.database.side_effects.model import ROWS_MAX, Counts, TableEffect, excess
 from adapters.database.side_effects.monitor import Counters, Monitor
 from adapters.database.side_effects.related_rows import referenced_rows
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 from remit import Rejected
 
 SCANNED_BYTES_MAX: Final = 16 * 2**20

@@ -20,7 +20,7 @@ from adapters.database.preview.undo_policies import PolicyReads
 from adapters.database.preview.write_checks import WriteChecks
 from adapters.database.rows.catalog import Table
 from adapters.database.rows.changes import RowChange
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 from remit import ErrorCode, Rejected, RiskKind
 
 

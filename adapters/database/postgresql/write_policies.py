@@ -17,8 +17,8 @@ from adapters.database.rows.changes import Row, RowChange
 from adapters.database.rows.display import row_name
 from adapters.database.rows.source import RowSource
 from adapters.database.settings import quoted
-from adapters.database.statement.clauses import Action
 from adapters.database.statement.routine_code import tokens_of
+from adapters.database.tools import Action
 from remit import ErrorCode, Rejected
 
 _REMEDY: Final = "The operator must add or change a policy for the role {role}."

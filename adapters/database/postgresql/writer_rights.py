@@ -10,9 +10,9 @@ from typing import Any, Final
 from adapters.database.rows.catalog import Table, Trigger
 from adapters.database.rows.source import RowSource
 from adapters.database.settings import quoted
-from adapters.database.statement.clauses import Action
 from adapters.database.statement.routine_code import Reference, references, tokens_of
 from adapters.database.statement.text import Fragment
+from adapters.database.tools import Action
 
 _VISITS_MAX: Final = 200
 _SEARCH_PATH: Final = "SELECT current_setting('search_path')"

@@ -6,8 +6,8 @@ from adapters.database.preview.prediction import Effect, Mode
 from adapters.database.preview.trigger_adjustments import settable_columns, skips_row
 from adapters.database.rows.changes import Unknown
 from adapters.database.rows.dialect import Dialect
-from adapters.database.statement.clauses import Action
 from adapters.database.statement.routine_code import Reach
+from adapters.database.tools import Action
 from remit import RiskKind
 
 

@@ -27,7 +27,7 @@ from adapters.database.rows.catalog import Table, Trigger
 from adapters.database.rows.changes import Overlay, Row, RowChange, Unknown, by_table, pick, triggers_of
 from adapters.database.rows.dialect import column_list
 from adapters.database.rows.source import RowSource, TooManyRows
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 from remit import ErrorCode, Rejected, plural
 
 SAMPLE_ROWS: Final = 10

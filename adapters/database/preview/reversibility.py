@@ -10,7 +10,7 @@ from adapters.database.rows.cascades import BLOCKING
 from adapters.database.rows.catalog import Table
 from adapters.database.rows.changes import RowChange, by_table, known, pick
 from adapters.database.rows.source import RowSource
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 
 REVERSE: Final[dict[Action, Action]] = {"insert": "delete", "update": "update", "delete": "insert"}
 

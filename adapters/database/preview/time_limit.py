@@ -12,7 +12,7 @@ from typing import Any, Final
 from adapters.database.connection.client import Database
 from adapters.database.preview.findings import with_finding
 from adapters.database.settings import Settings
-from adapters.database.tools import ATTEMPT_S as ATTEMPT_S
+from adapters.database.tools import ATTEMPT_S
 from remit import Call, ErrorCode, Finding, Preview, Rejected, RiskKind, report_progress
 
 TOO_LARGE: Final = ErrorCode.TOO_LARGE_TO_PREVIEW

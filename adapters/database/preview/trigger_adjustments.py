@@ -10,9 +10,9 @@ from typing import Final
 
 from adapters.database.rows.catalog import Table, Trigger
 from adapters.database.rows.dialect import Dialect
-from adapters.database.statement.clauses import Action
 from adapters.database.statement.routine_code import Reach, reachable, starts_statement, tokens_of
 from adapters.database.statement.text import Fragment
+from adapters.database.tools import Action
 
 _WHOLE_ROW: Final = "*"
 

@@ -16,8 +16,9 @@ from adapters.database.rows.catalog import Table, Trigger
 from adapters.database.rows.dialect import Dialect
 from adapters.database.rows.display import joined
 from adapters.database.rows.source import RowSource
-from adapters.database.statement.clauses import ACTIONS, Action
+from adapters.database.statement.clauses import ACTIONS
 from adapters.database.statement.code_writes import CodeWrite, UnknownWrites
+from adapters.database.tools import Action
 from remit import ChangeList, ErrorCode, Rejected
 
 _TRIGGERS_NAMED_MAX: Final = 2

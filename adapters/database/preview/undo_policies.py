@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from adapters.database.preview.undo_triggers import Event
 from adapters.database.rows.catalog import Table
 from adapters.database.rows.display import joined
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 
 
 @dataclass

@@ -14,8 +14,9 @@ from adapters.database.rows.cascades import BLOCKING
 from adapters.database.rows.catalog import Name, Table, Trigger
 from adapters.database.rows.changes import RowChange, by_table
 from adapters.database.rows.source import RowSource
-from adapters.database.statement.clauses import ACTIONS, Action
+from adapters.database.statement.clauses import ACTIONS
 from adapters.database.statement.text import fold
+from adapters.database.tools import Action
 from remit import ErrorCode, Rejected
 
 Event = tuple[Table, Action, tuple[str, ...]]

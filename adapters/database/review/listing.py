@@ -19,7 +19,7 @@ from adapters.database.rows.catalog import Table
 from adapters.database.rows.changes import RowChange, pick
 from adapters.database.rows.display import ACTIONS, joined
 from adapters.database.rows.masking import all_without_secrets, without_secrets
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 from remit import Change, ChangeList, Headline, plural
 
 ENTRIES_MAX: Final = 50

@@ -14,7 +14,7 @@ from adapters.database.review.rules import UNCHANGED, Rule, quoted_value
 from adapters.database.rows.catalog import Table
 from adapters.database.rows.changes import Masked, Row, RowChange
 from adapters.database.rows.display import joined, shown, shown_safely
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 from remit import plural
 
 SUMMED_ROWS_MIN: Final = 4

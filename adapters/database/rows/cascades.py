@@ -11,7 +11,7 @@ from adapters.database.connection.rounds import together
 from adapters.database.rows.catalog import ForeignKey, Table
 from adapters.database.rows.changes import Row, RowChange, RowId, by_table, known, pick
 from adapters.database.rows.source import Match, RowSource
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 
 BLOCKING: Final = ("no action", "restrict")
 _PATHS_MAX: Final = 200

@@ -19,8 +19,8 @@ from adapters.database.privacy.secret_names import can_hold_text, is_unreviewed_
 from adapters.database.privacy.settings_tables import name_columns
 from adapters.database.rows.catalog_queries import CatalogQueries
 from adapters.database.settings import quoted
-from adapters.database.statement.clauses import Action
 from adapters.database.statement.code_writes import CodeWrite
+from adapters.database.tools import Action
 
 Name = tuple[str, str]
 Referential = Literal["no action", "restrict", "cascade", "set null", "set default"]

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from adapters.database.rows.catalog import Table
 from adapters.database.rows.changes import RowChange, pick
 from adapters.database.sets.columns import Columns, as_rows, only, positions_of, take, values_at
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 
 
 @dataclass(frozen=True)

@@ -33,7 +33,7 @@ from adapters.database.sets.columns import (
     take,
 )
 from adapters.database.settings import quoted
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 from adapters.database.undo.restorer import Restorer
 from adapters.database.write.verification import other_outcome
 from remit import Rejected

@@ -8,7 +8,7 @@ from fnmatch import fnmatchcase
 from typing import Final
 
 from adapters.database.privacy.column_types import Types
-from adapters.database.privacy.secret_names import looks_secret as looks_secret
+from adapters.database.privacy.secret_names import looks_secret
 from adapters.database.privacy.settings_tables import with_settings_tables
 from adapters.database.settings import Settings
 from adapters.database.setup.copies import ColumnName, DataFlow

@@ -10,7 +10,7 @@ from typing import Any, Final
 from adapters.database.rows.catalog import Table
 from adapters.database.rows.changes import RowChange, pick
 from adapters.database.rows.source import RowSource
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 from remit import Rejected
 
 ROWS_MAX: Final = 1_000

@@ -19,9 +19,9 @@ from adapters.database.rows.source import RowSource
 from adapters.database.side_effects.model import ROWS_MAX, Counts, TableEffect, excess
 from adapters.database.side_effects.monitor import WHOLE_DATABASE, Counters, Monitor
 from adapters.database.sqlite.conflicts import Conflicts, conflicts_of
-from adapters.database.statement.clauses import Action
 from adapters.database.statement.code_writes import UnknownWrites
 from adapters.database.statement.text import fold, tokenize
+from adapters.database.tools import Action
 
 _NEW_VERSION: Final = "updated"
 _CONFLICT: Final = "conflict"

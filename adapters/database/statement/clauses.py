@@ -9,7 +9,7 @@ from typing import Final
 
 from adapters.database.statement.administration import ADMINISTRATION, about_administration
 from adapters.database.statement.text import Fragment, tokenize_request
-from adapters.database.tools import Action as Action
+from adapters.database.tools import Action
 from remit import ErrorCode, Rejected
 
 ACTIONS: Final[tuple[Action, ...]] = ("insert", "update", "delete")

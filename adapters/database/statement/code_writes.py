@@ -6,9 +6,10 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from adapters.database.statement.clauses import ACTIONS, Action
+from adapters.database.statement.clauses import ACTIONS
 from adapters.database.statement.conditions import conjuncts
 from adapters.database.statement.text import Fragment
+from adapters.database.tools import Action
 
 _BEFORE_OTHER_UPDATE: Final = ("for", "key", "do")
 """These words make UPDATE a row lock, or a part of an INSERT."""

@@ -10,7 +10,7 @@ import re
 from typing import Final
 
 from adapters.database.rows.catalog import Name, Table
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 
 _NAME: Final = r"""(?:`[^`]+`|"[^"]+"|[\w$]++)"""
 _QUALIFIED: Final = rf"(?:({_NAME})\s*\.\s*)?({_NAME})"

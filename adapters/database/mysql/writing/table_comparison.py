@@ -15,7 +15,7 @@ from adapters.database.rows.source import RowSource
 from adapters.database.settings import quoted
 from adapters.database.side_effects.model import ROWS_MAX, TableEffect
 from adapters.database.side_effects.related_rows import referenced_rows
-from adapters.database.statement.clauses import Action
+from adapters.database.tools import Action
 
 SCANNED_ROWS_MAX: Final = 10_000
 """Of a larger table, only the newest rows and those related to the listed ones are compared."""

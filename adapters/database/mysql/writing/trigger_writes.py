@@ -11,7 +11,8 @@ from adapters.database.mysql.inspection.stored_code import write_actions
 from adapters.database.rows.cascades import paths
 from adapters.database.rows.catalog import Name, Table
 from adapters.database.rows.source import RowSource
-from adapters.database.statement.clauses import ACTIONS, Action
+from adapters.database.statement.clauses import ACTIONS
+from adapters.database.tools import Action
 
 
 @dataclass
