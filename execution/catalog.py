@@ -385,6 +385,8 @@ class ServerTool:
     """Its name, its HTTP method or a pair says that it deletes something."""
     updates_through_pair: bool = False
     """Its updates are shown and undone only as far as a paired read shows the object."""
+    replaces_text: bool = False
+    """It sets a value that Remit reads first, and that can be a long text."""
     needs_approval: Callable[[Mapping[str, Any]], bool] = lambda arguments: False
     """For a read, whether a call with these arguments is a proposal of the intent with the same name."""
 

@@ -31,6 +31,7 @@ from execution.core.calls.batches import reported_progress, since_last_batch
 from execution.core.calls.late_pivots import LANDED_LATE
 from execution.core.calls.order import SHIFTED_BY
 from execution.core.calls.risks import NEW_RISK
+from execution.core.calls.unread import NOW_READABLE
 from execution.core.command import Attempt, SagaState
 from execution.core.decisions import decide
 from execution.core.decisions.apply import (
@@ -264,8 +265,8 @@ async def _record_unprepared(leased: LeasedSaga, command_id: str, refusal: Refus
     if refusal.code.startswith(SHIFTED_BY):
         return await return_for_approval(leased, command_id, refusal.code, SHIFTED_BY.rstrip(":"))
     # After a write the preview cannot be replaced, so asking again would show nothing new.
-    if refusal.code == NEW_RISK and is_untouched(leased.saga):
-        return await return_for_approval(leased, command_id, NEW_RISK, NEW_RISK)
+    if refusal.code in (NEW_RISK, NOW_READABLE) and is_untouched(leased.saga):
+        return await return_for_approval(leased, command_id, refusal.code, refusal.code)
     if refusal.failure in (FailureClass.BUSINESS, FailureClass.CONFLICT):
         asked_again = await ask_again_if_changed(leased, command_id)
         if isinstance(asked_again, CannotTell):

@@ -24,6 +24,7 @@ from execution.core.calls.findings import texts_to_be_seen
 from execution.core.calls.footprint import previewed_write
 from execution.core.calls.order import outdated_by
 from execution.core.calls.refusals import CONTEXT_SWITCHED
+from execution.core.calls.unread import has_become_readable
 from execution.core.command import Approval, SagaState, parse_params, parse_receipt
 from execution.core.decisions.apply import record_message
 from execution.core.decisions.schedules import signed_renewal_ms
@@ -63,6 +64,7 @@ from execution.store.incarnation import expiry_clock_ms
 DIFFERS: Final = "it differs from what the approver of the plan saw"
 _READ_DIFFERS: Final = "a check has read something else than the approver of the plan saw"
 _NOT_FORESEEN: Final = "its effect depends on earlier calls, and is not what the plan's page could show"
+_NOW_READABLE: Final = "Remit can now read what it replaces, which the plan's page could not show"
 _UNSHOWN_WARNING: Final = "it has a warning that the plan's page did not show"
 _OWN_CHANGE: Final = "another command has changed the same values since"
 PLAN_STOPPED: Final = "the plan was stopped"
@@ -300,6 +302,8 @@ def call_problem(catalog: Catalog, evidence: CallEvidence, saga: SagaState) -> s
     read = {row.command_type: full_receipt(saga, parse_receipt(row.receipt or "")) for row in gates}
     is_high_risk = catalog.risk_minimum(root).risk == "high"
     for gate, shown in evidence.preview.receipts.items():
+        if has_become_readable(shown.data, read.get(gate, NOTHING_READ).data):
+            return _NOW_READABLE
         if not covers_turn(shown, read.get(gate, NOTHING_READ), is_high_risk=is_high_risk):
             if is_provisional(shown):
                 return _NOT_FORESEEN

@@ -18,6 +18,7 @@ from typing import Any, Final
 
 from execution.core.calls.call_risks import why_no_rule_approves
 from execution.core.calls.requests import SAME_VALUES_AS
+from execution.core.calls.signed_changes import shortens_text
 from execution.core.command import SagaState
 from execution.core.events import canonical
 from execution.core.plans.groups import link_of
@@ -57,6 +58,7 @@ _OPTIONAL_TERMS: Final = (
     "plans",
     "on_site",
     "trigger_tables",
+    "keeps_text",
 )
 _TOOL_TERMS: Final = frozenset({"definition", "places", "under", "free", "where", "on_site"})
 _BARRED: Final = {
@@ -109,6 +111,7 @@ class RuleTerms:
     plans: whether it also approves the calls of a plan, each at its turn. Such a plan is never rolled back.
     on_site: the site of the URL in each of these fields. A request needs at least one of them, and may lack the others.
     trigger_tables: for each place of a database, the tables whose rows triggers may update or delete.
+    keeps_text: a write that shortens a text by much waits for a person.
     """
 
     name: str
@@ -139,6 +142,7 @@ class RuleTerms:
     pictures: bool = False
     new_tags: bool = False
     trigger_tables: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    keeps_text: bool = False
 
     def __post_init__(self) -> None:
         parse_limits(self.preview)
@@ -181,7 +185,14 @@ class RuleTerms:
         named = {*self.same, *(name.partition(".")[0] for name in (*self.where, *self.under, *self.on_site))}
         if self.free is not None and not named.union(self.free).issuperset(arguments):
             return "it does not cover all of these arguments"
+        if self.keeps_text and shortens_text(subject):
+            return "the write shortens a text by much"
         return fact_mismatch(self.fact_limits, subject) if self.preview else None
+
+    def folder_values(self, subject: Mapping[str, Any], name: str) -> list[str]:
+        """Return the paths or URLs in a field of `under`, for a request that these terms cover."""
+        value = _subject_field(subject, name)
+        return value if isinstance(value, list) else [value]
 
     def _stays_on_site(self, subject: Mapping[str, Any]) -> bool:
         urls = {name: _subject_field(subject, name) for name in self.on_site}

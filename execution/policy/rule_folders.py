@@ -32,6 +32,11 @@ def is_under(value: object, folder: str) -> bool:
     return bool(below or outer[0]) and not any(_as_resolved(each).startswith(".") for each in below)
 
 
+def is_same_name(first: str, second: str) -> bool:
+    """Whether some server takes two segments for the same name."""
+    return _as_resolved(first) == _as_resolved(second)
+
+
 def is_folder(text: str) -> bool:
     """Whether a rule can name this folder: an absolute path, or a URL without a login, query or fragment."""
     return _split(text, is_folder=True) is not None

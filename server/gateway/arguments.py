@@ -607,10 +607,21 @@ def decode_as_schema_type(value: Any, schema_type: str) -> Any:
             )
         except strict_json.StrictJsonError, UnicodeEncodeError:
             return value
+        if type(decoded) is wanted:
+            refuse_rounded_numbers(text)
     if wanted is int and isinstance(decoded, float) and decoded.is_integer():
         return int(decoded)  # JSON Schema counts 1.0 as an integer, and some hosts have only floats
     fits = type(decoded) is wanted or (wanted is float and type(decoded) is int)
     return decoded if decoded is None or fits else value
+
+
+def refuse_rounded_numbers(json_text: str) -> None:
+    """Raise GatewayRefused if decoding this valid JSON loses digits, as `parse_message` does for a whole request."""
+    try:
+        json.loads(json_text, parse_float=strict_json.exact_float)
+    except strict_json.StrictJsonError:
+        fix = "A number has more digits than a 64-bit float holds. Round it, or send it to a field that takes a string."
+        raise GatewayRefused(standard_refusal("invalid_argument", field="arguments", fix=fix)) from None
 
 
 def input_schema(model: type[StrictArguments]) -> dict[str, Any]:

@@ -24,6 +24,7 @@ from server.gateway.arguments import (
     check_nesting,
     explain_validation_error,
     normalize_arguments,
+    refuse_rounded_numbers,
     with_proposal_options,
 )
 from server.gateway.custom_arguments import ProposalOptions
@@ -130,6 +131,7 @@ def normalize_options(given: Mapping[str, Any]) -> dict[str, Any]:
         with suppress(ValueError, RecursionError):
             decoded = json.loads(arguments or "{}")
             json.dumps(decoded, allow_nan=False, ensure_ascii=False).encode()  # refuses NaN and lone surrogates
+            refuse_rounded_numbers(arguments or "{}")
             arguments = decoded
     return normalize_arguments(_WrappedToolOptions, options) | ({} if arguments is None else {"arguments": arguments})
 

@@ -16,6 +16,8 @@ from execution.text.diffs.lost_text import describe_lost_lines
 UNKNOWN: Final = ChangeList((Change(kind="call", name="", action=ChangeAction.UNKNOWN),), is_complete=False)
 PLAIN_KIND: Final = "object"
 """The kind of an object about which nothing more is known."""
+SHORTENED: Final = "shortened"
+"""Ends the first entry of a preview's lost texts if one of them becomes much shorter."""
 _LOSES_TEXT_SHOWN: Final = "removes or replaces much of the text shown"
 
 
@@ -67,16 +69,26 @@ def is_exception(summary: str) -> bool:
     return summary.startswith("Exception: ")
 
 
+def shortens_text(subject: Mapping[str, Any]) -> bool:
+    """Whether a check in an approval's subject has found that the write shortens a text by much."""
+    previews = (PreviewData.of(result["data"]) for result in subject.get("facts", {}).values())
+    return any(SHORTENED in loss[2:] for preview in previews for loss in _lost_texts(preview))
+
+
+def _lost_texts(preview: PreviewData) -> list[list[str]]:
+    try:
+        return list(json.loads(preview.lost_text_json or "[]"))
+    except ValueError:  # a mask has cut through the JSON
+        return [["", "removes much of a text", SHORTENED]]
+
+
 def _with_lost_text(listed: ChangeList, preview: PreviewData) -> ChangeList:
     """Add the losses that no caution names yet to the first change, because every screen shows cautions first."""
     if preview.lost_text_json is None or not listed.changes:
         return listed
-    try:
-        losses = json.loads(preview.lost_text_json)
-    except ValueError:  # a mask has cut through the JSON
-        losses = [["", "removes much of a text"]]
+    losses = _lost_texts(preview)
     named = " ".join(change.caution for change in listed.changes)
-    phrases = [f"in {place}, it {loss}" if place else loss for place, loss in losses if loss not in named]
+    phrases = [f"in {place}, it {loss}" if place else loss for place, loss, *_ in losses if loss not in named]
     first, *others = listed.changes
     if first.caution not in ("", _LOSES_TEXT_SHOWN):
         phrases.append(first.caution)

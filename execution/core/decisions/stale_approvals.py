@@ -12,6 +12,7 @@ from _remit.error_codes import ErrorCode
 from execution.core.calls.choices import PUT_BACK
 from execution.core.calls.order import CHANGED_BY, SHIFTED_BY
 from execution.core.calls.risks import NEW_RISK
+from execution.core.calls.unread import NOW_READABLE
 from execution.core.command import SagaState
 from execution.core.plans.groups import progress_of
 from execution.core.root_kinds import Kind
@@ -23,7 +24,16 @@ OUTDATED: Final = "outdated"
 """The reason with which an approver has a waiting request replaced, because its objects have changed."""
 WAIVED: Final = "waived"
 """The same, if the new preview need not guard the fields that have changed."""
-_OUTDATES_PREVIEW: Final = (STALE, OUTDATED, WAIVED, NEW_RISK, ErrorCode.CHOICE_NEEDED, "policy", "run_time_missed")
+_OUTDATES_PREVIEW: Final = (
+    STALE,
+    OUTDATED,
+    WAIVED,
+    NEW_RISK,
+    NOW_READABLE,
+    ErrorCode.CHOICE_NEEDED,
+    "policy",
+    "run_time_missed",
+)
 
 
 def has_stale_approval(saga: SagaState, now_ms: int) -> bool:

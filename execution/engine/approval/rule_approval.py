@@ -45,6 +45,7 @@ from execution.core.states import ApprovalState, Blocker, CommandKind, State
 from execution.core.unit_of_work import CommitUnit, UnitOfWork
 from execution.engine.approval.cumulative_effects import same_effect_needs_person
 from execution.engine.approval.proposed_state import ask_person
+from execution.engine.approval.rule_links import link_mismatch
 from execution.engine.hooks import Guard
 from execution.engine.leased_saga import LeasedSaga, WorkerContext
 from execution.policy.approval_rules import (
@@ -218,7 +219,12 @@ def _rule_mismatch(
         # A command's hash also depends on the fields that it names, and the fence checks it. A rule has the site's.
         site_policy = leased.env.catalog.intents[leased.definition.intent].policy({"site": saga.root.site})
         subject = {**subject, "policy_hash": site_policy}
-    return rule.out_of_scope_reason(saga, subject, approvers, is_resend=is_resend)
+    mismatch = rule.out_of_scope_reason(saga, subject, approvers, is_resend=is_resend)
+    server = leased.env.catalog.servers.get(saga.root.object_kind)
+    terms = rule.terms_for(rule_subject(saga.root))
+    if mismatch is None and terms is not None and server is not None and server.is_local:
+        return link_mismatch(terms, subject)
+    return mismatch
 
 
 def _is_reserved(first: Approval, rule: ApprovalRule, subject: dict[str, Any]) -> bool:

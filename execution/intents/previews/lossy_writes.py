@@ -6,21 +6,31 @@ Every kind of system comes here with the whole values before and after the write
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from execution.core.calls.changes import Change, ChangeAction, ChangeList
 from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.refusals import CREDENTIAL_MASK, CUT_TEXT, MASK_WRITTEN_BACK, REFUSALS, describe_placeholder
+from execution.core.calls.signed_changes import SHORTENED
 from execution.core.events import canonical
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.intents.redaction import contains_secret, mask_secrets, masks_in, secrets_of, with_secret_patterns
 from execution.text.diffs.cut_text import has_cut_mark, is_cut_copy, unmarked_cut
-from execution.text.diffs.lost_text import describe_large_loss
+from execution.text.diffs.lost_text import describe_large_loss, is_shortened
 from execution.text.diffs.text_pairs import text_pairs
 from execution.text.plurals import plural
 
 _NAMED_MAX: Final = 3
 _NAME_CHARS_MAX: Final = 80
+
+
+class _Loss(NamedTuple):
+    """Where a text loses much, and how much. `is_cut_off`: it now stops where a read cuts it."""
+
+    place: str
+    phrase: str
+    is_cut_off: bool
+    is_shortened: bool
 
 
 def refuse_cut_text(before: Any, after: Any) -> None:
@@ -81,21 +91,23 @@ def _fields(edits: Iterable[tuple[str, Any, Any]], secrets: Collection[str]) -> 
     losses = list(_losses(edits))
     if not losses:
         return PreviewData()
-    losses.sort(key=lambda each: not each[2])
-    phrases = [[_shown(place, secrets), loss] for place, loss, _ in losses[:_NAMED_MAX]]
+    losses.sort(key=lambda each: (not each.is_cut_off, not each.is_shortened))
+    phrases = [[_shown(each.place, secrets), each.phrase] for each in losses[:_NAMED_MAX]]
+    if any(each.is_shortened for each in losses):
+        phrases[0].append(SHORTENED)
     if rest := len(losses) - len(phrases):
         phrases.append(["", f"also removes much of {rest:,} more {plural('text', rest)}"])
-    has_cut_text = any(is_cut_off for _, _, is_cut_off in losses)
+    has_cut_text = any(each.is_cut_off for each in losses)
     return PreviewData(lost_text_json=canonical(phrases), is_cut_off=has_cut_text or None)
 
 
-def _losses(edits: Iterable[tuple[str, Any, Any]]) -> Iterator[tuple[str, str, bool]]:
-    """Yield where a text loses much, how much, and whether it now stops where a read cuts it."""
+def _losses(edits: Iterable[tuple[str, Any, Any]]) -> Iterator[_Loss]:
     for name, before, after in edits:
         for pair in text_pairs(before, after):
             if loss := describe_large_loss(pair.before, pair.after):
                 place = " of ".join(filter(None, [pair.path and f"`{pair.path}`", name]))
-                yield place, loss, bool(unmarked_cut(pair.after, pair.before))
+                is_cut_off = bool(unmarked_cut(pair.after, pair.before))
+                yield _Loss(place, loss, is_cut_off, is_shortened(pair.before, pair.after))
 
 
 def _shown(place: str, secrets: Collection[str]) -> str:

@@ -13,6 +13,8 @@ _LOST_CHARS_MIN: Final = 1_000
 """So is this many characters, not counting whitespace."""
 _SHORT_CHARS: Final = 200
 """A field's text that becomes this much shorter is notable if that is a quarter of it."""
+_SHORTENED: Final = ((200, 0.5), (1_000, 0.25), (3_000, 0.0))
+"""A text is shortened by much if it loses one of these numbers of characters, and that share of its length."""
 _LINE_CHARS_MAX: Final = 200
 """A count of longer lines says little about how much is lost."""
 
@@ -42,6 +44,17 @@ def describe_large_loss(before: str, after: str) -> str:
     return ""
 
 
+def is_shortened(before: str, after: str) -> bool:
+    """Whether more is gone than everyday editing removes. A rewrite of the same length does not count."""
+    old_chars = _visible_chars(before)
+    lost = old_chars - _visible_chars(after)
+    return any(lost >= chars and lost >= share * old_chars for chars, share in _SHORTENED)
+
+
+def _visible_chars(text: str) -> int:
+    return sum(map(len, text.split()))
+
+
 def _unmarked_cut(text: str, stored: str) -> int:
     from execution.text.diffs.cut_text import unmarked_cut  # a list of commands does not need it
 
@@ -49,8 +62,8 @@ def _unmarked_cut(text: str, stored: str) -> int:
 
 
 def _is_much_shorter(before: str, after: str) -> bool:
-    old_chars, new_chars = (sum(map(len, text.split())) for text in (before, after))
-    lost = old_chars - new_chars
+    old_chars = _visible_chars(before)
+    lost = old_chars - _visible_chars(after)
     if len(after) >= len(before):
         return False
     return lost >= _LOST_CHARS_MIN or (lost >= _SHORT_CHARS and 4 * lost >= old_chars)

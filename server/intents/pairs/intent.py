@@ -14,10 +14,11 @@ from execution.catalog import Place
 from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.read_back import NOTICE, READ_BACK, REMARK, SHOWN_OTHERWISE, was_accepted
 from execution.core.calls.readings import CURRENT, WRITE_NOT_SHOWN, Readings, is_same_state
+from execution.core.calls.unread import NOW_READABLE, is_unread
 from execution.core.command import StepContext
 from execution.core.decisions.restored_steps import STATE_NOT_RECORDED
 from execution.core.definition import Action, CheckFinding
-from execution.core.outcomes import CannotTell, LookupResult, Present, Receipt, Unprepared
+from execution.core.outcomes import CannotTell, FailureClass, LookupResult, Present, Receipt, Unprepared
 from execution.intents.calls import AnyContext, BoundIntent, Hooks
 from execution.intents.model import Check, Compensation, Intent, Step
 from execution.intents.objects.restored_calls import has_only_placeholders, read_for_restore
@@ -35,8 +36,9 @@ from server.intents.pairs.additions import as_on_page
 from server.intents.pairs.inverse import PairInverse
 from server.intents.pairs.naming import name_of
 from server.intents.pairs.observation import with_observation
-from server.intents.pairs.preview import preview_call
+from server.intents.pairs.preview import preview_call, read_for_page
 from server.intents.pairs.proof import ProvingWatch
+from server.intents.pairs.responses import NotShown
 from server.intents.pairs.shifted_parts import require_same_part
 from server.intents.pairs.state import NAME, ObjectState
 from server.intents.pairs.table import Tool
@@ -176,6 +178,8 @@ class _PairedBinding(WatchedBinding):
         return replace(context, receipts={**context.receipts, PLANNED.upper(): result})
 
     async def read_approved_state(self, ctx: AnyContext, ports: Ports, context: StepContext) -> Readings:
+        if await self._has_become_readable(ctx):
+            raise Unprepared(FailureClass.BUSINESS, NOW_READABLE)
         state = await self.watch.read_state(ctx, is_patient=True)
         before = readings_of(state)
         compared = before
@@ -190,6 +194,17 @@ class _PairedBinding(WatchedBinding):
                 raise changed_since_page(state, ctx) from None
             raise
         return before
+
+    async def _has_become_readable(self, ctx: AnyContext) -> bool:
+        signed = ctx.results.get(CHANGED)
+        call = self.watch.call_of(ctx)
+        if signed is None or call is None or not is_unread(signed.data):
+            return False
+        try:
+            state, _ = await read_for_page(self.watch, call, ctx)
+        except NotShown:
+            return False
+        return state.item is not None
 
     async def settle_tool_error(self, ctx: AnyContext, before: Readings, receipt: Receipt) -> Receipt:
         """A tool can fail after its write was stored, for example when its own back end answers with 504."""

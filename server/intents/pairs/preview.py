@@ -15,6 +15,7 @@ from execution.core.calls.check_fields import PreviewData, WarningKind
 from execution.core.calls.readings import ABSENT, CURRENT, Reading
 from execution.core.calls.refusals import CUT_TEXT, has_cut_text
 from execution.core.calls.risk_kinds import RiskKind
+from execution.core.calls.unread import UNREAD_FIELD
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.core.plans.projection import active_projection
 from execution.core.stale_reads.replacements import report_replacements
@@ -44,7 +45,7 @@ from server.intents.pairs.planned import EarlierCalls, after_earlier_calls, foll
 from server.intents.pairs.promises import first_terms, renewed_terms
 from server.intents.pairs.reach import doubt_about_reach
 from server.intents.pairs.replacements import UNREAD_OBJECT, PairedValues
-from server.intents.pairs.responses import FAILED, NotShown
+from server.intents.pairs.responses import FAILED, NotShown, ReadFailed
 from server.intents.pairs.restore import altered_labels
 from server.intents.pairs.state import NAME, NAME_LABEL, ObjectState
 from server.intents.pairs.surroundings import location_labels
@@ -53,6 +54,8 @@ from server.intents.pairs.watch import PLANNED, PairWatch, not_readable
 
 PAGE_READ_S: Final = 10.0
 """How long a proposal waits for its diff."""
+PAGE_PAUSES_S: Final = (0.25, 1.0)
+"""The pauses before a failed read is made again within that time."""
 _KEPT_MAX: Final = 500
 _UNGUARDED: Final = "If someone changes it before the call runs, their change may be overwritten"
 _NO_GUARD: Final = "does not check for other people's edits"
@@ -97,16 +100,33 @@ def _was_absent_in_plan(ctx: DeclaredContext) -> bool:
     return PLANNED in ctx.results and PreviewData.of(ctx.results[PLANNED].data).state_digest == ABSENT.digest
 
 
-async def _first_preview(watch: PairWatch, inverse: PairInverse, call: PairedCall, ctx: DeclaredContext) -> PreviewData:
+async def read_for_page(
+    watch: PairWatch, call: PairedCall, ctx: DeclaredContext
+) -> tuple[ObjectState, PartialList | None]:
+    """Read the object within a page's time, and try again after an error. Raises NotShown."""
     try:
         async with asyncio.timeout(PAGE_READ_S):
-            state, page = await watch.fetch(call, ctx)
+            for pause_s in PAGE_PAUSES_S:
+                try:
+                    return await watch.fetch(call, ctx)
+                except ReadFailed:
+                    await asyncio.sleep(pause_s)
+                except Unprepared as error:
+                    if error.failure is not FailureClass.TRANSIENT or (error.retry_after_s or 0) >= PAGE_READ_S:
+                        raise
+                    await asyncio.sleep(max(pause_s, error.retry_after_s or 0))
+            return await watch.fetch(call, ctx)
+    except Unprepared:
+        raise NotShown(FAILED) from None
+    except TimeoutError:
+        raise NotShown("the read took too long") from None
+
+
+async def _first_preview(watch: PairWatch, inverse: PairInverse, call: PairedCall, ctx: DeclaredContext) -> PreviewData:
+    try:
+        state, page = await read_for_page(watch, call, ctx)
     except NotShown as error:
         return _unread(call, ctx, str(error))
-    except Unprepared:
-        return _unread(call, ctx, FAILED)
-    except TimeoutError:
-        return _unread(call, ctx, "the read took too long")
     second = await _second_reading(watch, state, ctx)
     return _describe(watch, state.under(first_terms(state, second, ctx)), page, inverse, ctx)
 
@@ -145,7 +165,10 @@ def _unread(call: PairedCall, ctx: DeclaredContext, reason: str) -> PreviewData:
         _refuse_uncompared_cut_text(call, call.given, ctx)
         may_create = reason == _NOT_FOUND and not call.deletes_something
         report_replacements(lambda: None if may_create else UNREAD_OBJECT)
-        return _unguarded(call, ctx, problem, may_create=may_create)
+        projection = active_projection()
+        # An earlier call of the plan may create it. The call is previewed again at its turn.
+        is_expected = reason == _NOT_FOUND and bool(projection and projection.has_call_on(call.tool.declaration.name))
+        return _unguarded(call, ctx, problem, may_create=may_create, is_expected=is_expected)
     unknown = Change(kind=call.pair.noun, name="", action=ChangeAction.UNKNOWN)
     return PreviewData(changes_json=_as_json(ChangeList((unknown,), notes=(f"{problem}.", _ONLY_NAMED)), ctx))
 
@@ -157,7 +180,9 @@ def _refuse_uncompared_cut_text(call: PairedCall, values: Any, ctx: DeclaredCont
         raise Unprepared(FailureClass.BUSINESS, CUT_TEXT)
 
 
-def _unguarded(call: PairedCall, ctx: DeclaredContext, problem: str, *, may_create: bool) -> PreviewData:
+def _unguarded(
+    call: PairedCall, ctx: DeclaredContext, problem: str, *, may_create: bool, is_expected: bool
+) -> PreviewData:
     text = f"{problem}. Whatever the call replaces or deletes is not shown or saved. {_UNGUARDED}"
     if may_create:
         text = (
@@ -172,10 +197,11 @@ def _unguarded(call: PairedCall, ctx: DeclaredContext, problem: str, *, may_crea
         change = replace(change, caution=text)
     preview = PreviewData(
         is_advisory=True,
-        caution_kind=None if may_create or warning else RiskKind.BLIND.value,
+        caution_kind=None if (may_create and is_expected) or warning else RiskKind.BLIND.value,
         difference=f"{problem}.",  # explains why a plan stops here, if its page had a diff
         outlook_json=outlook_json(UndoOutlook(kind="final", note=NOT_READ)),
         changes_json=_as_json(ChangeList((change,)), ctx),
+        others={} if is_expected else {UNREAD_FIELD: True},
     )
     return preview.with_warning(warning, WarningKind.LOSS)
 

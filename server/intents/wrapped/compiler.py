@@ -348,6 +348,7 @@ def _server_tool(tool: WrappedTool, places: Collection[str], *, asks_for_urls: b
         has_undo=_has_undo(tool.declaration) or any(map(_may_be_undone, tool.pairs)),
         deletes=names_deletion(tool.name, *methods, *actions),
         updates_through_pair="update" in actions,
+        replaces_text="update" in actions or bool(tool.declaration.current and tool.declaration.current.proposed),
     )
 
 

@@ -12,6 +12,7 @@ from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.order import held_after, is_held_by_paths, outdated_by
 from execution.core.calls.risks import NEW_RISK
 from execution.core.calls.tools import wrapped_tool_name
+from execution.core.calls.unread import NOW_READABLE
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.decisions.restored_steps import NOTHING_CHANGED, asks_whether_it_ran
 from execution.core.decisions.stale_approvals import OUTDATED, STALE, WAIVED, is_untouched
@@ -43,6 +44,7 @@ _ASKED_AGAIN: Final = {
     WAIVED: "That approval was for an earlier preview, so it no longer counts.",
     ErrorCode.CHOICE_NEEDED: "Triggers then changed values that need your choice, so the undo was rolled back.",
     NEW_RISK: "A new warning came up after that approval, so Remit asks again.",
+    NOW_READABLE: "That page could not show what the call replaces. Remit can read it now, so it asks again.",
     REVISED: "The draft was changed in WordPress since then.",
     "withdrawn": "That approval was withdrawn.",
     ErrorCode.ARTICLE_CHANGED: "The article has changed since then.",

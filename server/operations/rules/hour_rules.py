@@ -93,6 +93,7 @@ class HourOffer:
             until_ms=at.clock.now_ms() + SHORT_RULE_S * 1000,
             reason=SIMILAR_TO + root.command_id,
             plans=True,
+            keeps_text=True,
         )
         by_tool = {}
         for tool, confinement in offer.covered.items():

@@ -66,7 +66,9 @@ def _what_asks(hour: HourOffer) -> str:
     if any(offer.site for offer in hour.servers):
         elsewhere.append("other sites")
     listed = ", ".join([*elsewhere, *hour.other_systems, "undos", "repeats of an earlier change"])
-    sentences = [f"{listed[0].upper()}{listed[1:]}, and calls that may destroy something unseen."]
+    sentences = [
+        f"{listed[0].upper()}{listed[1:]}, and calls that shorten a text by much or may destroy something unseen."
+    ]
     for reason, why in _WHY.items():
         tools = [tool for offer in hour.servers for tool, own in offer.uncovered.items() if own is reason]
         if tools:
@@ -92,6 +94,6 @@ def _cautions(hour: HourOffer) -> Iterator[str]:
     elif any(each.site_fields for each in covered):
         yield "A redirect can lead to another site."
     if any(each.folder_fields for each in covered):
-        yield "Edited files can run as code, and a symbolic link can lead out of the folder."
+        yield "Edited files can run as code, and on a remote server a symbolic link can lead out of the folder."
     if any(each.takes_any_file for each in covered):
         yield "Staging covers any file of the repository, including hidden ones."

@@ -89,6 +89,7 @@ class RuleView:
             "new_tags": terms.new_tags,
             "request_ids": terms.request_ids,
             "plans": terms.plans,
+            "keeps_text": terms.keeps_text,
             "trigger_tables": terms.trigger_tables,
             "facts": [asdict(limit) for limit in terms.fact_limits],
             "covers": {
@@ -157,6 +158,7 @@ def describe_conditions(tools: Sequence[RuleTerms]) -> list[str]:
         *(f"{name} is the same as in the approved call" for name in shared.same),
         *filter(None, [describe_limits(shared.fact_limits)]),
         *_trigger_conditions(shared),
+        *(["no text becomes much shorter"] if shared.keeps_text else []),
     ]
 
 
@@ -242,7 +244,8 @@ def risks_of_rule(at: Installation, rule: ApprovalRule) -> ToolRisks:
         return {}
     intents = intents_by_name(at)
     covered = rule.terms.by_intent(rule.act.subject)
-    return tool_risks(at, [name for name, terms in covered.items() if _is_current(intents.get(name), terms)])
+    names = [name for name, terms in covered.items() if _is_current(intents.get(name), terms)]
+    return tool_risks(at, names, keeps_text=rule.terms.keeps_text)
 
 
 async def active_rule_risks(at: Installation) -> dict[str, ToolRisks]:

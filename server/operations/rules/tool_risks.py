@@ -19,6 +19,7 @@ _SENTENCES: Final = {
     RiskKind.LIMITED_UNDO: (
         "A field that its read omits is neither shown nor put back. Some updates, such as renames, have no undo."
     ),
+    RiskKind.LOST_VALUE: "It can remove most of a text, and the rule approves that too.",
     RiskKind.DOUBT: "If that read shows no lasting ID, a call may reach another object.",
     RiskKind.NOTE: (
         "The database's triggers can insert rows anywhere, and update or delete only those of tables that the rule "
@@ -27,15 +28,19 @@ _SENTENCES: Final = {
 }
 
 
-def tool_risks(at: Installation, names: Iterable[str]) -> ToolRisks:
-    """Return the risks of those of these intents that have any, deletions first."""
+def tool_risks(at: Installation, names: Iterable[str], *, keeps_text: bool = False) -> ToolRisks:
+    """Return the risks of those of these intents that have any, deletions first. `keeps_text` is the rule's term."""
     intents = intents_by_name(at)
     found = {}
     for name in names:
         intent = intents.get(name)
         if intent is None or intent.is_harmless:
             continue
-        if kinds := _kinds_of(at, name, has_undo=intent.undo is not None):
+        kinds = _kinds_of(at, name, has_undo=intent.undo is not None)
+        tool = server_tool(at, name)
+        if tool is not None and tool.replaces_text and not keeps_text:
+            kinds.append(RiskKind.LOST_VALUE)
+        if kinds:
             found[name] = kinds
     return dict(sorted(found.items(), key=lambda item: (RiskKind.DELETION not in item[1], item[0])))
 

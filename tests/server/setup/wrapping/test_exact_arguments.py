@@ -142,3 +142,19 @@ def test_the_page_does_not_rearrange_nested_members():
     assert [path for path, _ in block.rows] == paths
     (table,) = argument_blocks({"keys": [{"date": 1, "url": 1}]})
     assert table.columns == ["date", "url"]
+
+
+async def test_a_long_decimal_in_arguments_that_arrive_as_text_is_refused_and_not_rounded(desk, tmp_path):
+    received = await wrap_server(desk, tmp_path)
+    long_text = '{"amount": 1234567.123456789012}'
+    calls_text = f'[{{"tool": "propose_docs_store", "arguments": {long_text}}}]'
+    async with serving(desk) as agent:
+        refusals = [
+            await agent.send("propose_docs_store", {"arguments": long_text}),
+            await propose_plan(agent, long_text),
+            await agent.send("propose_plan", {"title": "Store", "calls": calls_text}),
+        ]
+        assert [each.get("code") for each in refusals] == ["invalid_argument"] * 3
+        assert all("more digits" in each["fix"] for each in refusals)
+        await agent.run("docs_store", '{"amount": 19.90}')
+    assert received() == [{"amount": 19.9}]

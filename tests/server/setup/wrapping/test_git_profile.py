@@ -121,3 +121,16 @@ def test_the_status_is_understood_in_color_and_not_in_the_short_format(tmp_path)
     assert read("git_head")["is_busy"]
     git(repository, "commit", "-qm", "Merge")
     assert read("git_head") == {"name": git(repository, "branch", "--show-current")[0], "is_busy": False}
+
+
+async def test_the_undo_of_staging_leaves_what_a_person_stages_while_it_waits(desk, folder):
+    repository = new_repository(folder / "app")
+    for name in ("theirs", "mine"):
+        (repository / name).write_text(name)
+    async with serving(desk) as agent:
+        done = await agent.run(*on(repository, "add", files=["theirs"]))
+        waiting = await agent.settled(await agent.send("propose_undo", {"command_id": done["command_id"]}))
+        git(repository, "add", "mine")
+        await agent.desk.approve(waiting)
+        assert (await agent.settled(waiting))["state"] == "FAILED"
+    assert status(repository) == ["A  mine", "A  theirs"]
