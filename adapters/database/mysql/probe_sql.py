@@ -11,6 +11,7 @@ from adapters.database.privacy.probes.sql import ProbeSql
 class MysqlProbeSql(ProbeSql):
     """A text column is not cast, because it would lose its collation."""
 
+    with_case = "(?-i)"
     whole_types = frozenset({"char", "json"})
 
     def literal(self, text: str) -> str:

@@ -18,6 +18,11 @@ class PostgresqlProbeSql(ProbeSql):
         """Return the text of a row value."""
         return f"CAST(ROW({', '.join(columns)}) AS text)"
 
+    def member(self, column: str, type_name: str, keys: Sequence[str]) -> str:
+        """Return the whole value of a text column, because its cast to JSON may fail."""
+        path = ", ".join(map(self.literal, keys))
+        return self.text(f"{column} #> ARRAY[{path}]" if type_name in ("json", "jsonb") else column, type_name)
+
     def typed(self, text: str, type_name: str) -> str:
         """Cast a text. `character` alone would have one character."""
         return f"CAST({text} AS {'bpchar' if type_name == 'character' else type_name})"

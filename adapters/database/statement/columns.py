@@ -97,6 +97,41 @@ def references(tree: Node, columns_of: Callable[[Node], Collection[str]], kind: 
     return found
 
 
+def may_reach(star: Node, reference: Reference, column: str) -> bool:
+    """Return False if `*` only offers its columns to an outer query, which has no way to use this one."""
+    tree = star.root()
+    if not all(map(_only_offers_names, tree.find_all(exp.Star))):
+        return True
+    aliases = list(tree.find_all(exp.TableAlias))
+    if any(alias.columns for alias in aliases) or any(join.method for join in tree.find_all(exp.Join)):
+        return True
+    stored = {each.alias_or_name.lower() for each in tree.find_all(exp.Table)}
+    queries = {each.alias.lower() for each in tree.find_all(exp.CTE, exp.Subquery)}
+    derived = queries | {each.alias.lower() for each in tree.find_all(exp.Table) if each.name.lower() in queries}
+    for node in tree.find_all(exp.Column):
+        name = node.name.lower()
+        may_be_call = node.table.lower() in derived - {""} and name not in reference.lower_names
+        if may_be_call or name in stored | derived:
+            return True
+    # SQLite calls the second column of one name `name:1`.
+    return any(name.name.lower().partition(":")[0] == column for name in tree.find_all(exp.Identifier, exp.Literal))
+
+
+def _only_offers_names(star: Node) -> bool:
+    """Whether it counts rows, or selects the columns of a subquery in FROM or WITH without comparing them."""
+    item = star.parent if isinstance(star.parent, exp.Column) else star
+    select = item.parent
+    if not isinstance(select, exp.Select):
+        return isinstance(select, exp.Count)
+    holder = select.parent.parent if isinstance(select.parent, exp.Subquery) else select.parent
+    is_table = isinstance(holder, exp.CTE | exp.From | exp.Join) and select.parent.arg_key != "on"
+    keys = (key for clause in select.find_all(exp.Order) for key in clause.expressions)
+    is_compared = (
+        select.args.get("distinct") or select.args.get("group") or not all(key.find(exp.Column) for key in keys)
+    )
+    return is_table and not is_compared
+
+
 def clause_of(node: Node) -> Node:
     """Return the part of the nearest query or write that contains a node."""
     while node.parent is not None and not isinstance(node.parent, SCOPES):

@@ -7,6 +7,7 @@ expressions mean the same in Python and on every server.
 from __future__ import annotations
 
 import re
+from itertools import groupby
 from typing import Final
 
 from remit import CREDENTIAL_MASK, SECRET_KEYWORD
@@ -22,17 +23,22 @@ PARTS: Final = (
     r'(://[^/:@\s"]*:)[^/@\s"]+(?=@)',
 )
 """Each matches a secret inside a value, after a group that stays."""
+_KEYWORD: Final = "|".join(
+    f"{start}(?:{'|'.join(word.removeprefix(start) for word in words)})"
+    for start, words in groupby(sorted(SECRET_KEYWORD.pattern.split("|")), lambda word: word[0].strip("["))
+)
+"""MySQL tries each alternative at each position, so they are grouped by their first letter."""
 HINT: Final = (
-    rf"(?i)(?:{SECRET_KEYWORD.pattern})[a-z0-9_.-]{{0,20}}(?:$|[\\\"' ]*(?:=>|[:=,;])[\s\"]*(?:[^\s\">\[]|\[[^r]))"
+    rf"(?:{_KEYWORD})[a-z0-9_.-]{{0,20}}(?:$|[\\\"' ]*(?:=>|[:=,;])[\s\"]*(?:[^\s\">\[]|\[[^r]))"
     r"|[a-z0-9]{16}|://[^/:@\s]*:[^\[@\s][^@\s]*@|@(?:tcp|unix)\("
 )
-"""Matches a name like a secret's before a value that is not masked, a long random word, and a login in a URL."""
+"""Matches, in lower case, a secret's name before a value that is not masked, a long word, and a login in a URL."""
 _HINT: Final = re.compile(HINT)
 
 
 def has_hint(text: str) -> bool:
     """Return False if a value, or the name of a setting, shows no sign of a secret."""
-    return bool(_HINT.search(text))
+    return bool(_HINT.search(text.lower()))
 
 
 def is_secret_setting(name: str, text: str) -> bool:

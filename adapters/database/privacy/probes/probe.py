@@ -31,7 +31,7 @@ class SecretValue:
     def differs_at(self, path: Path) -> bool:
         """Whether a secret may be in this member of the document, or around it."""
         try:
-            return not path or _differs(*self._documents, path)
+            return not path or _differs(self._documents[0], self._documents[1], path)
         except ValueError, RecursionError:
             return True
 

@@ -12,6 +12,7 @@ from remit import CREDENTIAL_MASK, Rejected
 
 MASKED_VALUE: Final = "masked_value"
 _DISTINCTIVE_CHARS_MIN: Final = 8
+_SEARCHED_CHARS_MIN: Final = 3
 _ADVICE: Final = (
     "Limit the statement to the other rows, by comparing their keys or names with constants. "
     "The query tool finds them, if it reads the table itself."
@@ -47,8 +48,11 @@ def _problem(probe: Probe) -> str:
         return f"The statement reaches too many rows to check {probe.label} for secrets. {_ADVICE}"
     stored = [use for use in probe.uses if use.replacements or use.is_copy]
     for value in probe.secrets if stored else ():
-        if not all(_may_replace(text, value, probe) for use in stored for text, _ in use.replacements):
-            return f"{subject}, so replace() can search only for text that a read shows in that row. {_ADVICE}"
+        if not all(_may_replace(use, value, probe) for use in stored):
+            return (
+                f"{subject}, so replace() can search only for {_SEARCHED_CHARS_MIN} or more characters that a read "
+                f"shows in that row, and that the secret does not contain. {_ADVICE}"
+            )
         if not all(_stays_masked(value, use, probe) for use in stored):
             return f"{subject}, which would be stored without the name by which Remit masks it. {_ADVICE}"
     return ""
@@ -66,8 +70,17 @@ def _stays_masked(value: SecretValue, use: Use, probe: Probe) -> bool:
     return len(masker.spans(text, () if use.is_copy else names)) >= len(masker.spans(value.text, names))
 
 
-def _may_replace(text: str, value: SecretValue, probe: Probe) -> bool:
-    """A preview shows whether a secret changes. So the text must be no guess at a part of one."""
-    is_whole_secret = value.text.replace(text, CREDENTIAL_MASK) == value.masked
-    shown = probe.visible if len(text) >= _DISTINCTIVE_CHARS_MIN else [value.masked]
-    return is_whole_secret or any(text in part for each in shown for part in each.split(CREDENTIAL_MASK))
+def _may_replace(use: Use, value: SecretValue, probe: Probe) -> bool:
+    """A change inside a secret can end its mask early. So a text must be no guess at a part of one, nor be in it."""
+    text = value.text
+    parts = value.masked.split(CREDENTIAL_MASK)
+    for old, new in use.replacements:
+        if text.replace(old, CREDENTIAL_MASK) == value.masked:
+            return True
+        shown = probe.visible if len(old) >= _DISTINCTIVE_CHARS_MIN else [value.masked]
+        is_shown = any(old in part for each in shown for part in each.split(CREDENTIAL_MASK))
+        if len(old) < _SEARCHED_CHARS_MIN or not is_shown or text.count(old) != sum(part.count(old) for part in parts):
+            return False
+        text = text.replace(old, new)
+        parts = [part.replace(old, new) for part in parts]
+    return True

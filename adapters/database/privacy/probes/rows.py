@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import Final
 
@@ -18,7 +19,8 @@ SETTING_ROWS_MAX: Final = 10_000
 ROWS_MAX: Final = 2_000
 SCANNED_ROWS_MAX: Final = 100_000
 _CHARS_MAX: Final = 1_000_000
-_SCANNED_CHARS_MAX: Final = 30_000_000
+_SCANNED_CHARS_MAX: Final = 20_000_000
+_KEY: Final = re.compile(r"([A-Za-z_][\w-]*)?")
 
 
 class ProbeRows:
@@ -55,10 +57,12 @@ class ProbeRows:
         """Return whether every reachable row was scanned, and all that may have a secret were read."""
         probe = self._probe
         sql = self._sql
-        source = self._source(limit)
-        counted = self._rounds.rows(f"SELECT count(*) FROM ({self._source(limit + 1, '1')}) AS head")
+        members = self._members()
+        source = self._source(limit, members)
+        counted = self._rounds.rows(f"SELECT count(*) FROM ({self._rows('1', limit + 1)}) AS head")
         hints = [sql.has_hint("c1")] if probe.name_column else []
-        is_read = self._add(source, sql.has_hint("c2"), *hints)
+        searched = [f"m{index}" for index in range(len(members))] or ["c2"]
+        is_read = self._add(source, *map(sql.has_hint, searched), *hints)
         if not is_read and (probe.is_suspect or any(use.path for use in probe.uses) or _has_documents(probe.rows)):
             # The rows with common forms of secrets must not crowd out those with other forms, nor the reverse.
             settings = [sql.is_secret_setting("c1", "c2")] if probe.name_column else []
@@ -76,13 +80,28 @@ class ProbeRows:
         self._probe.rows = [*self._probe.rows, *(rows if is_all else rows[:-1])]  # the last value may be cut
         return is_all
 
-    def _source(self, limit: int, items: str = "") -> str:
+    def _members(self) -> list[str]:
+        """Return the members to which all uses are limited, if they are. Searching those is many times faster."""
+        probe = self._probe
+        uses = [use for use in probe.uses if use.depth > Depth.SHOWN or use.replacements or use.is_copy]
+        if not all(use.is_ordinary_member and all(map(_KEY.fullmatch, use.path)) for use in uses):
+            return []
+        column = quoted(probe.column)
+        type_name = probe.table.types[probe.column]
+        return [self._sql.member(column, type_name, path) for path in sorted({use.path for use in uses})]
+
+    def _source(self, limit: int, members: Sequence[str] = ()) -> str:
         """Return the query for the first reachable rows, each with its identity, its setting's name and its text."""
         probe = self._probe
         types = probe.table.types
         text = self._sql.text(quoted(probe.column), types[probe.column])
         name = self._sql.text(quoted(probe.name_column), types[probe.name_column]) if probe.name_column else "''"
-        items = items or f"{probe.identity or "''"} AS c0, {name} AS c1, substr({text}, 1, {_CHARS_MAX + 1}) AS c2"
+        items = [f"{probe.identity or "''"} AS c0", f"{name} AS c1", f"substr({text}, 1, {_CHARS_MAX + 1}) AS c2"]
+        items += (f"{member} AS m{index}" for index, member in enumerate(members))
+        return self._rows(", ".join(items), limit)
+
+    def _rows(self, items: str, limit: int) -> str:
+        probe = self._probe
         where = f" WHERE {probe.condition}" if probe.condition else ""
         return f"SELECT {items} FROM {quoted(*probe.table.name)}{where} LIMIT {limit}"
 

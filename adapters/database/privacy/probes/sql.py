@@ -17,11 +17,13 @@ class ProbeSql(Part):
 
     Attributes:
         matches: Tests a text with a regular expression.
+        with_case: Starts a regular expression for which the case of letters matters.
         system_columns: Those that a query can name, but that `*` lacks.
         whole_types: The types to which a cast keeps all of a text, as the parser spells them.
     """
 
     matches: ClassVar[str] = "{} REGEXP {}"
+    with_case: ClassVar[str] = ""
     system_columns: ClassVar[frozenset[str]] = frozenset()
     whole_types: ClassVar[frozenset[str]] = frozenset({"text", "varchar"})
 
@@ -36,6 +38,13 @@ class ProbeSql(Part):
     def text(self, column: str, type_name: str) -> str:
         """Return a column's value as text."""
         return f"CAST({column} AS text)"
+
+    def member(self, column: str, type_name: str, keys: Sequence[str]) -> str:
+        """Return a member of a document as text, or the whole value if that is no document."""
+        path = self.literal("$" + "".join(f'."{key}"' for key in keys))
+        text = self.text(column, type_name)
+        member = self.text(f"json_extract({column}, {path})", "json")
+        return f"CASE WHEN json_valid({column}) THEN {member} ELSE {text} END"
 
     def typed(self, text: str, type_name: str) -> str:
         """Return a text as a value of a column's type."""
@@ -56,7 +65,7 @@ class ProbeSql(Part):
 
     def has_hint(self, text: str) -> str:
         """Return the test of `coarse_masks.has_hint`."""
-        return self.matches.format(text, self.literal(HINT))
+        return self.matches.format(f"lower({text})", self.literal(self.with_case + HINT))
 
     def has_secret_parts(self, text: str) -> str:
         """Return a test of whether `without_secret_parts` changes a text."""

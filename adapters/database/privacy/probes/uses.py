@@ -17,7 +17,7 @@ from sqlglot import exp
 from adapters.database.privacy.probes.sql import ProbeSql
 from adapters.database.privacy.secret_names import is_secret_key
 from adapters.database.privacy.value_flow import is_ordinary_key
-from adapters.database.statement.columns import SCOPES, Reference, clause_of
+from adapters.database.statement.columns import SCOPES, Reference, clause_of, may_reach
 from adapters.database.statement.json_paths import EXTRACTIONS, Path, extracted_path
 from adapters.database.statement.syntax import Node, constant_of, function_call
 
@@ -26,6 +26,7 @@ _SHAPE_TESTS: Final = frozenset(
     {"count", "length", "octet_length", "pg_column_size", "json_length", "json_array_length", "jsonb_array_length"}
     | {"json_valid", "json_type", "json_typeof", "jsonb_typeof"}
 )
+_PARSING_TESTS: Final = ("json_length", "json_type")
 _KEY_TESTS: Final = (exp.JSONBContainsTopKey, exp.JSONBContainsAnyTopKeys, exp.JSONBContainsAllTopKeys)
 _DOCUMENT_EDITS: Final = frozenset(
     f"{prefix}_{edit}"
@@ -113,6 +114,8 @@ class UseReader:
         """Yield the uses of a column by `*` or a row value."""
         if _tests_shape(node) or (isinstance(node.parent, exp.Select) and isinstance(node.parent.parent, exp.Exists)):
             return
+        if self._reference and node.is_star and not may_reach(node, self._reference, column):
+            return
         if node.is_star and (use := self._shown(node, is_bare=True, column=column) or self._stored(node, None)):
             yield use
         else:
@@ -129,6 +132,8 @@ class UseReader:
             path += steps
             if isinstance(node, exp.Cast) and node.is_type("json", "jsonb"):  # its error would quote the value
                 yield Use(Depth.WHOLE, (*path, _NO_MEMBER), _may_run_early(source))
+        if path or function_call(node.parent)[0] in _PARSING_TESTS:  # MySQL's error tells where parsing has stopped
+            yield Use(Depth.WHOLE, (_NO_MEMBER,))
         if _tests_shape(node):
             return
         if (members := _equated_members(node)) is not None:
@@ -159,7 +164,7 @@ class UseReader:
         select = item.parent
         if item.arg_key != "expressions":
             return None
-        if isinstance(select, exp.Returning) and select.parent.parent is None:
+        if isinstance(select, exp.Returning) and select.parent is select.root():
             return Use(Depth.SHOWN if is_bare else Depth.WHOLE)
         if not isinstance(select, exp.Select) or select.parent is not None or select.args.get("into"):
             return None
@@ -276,7 +281,7 @@ def _mentions(item: Node, *, is_bare: bool) -> list[Node]:
 def _may_be_key(select: Node, position: int | None) -> bool:
     """Whether GROUP BY or ORDER BY may name the value at a position by its number."""
     clauses = (each for each in select.find_all(exp.Group, exp.Order) if each.parent_select is select)
-    keys = (key for clause in clauses for key in clause.iter_expressions() if not key.find(exp.Column, exp.Func))
+    keys = (key for clause in clauses for key in clause.iter_expressions() if not key.find(exp.Column))
     numbers = (each for key in keys for each in key.find_all(exp.Literal, exp.HexString))
     return any(position is None or not each.is_int or int(each.name) == position for each in numbers)
 

@@ -40,6 +40,17 @@ async def test_a_function_of_a_member_sees_the_mask_and_other_members_stay_reada
     assert db.sql("SELECT name FROM app WHERE id = 2") == [("DB.EXAMPLE",)]
 
 
+@on_all_databases
+async def test_a_star_in_a_subquery_counts_only_for_the_columns_that_can_be_used(db):
+    writer = Writer(db, f"{APP} CREATE TABLE memo (id integer PRIMARY KEY, body text)", mask_credentials=True)
+    await writer.run("INSERT INTO memo SELECT id, upper(name) FROM (SELECT * FROM app) t WHERE id = 2")
+    assert db.sql("SELECT body FROM memo") == [("PAY",)]
+    uses = [f"lower({member(db, 'password')})"] + (["t::text", "t.to_json"] if db.is_postgresql else [])
+    for use in uses:
+        sql = f"INSERT INTO memo SELECT 3, {use} FROM (SELECT * FROM app) t WHERE id = 2"
+        assert (await writer.refused(writer.propose(sql))).code == "masked_value", sql
+
+
 async def test_an_arrow_inside_a_call_is_no_lambda(lite):
     lite.sql(APP)
     result = await query(
@@ -130,8 +141,10 @@ async def test_a_condition_that_can_fail_is_checked_on_the_rows_that_other_condi
 async def test_a_write_cannot_store_a_secret_without_the_name_that_masks_it(db):
     writer = Writer(db, APP, mask_credentials=True)
     text, cast = ("config::text", "::json") if db.is_postgresql else ("config", "")
-    renaming = f"UPDATE app SET config = replace({text}, 'password', 'word'){cast} WHERE id = 2"
-    assert (await writer.refused(writer.propose(renaming))).code == "masked_value"
+    db.sql('UPDATE app SET config = \'{"host": "db.example", "password": "HUSH-example-1"}\' WHERE id = 2')
+    for old, new in (("password", "word"), ("example", "test"), ("d", "b")):
+        sql = f"UPDATE app SET config = replace({text}, '{old}', '{new}'){cast} WHERE id = 2"
+        assert (await writer.refused(writer.propose(sql))).code == "masked_value", sql
     await writer.run("INSERT INTO app (id, name, config) SELECT 3, 'Copy', config FROM app WHERE id = 2")
     assert MASK in (await query(db.connect(mask_credentials=True), "SELECT config FROM app WHERE id = 3"))["rows"][0][0]
 
