@@ -14,11 +14,12 @@ from adapters.database.rows.catalog import Table
 from adapters.database.rows.dialect import Dialect
 from adapters.database.stale_reads import spelling
 from adapters.database.stale_reads.conditions import equalities, selecting_columns
+from adapters.database.stale_reads.fallbacks import always_uses
 from adapters.database.stale_reads.member_edits import Edits, MemberEdits
-from adapters.database.stale_reads.written import Selection, is_small, words_of
+from adapters.database.stale_reads.written import Selection, Words, is_small, words_of
 from adapters.database.statement.clauses import Assignment, OnConflict, Statement
 from adapters.database.statement.syntax import Node, name_of, parse, sql_of
-from adapters.database.statement.text import Fragment, tokenize
+from adapters.database.statement.text import tokenize
 from remit import Rejected
 
 _QUERY_WORDS: Final = frozenset({"select", "table"})
@@ -50,6 +51,28 @@ def computed_columns(dialect: Dialect, statement: Statement, table: Table) -> se
     return names and names - _exempt_columns(dialect, statement, table)
 
 
+def fallback_columns(dialect: Dialect, statement: Statement, table: Table) -> set[str]:
+    """Return those of `computed_columns` that some rows may keep, as in `coalesce(given, title)`."""
+    conflict = statement.conflict or OnConflict()
+    named = (each for each in (*statement.assignments, *conflict.assignments) if _names_column(dialect, each))
+    names = {column.name for each in named if (column := dialect.column(table, each.column))}
+    return names and names & computed_columns(dialect, statement, table)
+
+
+def _names_column(dialect: Dialect, assignment: Assignment) -> bool:
+    """Whether the column is one of the values to choose from, rather than a name in a subquery."""
+    value = assignment.value
+    tree = parse(f"SELECT {value}", dialect.kind) if assignment.column in value.names else None
+    columns = (each for each in tree.find_all(exp.Column) if each.parent_select is tree) if tree else ()
+    return any(name_of(each.this, dialect.kind) == assignment.column for each in columns)
+
+
+def literals_of(statement: Statement) -> frozenset[Words]:
+    """Return all its strings and numbers."""
+    tokens = statement.text.tokens
+    return frozenset(words_of(each.text) for each in tokens if each.kind == "string" or each.text[:1].isdigit())
+
+
 def deleted_columns(table: Table) -> set[str]:
     """Return the columns whose values a deletion loses."""
     return {name for name in table.visible if not table.columns[name].is_generated}
@@ -77,7 +100,19 @@ def selection_of(dialect: Dialect, statement: Statement, table: Table) -> Select
         has_key=statement.action == "insert"
         or any(key and set(key) <= listed for key in (table.key, *table.uniques.values())),
         may_insert=statement.action == "insert",
+        source=_source(dialect, statement, table),
     )
+
+
+def _source(dialect: Dialect, statement: Statement, table: Table) -> str:
+    """On MySQL the text is normalized, and a quoted name in it would be a string in the agent's query."""
+    has_join = statement.joined or statement.tables.find(",", "join") < len(statement.tables)
+    if has_join or statement.ctes or statement.action == "insert" or statement.limit is not None:
+        return ""
+    source = f"{table.label} {statement.alias}".strip() + (f" WHERE {statement.where}" if statement.where else "")
+    is_plain = all(each.isidentifier() for each in (*table.label.split("."), statement.alias or "a"))
+    is_plain &= table.label == dialect.name(table.label) or dialect.kind != "postgresql"
+    return source if is_plain and not (dialect.kind == "mysql" and '"' in source) else ""
 
 
 def checked_members(dialect: Dialect, statement: Statement, table: Table) -> dict[str, Edits]:
@@ -115,22 +150,37 @@ def _exempt_columns(dialect: Dialect, statement: Statement, table: Table) -> set
 
 
 def _builds_on_column(dialect: Dialect, statement: Statement, assignment: Assignment) -> bool:
-    """A bare name in a subquery is usually another table's. A joined query can pass the column on under any name."""
+    """A bare name in a subquery is usually another table's."""
     name = assignment.column
-    queries = (each for each in (statement.ctes, statement.tables, statement.joined, statement.source) if each)
-    if assignment.part or any("from" in each.words and {statement.table, name} <= each.names for each in queries):
+    if assignment.part or _is_passed_on(dialect, statement, name):
         return True
     if name not in assignment.value.names:
         return False
     tree = parse(f"SELECT {assignment.value}", dialect.kind, [name])
     if tree is None:
-        return True
-    for column in tree.find_all(exp.Column):
+        return False
+
+    def is_own(column: Node) -> bool:
         qualifier = name_of(column.args.get("table"), dialect.kind)
-        is_own = qualifier == (statement.alias or statement.table) if qualifier else column.parent_select is tree
-        if is_own and name_of(column.this, dialect.kind) == name:
-            return True
-    return False
+        is_of_row = qualifier == (statement.alias or statement.table) if qualifier else column.parent_select is tree
+        return is_of_row and name_of(column.this, dialect.kind) == name
+
+    return always_uses(tree, is_own)
+
+
+def _is_passed_on(dialect: Dialect, statement: Statement, name: str) -> bool:
+    """Whether a joined query of the same table selects the column, which it can do under any name."""
+    queries = (each for each in (statement.ctes, statement.tables, statement.joined, statement.source) if each)
+    if not any("from" in each.words and {statement.table, name} <= each.names for each in queries):
+        return False
+    tree = parse(str(statement.text), dialect.kind)
+    if tree is None:
+        return False
+
+    def is_own(column: Node) -> bool:
+        return name_of(column.this, dialect.kind) == name
+
+    return any(always_uses(item, is_own) for select in tree.find_all(exp.Select) for item in select.selects)
 
 
 def _tested_columns(dialect: Dialect, statement: Statement, table: Table) -> set[str]:
@@ -146,12 +196,14 @@ def _is_supplied_member(dialect: Dialect, statement: Statement, table: Table, co
         value = tokenize(sql_of(node, dialect.kind), dialect.kind)
     except SqlglotError, ValueError, Rejected:
         return False
-    return not reads_clock(value) and _is_supplied(dialect, statement, table, Assignment(column, value))
+    assignment = Assignment(column, value)
+    has_fallback = _names_column(dialect, assignment) and not _builds_on_column(dialect, statement, assignment)
+    return not reads_clock(value) and (has_fallback or _is_supplied(dialect, statement, table, assignment))
 
 
 def _is_supplied(dialect: Dialect, statement: Statement, table: Table, assignment: Assignment) -> bool:
     """A key only chooses among constants, as in `CASE id WHEN 1 THEN 5 END`."""
-    value = _without_fallback(assignment)
+    value = assignment.value
     if assignment.part or value.words & _QUERY_WORDS:
         return False
     if value.is_literal:
@@ -166,14 +218,6 @@ def _is_supplied(dialect: Dialect, statement: Statement, table: Table, assignmen
         if column is not None and (column is assigned or column.name not in keys):
             return False
     return True
-
-
-def _without_fallback(assignment: Assignment) -> Fragment:
-    """`ELSE stock END` leaves the other rows alone, and does not make the listed ones relative."""
-    value = assignment.value
-    end = len(value)
-    is_case = value.at(0) == "case" and (value.at(end - 3), value.at(end - 1)) == ("else", "end")
-    return value[: end - 3] if is_case and value.tokens[end - 2].text == assignment.column else value
 
 
 def _reads_other_rows(statement: Statement) -> bool:

@@ -4,18 +4,20 @@ Of the reads that use a value's column, newest first:
 
 1. One that shows the present value beside the row's key settles it, and so does the session's own write of that value.
 2. One that names the row is run again, and the rows of the two results that are about that row are compared.
-3. One that does not name the row is compared too, unless the write chooses the row by an ID that no result had.
-   That ID came from outside, as from a ticket, and a report that happens to count the row must not stop the write.
+3. One that does not name the row is compared too. If the write chooses the row by an ID that no result had, that ID
+   came from outside, as from a ticket. A report that happens to count the row must not stop such a write, so only the
+   cells that come from the row itself are compared.
 
-Besides, the row must still meet the condition of the newest read that returned it. Where a second run cannot be had,
-the value counts as changed, because a new read then settles it by step 1.
+Besides, the row must still meet the condition of the newest read that returned it. A difference does not count if it
+disappears when the session's own writes are taken out of the tables. If a second run fails, the value counts as
+changed, because a new read then settles it by step 1.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
@@ -24,7 +26,9 @@ from adapters.database.stale_reads import spelling
 from adapters.database.stale_reads.differences import Difference, is_partly_shown, member_form
 from adapters.database.stale_reads.documents import is_within
 from adapters.database.stale_reads.readings import Reading
+from adapters.database.stale_reads.second_runs import LimitReached
 from adapters.database.stale_reads.session_reads import SessionReads
+from adapters.database.stale_reads.unnamed_rows import ShownColumn
 from adapters.database.stale_reads.written import NO_ROW, CheckedValue, WrittenRow
 from remit import ReplacedValue
 
@@ -42,6 +46,7 @@ class Outcome:
         unattributed: Those of `changed` for which only a result that does not name their row says so.
         partly_read: It has read only their beginnings.
         departed: The rows that no longer meet the condition of a read, each with the columns that may be the reason.
+        undecided: The rows whose comparison has met a limit.
     """
 
     current: list[CheckedValue] = field(default_factory=list)
@@ -49,6 +54,7 @@ class Outcome:
     unattributed: list[CheckedValue] = field(default_factory=list)
     partly_read: list[CheckedValue] = field(default_factory=list)
     departed: dict[WrittenRow, list[str]] = field(default_factory=dict)
+    undecided: dict[WrittenRow, None] = field(default_factory=dict)
 
 
 @dataclass
@@ -81,20 +87,27 @@ class TableComparison:
         self._newest: dict[WrittenRow, Reading] = {}
         self._learned: set[WrittenRow] = set()
         self._already_written: set[tuple[WrittenRow, str]] = set()
-        self._other_reads: list[Reading] | None = None
+        self._other_reads: dict[str, list[Reading]] = {}
+        self._changed_rows: dict[tuple[Reading, str], Collection[WrittenRow]] = {}
         self._outcome = Outcome()
 
     async def run(self) -> Outcome:
         """Return what the session's reads say."""
         await self._gather()
         for number, (checked, evidence) in enumerate(self._evidence.items(), start=1):
-            await self._judge(checked, evidence)
+            try:
+                await self._judge(checked, evidence)
+            except LimitReached:
+                self._outcome.undecided[checked.row] = None
             if number % _VALUES_PER_TURN == 0:
                 await asyncio.sleep(0)
         refused = {checked.row for checked in {*self._outcome.changed}.difference(self._outcome.unattributed)}
         for written, reading in self._newest.items():
-            if written not in refused and (columns := await self._departure(written, reading)):
-                self._outcome.departed[written] = columns
+            try:
+                if written not in refused and (columns := await self._departure(written, reading)):
+                    self._outcome.departed[written] = columns
+            except LimitReached:
+                self._outcome.undecided[written] = None
         return self._outcome
 
     async def _gather(self) -> None:
@@ -149,9 +162,12 @@ class TableComparison:
                 return
             difference = await self._difference(checked, reading)
             if difference is None or difference.is_changed:
-                is_explained = difference is not None and await self._is_explained_by(difference)
-                (outcome.current if is_explained else outcome.changed).append(checked)
-                return
+                if difference is not None and await self._is_explained_by(difference):
+                    outcome.current.append(checked)
+                    return
+                if difference is None or not await self._is_own_difference(checked, reading):
+                    outcome.changed.append(checked)
+                    return
             texts |= difference.shown_texts
             is_seen |= difference.is_by_name and reading.selects(checked.column)
         if not is_seen and await self._has_changed_unnamed(checked, evidence):
@@ -165,17 +181,55 @@ class TableComparison:
     async def _has_changed_unnamed(self, checked: CheckedValue, evidence: _Evidence) -> bool:
         """Step 3. The agent itself says that its write rests on the reads of `based_on`."""
         is_from_outside = checked.row not in self._learned and self._table.is_chosen_by_id(checked.row)
-        if is_from_outside and not self._history.is_named:
-            return False
-        if self._other_reads is None:
-            self._other_reads = await self._reads.newest_of_each_query()
-        for reading in self._other_reads:
+        showing = checked.column if is_from_outside and not self._history.is_named else ""
+        if showing not in self._other_reads:
+            self._other_reads[showing] = await self._reads.newest_of_each_query(showing)
+        newer: list[Reading] = []
+        for reading in self._other_reads[showing]:
             if reading.sql in evidence.queries or not reading.may_rest_on(checked):
                 continue
             if await self._is_own_value(checked, reading):
                 return False
             difference = await self._difference(checked, reading)
-            if difference is None or difference.is_changed:
+            if difference is None:
+                return True
+            if difference.is_changed and showing:
+                is_changed = checked.row in await self._rows_with_changed_cell(reading, showing)
+            else:
+                is_changed = difference.is_changed and not await self._is_own_difference(checked, reading)
+            if is_changed:
+                return not await self._is_shown_unnamed(checked, newer)
+            newer.append(reading)
+        return False
+
+    async def _rows_with_changed_cell(self, reading: Reading, column: str) -> Collection[WrittenRow]:
+        """If the rows' share of the result cannot be found, any of them may be the one."""
+        if (reading, column) not in self._changed_rows:
+            reverted = await self._reads.second_run(reading, is_reverted=True)
+            second = reverted or await self._reads.second_run(reading)
+            assert second is not None
+            shown = ShownColumn(second[0], column)
+            later = second[1].rows
+            is_reverted = reverted is not None
+            rows: Collection[WrittenRow] = ()
+            if shown.has_lost_cells(later):
+                rows = self._reads.rows
+                without = await self._reads.rows_without_written(reading, is_reverted=is_reverted)
+                if without is not None:
+                    rows = shown.changed_rows(self._reads.rows, later, without, is_reverted=is_reverted)
+            if rows:
+                await self._reads.require_known_writes(reading)
+            self._changed_rows[reading, column] = rows
+        return self._changed_rows[reading, column]
+
+    async def _is_shown_unnamed(self, checked: CheckedValue, readings: Iterable[Reading]) -> bool:
+        """Whether one of these reads has returned the present value from its row."""
+        for reading in readings:
+            second = await self._reads.second_run(reading) if reading.positions_of(checked.column) else None
+            without = second and await self._reads.rows_without_written(reading, is_reverted=False)
+            if second is None or without is None:
+                continue
+            if ShownColumn(second[0], checked.column).shows_present(checked.row, second[1].rows, without):
                 return True
         return False
 
@@ -185,10 +239,28 @@ class TableComparison:
             return None
         second = await self._reads.second_run(reading)
         difference = second and Difference.of(checked, *second)
-        if difference and difference.has_vanished and await self._reads.may_omit_rows(reading):
-            second = await self._reads.second_run(reading, is_unlimited=True)
+        if difference and difference.has_vanished:
+            second = await self._reads.second_run(reading, checked.row)
             return second and Difference.of(checked, *second)
         return difference
+
+    async def _is_own_difference(self, checked: CheckedValue, reading: Reading) -> bool:
+        """Whether the read gives its earlier result without the session's own writes.
+
+        Such a write may have moved the row to another group, so a result without its name is compared as a whole.
+        """
+        reverted = await self._reads.second_run(reading, checked.row, is_reverted=True)
+        if reverted is not None:
+            restored, later = reverted
+            if Counter(map(tuple, restored.matches.rows)) == Counter(map(tuple, later.rows)):
+                return True
+            remaining = Difference.of(checked, restored, later)
+            others = reading.used - checked.columns
+            has_moved = not remaining.is_by_name and await self._has_written(checked.row, others, reading)
+            if not (remaining.is_changed or has_moved):
+                return True
+        await self._reads.require_known_writes(reading)
+        return False
 
     async def _lags(self, written: WrittenRow, reading: Reading) -> bool:
         return written in await self._reads.runs.lagging(self._table, reading.used)
@@ -201,9 +273,6 @@ class TableComparison:
         checked = difference.checked
         reading = difference.reading
         if await self._is_explained(checked, reading, difference.shown):
-            return True
-        # The read showed nothing of a row that the session's own write has since brought into its result.
-        if not difference.earlier and await self._has_written(checked.row, reading.used - checked.columns, reading):
             return True
         root = checked.row.members.get(checked.column, {}).get(())
         if root is None or checked.path is not None:
@@ -235,10 +304,12 @@ class TableComparison:
             return []
         if await self._lags(written, reading):
             return columns
-        second = await self._reads.second_run(reading)
-        if second and not second[1].of(written) and await self._reads.may_omit_rows(reading):
-            second = await self._reads.second_run(reading, is_unlimited=True)
-        return [] if second and second[1].of(written) else columns
+        for is_reverted in (False, True):
+            second = await self._reads.second_run(reading, written, is_reverted=is_reverted)
+            if second and second[1].of(written):
+                return []
+        await self._reads.require_known_writes(reading)
+        return columns
 
     async def _has_written(self, written: WrittenRow, columns: Iterable[str], reading: Reading) -> bool:
         for name in columns:

@@ -34,6 +34,7 @@ class Output:
         inputs: The table's columns that can change it.
         view: How it shows the one column that it mentions, if it is a cast or a member of a JSON document.
         is_summary: It may be computed from several rows.
+        is_aggregate: It certainly is.
         is_count: It counts or adds them, so it is not one of their keys, as a minimum or a list can be.
     """
 
@@ -42,6 +43,7 @@ class Output:
     inputs: frozenset[str] = frozenset()
     view: View | None = None
     is_summary: bool = False
+    is_aggregate: bool = False
     is_count: bool = False
 
 
@@ -222,7 +224,8 @@ class _Scope:
         inputs = self._with_sources(mentioned) | (frozenset() if is_own else shaping)
         view = view_of(item, self._kind, lambda node: bool(self._own_column(node)))
         is_count = item.find(*_COUNTS) is not None
-        return Output(mentioned=mentioned, inputs=inputs, view=view, is_summary=is_summary, is_count=is_count)
+        is_aggregate = is_count or item.find(exp.AggFunc, exp.Window) is not None
+        return Output("", mentioned, inputs, view, is_summary=is_summary, is_aggregate=is_aggregate, is_count=is_count)
 
     def _plain_output(self, column: str) -> Output:
         own = frozenset([column])

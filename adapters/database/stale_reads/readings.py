@@ -75,6 +75,7 @@ class Reading:
     table: WrittenTable
     reach: Reach | None = None
     definitions: Mapping[str, Sequence[str | None]] = field(default_factory=dict)
+    _showing: dict[str, list[int]] = field(default_factory=dict)
 
     @cached_property
     def labels(self) -> list[str]:
@@ -152,6 +153,26 @@ class Reading:
             return any(column in each.mentioned and not each.is_summary for each in self.outline.outputs)
         own = Origin(column.lower(), self.table.table.name.lower())
         return not self._origins.is_unclear and any(own in self._origins.of(label) for label in self.labels)
+
+    def showing(self, column: str) -> list[int]:
+        """Return the positions whose cells may be computed from this column of one row."""
+        if column not in self._showing:
+            positions = range(len(self.labels))
+            self._showing[column] = [each for each in positions if self._is_computed_from(each, column)]
+        return self._showing[column]
+
+    def _is_computed_from(self, position: int, column: str) -> bool:
+        if self.outline:
+            output = self.outline.outputs[position]
+            return column in output.mentioned and not output.is_aggregate
+        tables = ("", self.table.table.name.lower())
+        origins = self._origins.of(self.labels[position])
+        return any(each.column == column.lower() and each.table in tables and not each.is_summary for each in origins)
+
+    @property
+    def shows_key(self) -> bool:
+        """Whether each of the table's rows in the result has its key beside it."""
+        return bool(self.outline and self.outline.is_only_use) and self.table.table.key in self._shown_keys
 
     def cells_of(self, written: WrittenRow, column: str) -> set[str | None]:
         """Return what the result has for a column, beside the row's key."""

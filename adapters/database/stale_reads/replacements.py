@@ -18,12 +18,15 @@ from adapters.database.stale_reads.assignments import (
     checked_members,
     computed_columns,
     deleted_columns,
+    fallback_columns,
+    literals_of,
     selecting_key,
     selection_of,
 )
 from adapters.database.stale_reads.documents import is_within
 from adapters.database.stale_reads.member_edits import Edits
 from adapters.database.stale_reads.members import members_of
+from adapters.database.stale_reads.own_changes import RECORDED_ROWS_MAX, record_of
 from adapters.database.stale_reads.verdicts import ReadCheck
 from adapters.database.stale_reads.written import (
     NO_ROW,
@@ -31,14 +34,14 @@ from adapters.database.stale_reads.written import (
     CheckedValue,
     Key,
     Selection,
+    Words,
     WrittenRow,
     WrittenTable,
+    words_of,
 )
 from adapters.database.tools import SQL_READ
 from remit import ReplacedValue, Replacements
 
-_UNCHECKED_ROWS_MAX: Final = 500
-"""Values that are not checked serve only later writes, and Remit keeps none of a large one."""
 _ROWS_WITH_ALL_MEMBERS_MAX: Final = 100
 _ADVICE: Final = "SELECT those columns with the row's key, or use a relative update such as `n = n + 1`."
 _UNLISTED_ADVICE: Final = "Change fewer rows, which must have a key, or leave out `based_on`."
@@ -84,6 +87,7 @@ def replacements_of_effects(
         tested=[each for each in changes.computed if each.how == "edits"],
         present=changes.present_texts,
         skip=skip_rows if skip else None,
+        record=record_of(dialect, effects, is_partial=is_partial),
     )
 
 
@@ -98,6 +102,7 @@ class _Assignments:
 
     key: identifies the rows. checked: the columns that get a constant or are deleted.
     computed: those that get a value from other columns or rows.
+    with_fallback: those that get such a value or keep their own. literals: those of the statement, if there are any.
     """
 
     key: Key
@@ -105,6 +110,15 @@ class _Assignments:
     checked: set[str]
     edits: Mapping[str, Edits] = field(default_factory=dict)
     computed: set[str] = field(default_factory=set)
+    with_fallback: set[str] = field(default_factory=set)
+    literals: frozenset[Words] = frozenset()
+
+    def replaces(self, name: str, before: Any, after: Any) -> bool:
+        """A value that stays as it is has taken the fallback, unless the statement has the same one."""
+        if name not in self.with_fallback:
+            return name in self.checked
+        is_given = isinstance(before, str) and words_of(before) in self.literals
+        return before != after or after is ReplacedValue.UNKNOWN or is_given
 
 
 @dataclass
@@ -123,7 +137,8 @@ class _Changes:
         is_listed = effect.mode is Mode.LISTED
         if own.checked and effect.rows and not (is_listed and effect.table.visible_key):
             self.is_complete = False
-        is_small = len(effect.changes) <= _UNCHECKED_ROWS_MAX
+        # Values that are not checked serve only later writes, and Remit keeps none of a large one.
+        is_small = len(effect.changes) <= RECORDED_ROWS_MAX
         others: dict[tuple[Table, str], _Assignments] = {}
         for change in effect.changes if is_listed else ():
             assignments = own
@@ -149,8 +164,11 @@ class _Changes:
             checked |= {name for name, column in table.columns.items() if column.is_masked}
         edits = {name: each for name, each in checked_members(dialect, statement, table).items() if each}
         key = table.visible_key or (selecting_key(dialect, statement, table) if effect.rows == 1 else ())
-        computed = computed_columns(dialect, statement, table)
-        return _Assignments(key, selection_of(dialect, statement, table), checked, edits, computed)
+        with_fallback = fallback_columns(dialect, statement, table)
+        computed = computed_columns(dialect, statement, table) - with_fallback
+        literals = literals_of(statement) if with_fallback else frozenset()
+        selection = selection_of(dialect, statement, table)
+        return _Assignments(key, selection, checked | with_fallback, edits, computed, with_fallback, literals)
 
     def present_texts(self) -> list[str]:
         """Return what restores the written rows in a result of which only digests are left."""
@@ -186,10 +204,11 @@ class _Changes:
             written_table.rows.append(written)
         for name in filter(written_table.is_readable, names):
             is_masked = table.columns[name].is_hidden
-            how: Literal["sets", "removes", "edits"] = "edits"
-            if name in assignments.checked and f"{table.label}.{name}" not in self.ignored:
-                how = "removes" if change.after is None else "sets"
             after = ReplacedValue.UNKNOWN if name in adjusted or is_masked else self._value(table, change.after, name)
+            is_replaced = assignments.replaces(name, self._value(table, change.before, name), after)
+            how: Literal["sets", "removes", "edits"] = "edits"
+            if is_replaced and f"{table.label}.{name}" not in self.ignored:
+                how = "removes" if change.after is None else "sets"
             value = written.values.get(name)
             if value is None:
                 before = UNSEEN if is_masked and change.before else self._value(table, change.before, name)

@@ -13,14 +13,16 @@ from adapters.database.connection.client import Database
 from adapters.database.preview.clock import Clock, read_moment, reads_clock
 from adapters.database.reads.query import result_of
 from adapters.database.reads.results import Result
-from adapters.database.rows.changes import known, pick
+from adapters.database.rows.catalog import Catalog, Name, Table
+from adapters.database.rows.changes import Row, known, pick
 from adapters.database.rows.dialect import column_list
+from adapters.database.rows.source import RowSource
 from adapters.database.stale_reads.readings import Reading
 from adapters.database.stale_reads.written import WrittenRow, WrittenTable
 from adapters.database.statement.text import Fragment, tokenize
 from remit import Rejected
 
-RUNS_MAX: Final = 12
+RUNS_MAX: Final = 200
 REPLICA_WAIT_S: Final = 5.0
 _RUNS_S_MAX: Final = 60.0
 _REPLICA_POLL_S: Final = 0.25
@@ -29,21 +31,26 @@ _LIMITS: Final = ("limit", "offset", "fetch")
 _Cells = Sequence[str | None]
 
 
-class SecondRuns:
-    """The second runs of one preview. Its methods raise Unavailable."""
+class LimitReached(Exception):
+    """One of Remit's limits keeps it from telling whether a value has changed."""
 
-    def __init__(self, database: Database) -> None:
+
+class SecondRuns:
+    """The second runs of one preview. Its methods raise Unavailable or LimitReached."""
+
+    def __init__(self, database: Database, catalog: Catalog) -> None:
         self._database = database
+        self._catalog = catalog
         self._results: dict[str, Result | None] = {}
         self._spent_s = 0.0
         self._lagging: dict[tuple[WrittenTable, frozenset[str]], set[WrittenRow]] = {}
         self._wait_until: float | None = None
 
     async def result(self, sql: str) -> Result | None:
-        """Return what the query gives now, or None if it fails or the preview has run too many."""
+        """Return what the query gives now, or None if it fails."""
         if sql not in self._results:
             if len(self._results) >= RUNS_MAX or self._spent_s >= _RUNS_S_MAX:
-                return None
+                raise LimitReached
             clock = asyncio.get_running_loop().time
             began = clock()
             try:
@@ -53,10 +60,32 @@ class SecondRuns:
             self._spent_s += clock() - began
         return self._results[sql]
 
-    async def unlimited_result(self, reading: Reading, position: int | None, cells: Collection[str]) -> Result | None:
+    async def table(self, name: Name) -> Table | None:
+        """Return a table that the session has changed, or None if it no longer exists."""
+        if loaded := next((each for each in self._catalog.loaded() if (each.schema, each.name) == name), None):
+            return loaded
+        try:
+            async with self._database.reading() as session:
+                return await self._catalog.table(session, name)
+        except Rejected:
+            return None
+
+    async def stored_rows(self, table: Table, rows: Sequence[Row]) -> Collection[Row]:
+        """Return the rows as they are now. In a plan, a call has them as the earlier calls will leave them."""
+        if not table.visible_key:
+            return rows
+        try:
+            async with self._database.reading() as session:
+                return (await RowSource(session, self._catalog).by_key(table, rows)).values()
+        except Rejected:
+            return rows
+
+    async def unlimited_result(
+        self, reading: Reading, sql: str, position: int | None, cells: Collection[str]
+    ) -> Result | None:
         """Return the rows that have one of these cells, without the query's limit, and with the clock at its time."""
         kind = self._database.settings.kind
-        text = tokenize(reading.sql, kind)
+        text = tokenize(sql, kind)
         text = text[: text.find(";")]
         body = await self._at_moment(text[: text.find(*_LIMITS)], reading.read.at_ms)
         if position is None or not cells:

@@ -9,10 +9,11 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, Final, NamedTuple
 
+from adapters.database.reads.results import CUT
 from adapters.database.review.labels import label_columns
 from adapters.database.review.telling_columns import Kind, identifier_columns, kind_of
 from adapters.database.rows import display
-from adapters.database.rows.catalog import Table
+from adapters.database.rows.catalog import Column, Table
 from adapters.database.rows.changes import Row
 from adapters.database.rows.dialect import Dialect
 from adapters.database.rows.timestamps import holds_times
@@ -45,6 +46,11 @@ def words_of(text: str) -> Words:
     return tuple(_WORD.findall(text.lower()))
 
 
+def is_readable(column: Column) -> bool:
+    """Whether a query can select a column, if only as pseudonyms."""
+    return column.is_masked or not (column.is_hidden or column.is_unreviewed)
+
+
 def is_small(words: Words) -> bool:
     """Whether a value is so short that it also occurs by chance, as a count or a flag."""
     text = "".join(words)
@@ -63,6 +69,7 @@ class Selection:
         has_key: It lists the values of a unique key.
         may_insert: It inserts a row if it finds none.
         is_cascade: The rows are deleted with those that the statement chooses.
+        source: What follows FROM in a query of its rows, if it uses one table and a condition.
     """
 
     columns: frozenset[str] = frozenset()
@@ -72,6 +79,7 @@ class Selection:
     has_key: bool = False
     may_insert: bool = False
     is_cascade: bool = False
+    source: str = ""
 
 
 @dataclass(eq=False)
@@ -113,10 +121,11 @@ class WrittenTable:
         A decision that depended on a secret would confirm a guess of it, so all comparisons use these values.
         """
         if (written, name) not in self._present:
-            self._present[written, name] = self._without_secret(written.row, name)
+            self._present[written, name] = self.without_secret(written.row, name)
         return self._present[written, name]
 
-    def _without_secret(self, row: Row, name: str) -> Any:
+    def without_secret(self, row: Row, name: str) -> Any:
+        """Like `present`, for any row."""
         table = self.table
         column = table.columns[name]
         if column.is_hidden or column.is_unreviewed or name not in row or name in table.name_columns:
@@ -135,8 +144,7 @@ class WrittenTable:
 
     def is_readable(self, name: str) -> bool:
         """Whether a query can select a column, if only as pseudonyms."""
-        column = self.table.columns[name]
-        return column.is_masked or not (column.is_hidden or column.is_unreviewed)
+        return is_readable(self.table.columns[name])
 
     def has_readable_key(self, rows: Sequence[WrittenRow]) -> bool:
         """Whether these rows can be recognized by their keys. MySQL's reads spell times and fractions otherwise."""
@@ -148,6 +156,12 @@ class WrittenTable:
     def shows_present(self, written: WrittenRow, name: str, cell: str | None) -> bool:
         """Whether a cell of a result is a column's present value."""
         return bool(spelling.of_read(self.table.columns[name], cell) == self.present(written, name))
+
+    def may_show_present(self, written: WrittenRow, name: str, cell: str | None) -> bool:
+        """Like `shows_present`, but true of a value that reads may spell otherwise, cut or mask."""
+        is_comparable = spelling.is_plain(self.table.columns[name]) and not (cell or "").endswith(CUT)
+        is_known = self.present(written, name) is not ReplacedValue.UNKNOWN
+        return not (is_comparable and is_known) or self.shows_present(written, name, cell)
 
     def key_form(self, name: str, text: str | None) -> str | None:
         """Return the form in which a cell or a literal is compared with a key."""
@@ -340,6 +354,11 @@ class CheckedValue:
         """Its column, and for an upsert the keys, since a read of those shows whether the row exists."""
         keys = self.table.keys if self.row.selection.may_insert else ()
         return frozenset([self.column]).union(*keys)
+
+    @property
+    def is_checked(self) -> bool:
+        """Whether the write sets, computes or deletes it, instead of building on it."""
+        return self.value.how != "edits" or (self.value.is_new and self.value.before is not NO_ROW)
 
     @property
     def is_known(self) -> bool:

@@ -97,6 +97,8 @@ DIFFERENCE_FIELD: Final = "remit_difference"
 """In a repeated preview of a connector, a sentence that says what has changed since the first."""
 VALUES_FIELD: Final = "remit_values"
 """The values that the write changes, as compressed digests. They explain a difference to the agent's later writes."""
+RECORD_FIELD: Final = "remit_record"
+"""`Replacements.record` as JSON. It has values of the changed objects."""
 STALE_FIELD: Final = "remit_stale"
 """The warning that a value has changed, or may have, since the agent read it."""
 HELD_AS_STALE_FIELD: Final = "remit_stale_held"
@@ -170,6 +172,7 @@ class PreviewData:
 
     # From the comparison with the agent's reads
     packed_values: str | None = _stored_as(VALUES_FIELD)
+    record_json: str | None = _stored_as(RECORD_FIELD)
     stale_warning: str | None = _stored_as(STALE_FIELD)
     is_held_as_stale: bool | None = _stored_as(HELD_AS_STALE_FIELD)
     stale_note: str | None = _stored_as(STALE_NOTE_FIELD)

@@ -58,6 +58,7 @@ def is_same_result(signed: Receipt, real: Receipt) -> bool:
 def _without_losses(preview: PreviewData) -> PreviewData:
     if "digest" in preview.others:  # its list of changes only adds a caution to the diff
         preview = replace(preview, changes_json=None)
+    preview = replace(preview, record_json=None)
     preview = replace(preview, packed_values=None, stale_warning=None, is_held_as_stale=None, is_based_on_reads=None)
     preview = replace(preview, unshown=None, stale_note=None, change_context_json=None, findings_json=None)
     return replace(preview, lost_text_json=None, is_cut_off=None, warning_kind=None, doubt=None, caution_kind=None)

@@ -33,13 +33,15 @@ class ValueChange:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OwnWrite:
-    """A command of the agent that has sent a write. `changes` is keyed by `key_of`."""
+    """A command of the agent that has sent a write. `changes` is keyed by `key_of`, and `record` is JSON."""
 
     changes: Mapping[str, ValueChange]
     arguments: Any
     has_landed: bool
     ended_at_ms: int | None
     session: str = ""
+    record: str | None = None
+    is_undo: bool = False
 
     def ended_before(self, at_ms: int) -> bool:
         return self.ended_at_ms is not None and self.ended_at_ms < at_ms

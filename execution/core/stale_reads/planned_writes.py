@@ -32,6 +32,8 @@ class PlannedWrites:
     def add(self, replacements: Replacements) -> list[Comparison]:
         """Record the next call, and return what it needs to have compared."""
         comparisons = self._take_replaced_edits(replacements)
+        changed_before = {each for each in replacements.values if (each.object, each.field) in self._changed}
+        tested = [each for each in replacements.tested if each not in changed_before]
         known = [each for each in replacements.values if each.before is not ReplacedValue.UNKNOWN]
         first = [each for each in known if (each.object, each.field) not in self._changed]
         first = [each for each in first if (each.object, each.part_of) not in self._with_unlisted_parts]
@@ -45,14 +47,15 @@ class PlannedWrites:
                 self._edited.setdefault(value.object, {})[value.field] = (value, replacements)
         if own:
             comparisons.append(Comparison(replacements, own))
-        if replacements.tested:
-            comparisons.append(Comparison(replacements, list(replacements.tested)))
+        if tested:
+            comparisons.append(Comparison(replacements, tested))
         return comparisons
 
     def _take_replaced_edits(self, replacements: Replacements) -> list[Comparison]:
         by_report: dict[int, Comparison] = {}
+        tested = set(replacements.tested)
         for later in replacements.values:
-            if later.how == "edits":
+            if later.how == "edits" and later not in tested:
                 continue
             edited = self._edited.get(later.object, {})
             for field in [later.field] if later.field else list(edited):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from dataclasses import field as dataclass_field
 from functools import cached_property
 from json import dumps, loads
@@ -135,6 +135,10 @@ class ReadHistory(Protocol):
         """Whether the session's last write of the value since the read, even a relative one, has left it as it is."""
         ...
 
+    async def records_after(self, read: AgentRead) -> Sequence[tuple[Any, bool]]:
+        """Return the `record` of each write of the session since the read, newest first, and whether it undoes that."""
+        ...
+
     def is_already_written(self, value: ReplacedValue, read: AgentRead, shown: Any) -> bool:
         """Whether someone else has made the write's own change since the read, so that nothing can be lost."""
         ...
@@ -189,6 +193,8 @@ class Replacements:
         skip: For a write in batches. It gets the values that have changed, and returns entries for the preview's memo
             that make `apply` leave out their objects. If it returns None, the write is refused.
         doubt: A sentence on why some values cannot be compared. A person then decides, and no rule approves.
+        record: JSON that `compare` gets back for the session's later writes, to tell its own changes from others'. It
+            is stored and erased with the preview, so it must have only values that the agent may read.
     """
 
     values: Sequence[ReplacedValue] = ()
@@ -208,6 +214,14 @@ class Replacements:
     listed: Callable[[AsyncIterator[AgentRead]], Awaitable[Replacements]] | None = None
     skip: Callable[[Collection[ReplacedValue]], Mapping[str, str] | None] | None = None
     doubt: str = ""
+    record: Any = dataclass_field(default=None, repr=False)
+    _is_secret: Callable[[Any], bool] = dataclass_field(default=lambda value: False, repr=False)
+
+    def stored_record(self, listed: Replacements) -> str | None:
+        """Return the `record` of these, or of what `listed` returned, as text. None if it has a secret."""
+        if listed.record is None or self._is_secret(listed.record):
+            return None
+        return dumps(listed.record, ensure_ascii=False, separators=(",", ":"))
 
 
 _REPORTED: Final = ContextVar[list[Replacements] | None]("replacements", default=None)
@@ -255,11 +269,13 @@ def _compared_value(field: str, before: Any, after: Any) -> ReplacedValue:
     return ReplacedValue(object="", field=field, before=before, after=after, how=how, is_new=before is None)
 
 
-def report_replacements(describe: Callable[[], Replacements | None]) -> None:
+def report_replacements(
+    describe: Callable[[], Replacements | None], is_secret: Callable[[Any], bool] | None = None
+) -> None:
     """Pass on what a check's write replaces. `describe` runs only if this preview is compared with reads."""
     reported = _REPORTED.get()
     if reported is None:
         return
     replacements = describe()
     if replacements is not None:
-        reported.append(replacements)
+        reported.append(replace(replacements, _is_secret=is_secret) if is_secret else replacements)

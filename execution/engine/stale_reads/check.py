@@ -129,6 +129,7 @@ class ReadCheck:
         data = replace(
             PreviewData.of(opened.data),
             packed_values=pack_changes(replacements.values),
+            record_json=reported[-1].stored_record(replacements),
             is_based_on_reads=await self._is_based_on_reads(intent, replacements) or None,
             stale_warning=objection.text if objection else None,
             stale_note=note if isinstance(note, str) else None,

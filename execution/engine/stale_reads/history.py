@@ -216,12 +216,25 @@ class SessionHistory:
         """Whether the session's last write of the value since the read has left it as it is."""
         return await self._ask_writes(read, partial(has_left, value))
 
+    async def records_after(self, read: AgentRead) -> Sequence[tuple[Any, bool]]:
+        """Return the `record` of each write of the session since the read, newest first, and whether it undoes that."""
+        if self.is_named:
+            return []
+        writes: Sequence[OwnWrite] = []
+        async for found in self._agent.writes_after(read):
+            writes = found
+        landed = (each for each in writes if each.has_landed and self._is_own(each))
+        return [(json.loads(each.record), each.is_undo) for each in landed if each.record]
+
+    def _is_own(self, write: OwnWrite) -> bool:
+        return self._writers is None or write.session in self._writers
+
     async def _ask_writes(self, read: AgentRead, ask: Callable[[Sequence[OwnWrite]], bool | None]) -> bool:
         """If there are too many writes to tell, a person decides, so the change is not held against the agent."""
         if self.is_named:
             return False
         async for writes in self._agent.writes_after(read):
-            answer = ask([each for each in writes if self._writers is None or each.session in self._writers])
+            answer = ask([each for each in writes if self._is_own(each)])
             if answer is not None:
                 return answer
         if not self._agent.has_unsearched_writes(read):

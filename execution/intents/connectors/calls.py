@@ -287,7 +287,8 @@ class ConnectorBinding(BoundIntent):
     def _show_preview(self, call: Call[Any, Any], preview: Preview, *, for_page: bool) -> Receipt:
         if self.operation is self.write:  # an undo restores values that Remit has saved whole
             refuse_lossy_changes(preview.changes, call.args.model_dump(), call.settings)
-            report_replacements(preview.replacements or _unlisted_replacements)
+            is_secret = partial(contains_secret, secrets=secrets_of(call.settings))
+            report_replacements(preview.replacements or _unlisted_replacements, is_secret)
         if preview.if_cut and is_cut(diff_of_changes(preview.changes, secrets_of(call.settings))):
             raise Unprepared(FailureClass.BUSINESS, TOO_LARGE, message=preview.if_cut)
         if not for_page:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Mapping
+from typing import Any, Final
 
 from sqlalchemy import Connection, or_, select
 
@@ -73,6 +74,8 @@ def load_own_write(conn: Connection, command_id: str) -> OwnWrite | None:
         has_landed=outcome_of(saga) is Outcome.DONE,
         ended_at_ms=saga.root.completed_at_ms,
         session=session_of(conn, saga.root),
+        record=_record_of(original or saga),
+        is_undo=original is not None,
     )
 
 
@@ -81,8 +84,17 @@ def session_of(conn: Connection, root: Command) -> str:
     return named_session(registry.find_plan(conn, root) or root)
 
 
+def _results_of(saga: SagaState) -> list[Mapping[str, Any]]:
+    return [full_receipt(saga, parse_receipt(row.receipt)).data for row in saga.members if row.receipt]
+
+
+def _record_of(saga: SagaState) -> str | None:
+    records = (PreviewData.of(data).record_json for data in reversed(_results_of(saga)))
+    return next(filter(None, records), None)
+
+
 def _changes_of(conn: Connection, saga: SagaState) -> dict[str, ValueChange]:
-    results = [full_receipt(saga, parse_receipt(row.receipt)).data for row in saga.members if row.receipt]
+    results = _results_of(saga)
     changes: dict[str, ValueChange] = {}
     for data in results:
         if packed := PreviewData.of(data).packed_values:

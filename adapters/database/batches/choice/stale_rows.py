@@ -29,6 +29,7 @@ from adapters.database.rows.changes import LISTED_ROWS_MAX, RowChange, known, pi
 from adapters.database.rows.hidden_errors import without_secret_values
 from adapters.database.rows.source import RowSource, TooManyRows
 from adapters.database.stale_reads import spelling
+from adapters.database.stale_reads.own_changes import record_of_unlisted
 from adapters.database.stale_reads.replacements import object_of, replacements_of_effects
 from adapters.database.stale_reads.written import Words, words_of
 from adapters.database.tools import SQL_READ
@@ -82,7 +83,8 @@ async def _list(
                 doubt = _NOT_LISTED if effect is None else ""
     dialect = target.source.dialect
     if effect is None:
-        return replace(replacements_of_effects(database, catalog, dialect, [], is_partial=True), doubt=doubt)
+        unlisted = replacements_of_effects(database, catalog, dialect, [], is_partial=True)
+        return replace(unlisted, doubt=doubt, record=record_of_unlisted(target.table))
     skip = partial(_skip, effect, is_partial=is_partial)
     return replacements_of_effects(
         database, catalog, dialect, [effect], ignored=ignored, is_partial=is_partial, skip=skip

@@ -2,6 +2,7 @@
 
 import pytest
 
+from remit import Replacements
 from tests.support.connectors import message
 from tests.support.stale_reads import forget_reads, rows
 
@@ -60,3 +61,14 @@ async def test_a_pseudonym_guards_its_value_until_it_is_read_again(desk, lite):
         for value in ("mine", "also mine"):
             await system.agent.approve(await system.write(1, f"email = '{value}'"))
             assert system.value(1, "email") == value
+
+
+async def test_the_record_of_a_write_has_only_values_that_agents_can_read(desk, lite, monkeypatch):
+    records = []
+    store = Replacements.stored_record
+    monkeypatch.setattr(Replacements, "stored_record", lambda *both: records.append(store(*both)) or records[-1])
+    async with rows(desk, lite, *OPTIONS, schema=SCHEMA) as system:
+        system.edit(1, f"stock = 4711, url = '{VALUES['url'].format(SECRET)}'")
+        await system.write(1, "DELETE FROM product WHERE id = {n}")
+    assert "4711" in records[0]
+    assert not [each for each in (SECRET, "old-mail", "old-pin") if each in str(records)]

@@ -177,6 +177,14 @@ def sequences(kind):
         "member, then the document": [own(credits), SPENT, REPLACE],
         "added member": [READ, edited('"plan"', '"new": 2, "plan"'), nested],
         "an own edit of another member": [READ, SPENT, nested, grant],
+        "a member as a fallback": [
+            READ,
+            SPENT,
+            write(
+                "jsonb_set(attribs, '{credits}', coalesce('15', attribs->'credits'))",
+                "JSON_SET(attribs, '$.credits', coalesce(15, JSON_EXTRACT(attribs, '$.credits')))",
+            ),
+        ],
         "an own addition on top": [READ, SPENT, add, grant],
     }
     harmless = {

@@ -59,6 +59,9 @@ DELETE = ("write", "DELETE FROM product WHERE id = {n}")
 UNPAID = read("SELECT id, name FROM product WHERE state = 'unpaid'")
 ROUNDED = read("SELECT id, round(price / 100.0, 2), weight / 10 FROM product")
 REPORT = read("SELECT kind, sum(price) FROM product GROUP BY kind")
+BY_TOWN = read("SELECT p.price FROM product p JOIN maker m ON m.id = p.maker_id WHERE m.town = 'York'")
+ADD = ("write", "price = price + 100")
+ANOTHER = ("write", (f"UPDATE product SET price = price + {{n}} WHERE id IN ({COUNT - 1}, {COUNT})", 2))
 PRICES = {
     "function": [read("SELECT round(price / 100.0, 2) FROM product WHERE id = {n}")],
     "function in a list": [ROUNDED],
@@ -94,6 +97,22 @@ STALE = {name: [*reads, RAISED, SET] for name, reads in PRICES.items()} | {
         read("SELECT id FROM product WHERE due < CURRENT_DATE"),
         ("edit", "due = '2999-01-01'"),
         NOTE,
+    ],
+    "shown without its ID": [("edit", "maker_id = 2"), BY_TOWN, RAISED, SET],
+    "shown without its ID, and no longer": [
+        ("edit", "maker_id = 2"),
+        read(f"{BY_TOWN[1]} AND p.price < 2000"),
+        RAISED,
+        SET,
+    ],
+    "an own addition on top": [ROUNDED, RAISED, ADD, SET],
+    "a total, beside an own write": [FIND, REPORT, ANOTHER, RAISED, SET],
+    "a fallback": [ROUNDED, RAISED, ("write", "price = coalesce(nullif(1100, 0), price)")],
+    "a fallback, with the same number": [("read",), RAISED, ("write", "price = coalesce(2500, price)")],
+    "a fallback for equal values": [
+        ROUNDED,
+        RAISED,
+        ("write", "price = CASE WHEN price <> 1100 THEN 1100 ELSE price END"),
     ],
     "chosen by a range": [REPORT, RAISED, ("write", "UPDATE product SET price = 1100 WHERE price > 2000")],
     "chosen by a state": [REPORT, RAISED, PAID, ("write", "UPDATE product SET price = 1100 WHERE state = 'paid'")],
@@ -137,6 +156,29 @@ HARMLESS = {
     "a total after the value itself": [read("SELECT * FROM product"), REPORT, others("price = 7"), SET],
     "the same query again": [ROUNDED, RAISED, ROUNDED, SET],
     "an own write": [ROUNDED, ("write", "price = 900"), SET],
+    "an own addition": [ROUNDED, ADD, SET],
+    "a total that an own write changed": [FIND, REPORT, ANOTHER, SET],
+    "a total that an own undo changed": [ANOTHER, FIND, REPORT, ("undo",), SET],
+    "a total that an own row changed": [
+        FIND,
+        read("SELECT sum(price) FROM product"),
+        ("write", f"INSERT INTO product (id, price) VALUES ({COUNT + 100}, 5)"),
+        SET,
+    ],
+    "another row's cell without an ID": [others("maker_id = 2", "id > 0"), BY_TOWN, others("price = 7"), SET],
+    "shown again without its ID": [("edit", "maker_id = 2"), BY_TOWN, RAISED, read(f"{BY_TOWN[1]} ORDER BY 1"), SET],
+    "a fallback that is taken": [ROUNDED, RAISED, ("write", "note = 'x', price = coalesce(NULL, price)")],
+    "a value for NULL": [ROUNDED, RAISED, ("write", "price = coalesce(price, 0) + 1")],
+    "a tested value": [ROUNDED, RAISED, ("write", "price = CASE WHEN price > 9 THEN price - 9 ELSE 0 END")],
+    "the ID of another table in a union": [
+        read(
+            "SELECT 'product', id FROM product WHERE id = 69 AND price = 1000 "
+            "UNION SELECT 'part', product_id FROM part WHERE product_id = {n} AND amount = 1"
+        ),
+        ("write", "UPDATE product SET price = 3 WHERE id = 69"),
+        ("write", "UPDATE part SET amount = 2 WHERE product_id = {n}"),
+        SET,
+    ],
     "a column that the list did not use": [UNPAID, RAISED, others("state = 'paid'"), CANCEL],
     "deleted after such a change": [UNPAID, RAISED, DELETE],
     "left the condition by an own write": [UNPAID, CANCEL, NOTE],
@@ -212,15 +254,30 @@ async def test_a_plan_is_refused_as_a_whole(desk, lite):
         assert (await system.agent.run_plan(*calls))["state"] == "SUCCESS"
 
 
-async def test_a_read_that_cannot_be_run_again_counts_as_stale(desk, lite, monkeypatch):
+async def test_a_read_that_cannot_be_run_again_counts_as_stale(desk, lite):
     async with rows(desk, lite, schema=SCHEMA) as system:
         await system.read(1, "SELECT * FROM offer")
         lite.sql("DROP VIEW offer; CREATE VIEW offer AS SELECT missing(id) FROM product")
         assert (await system.write(1, SET[1]))["error_code"] == "changed_since_read"
-        lite.sql("DROP VIEW offer")
-        monkeypatch.setattr(second_runs, "RUNS_MAX", 1)
-        jobs = {"too many": [ROUNDED, *PRICES["function"], ("write", "price = 5")]}
-        assert await outcomes_of_stale_jobs(system, jobs) == {}
+
+
+async def test_a_limit_is_not_reported_as_an_edit(desk, lite, monkeypatch):
+    reports = [read(f"SELECT kind, sum(price) / {number} FROM product GROUP BY kind") for number in range(1, 15)]
+    many = ", ".join(f"({n}, 'bulk', 1000)" for n in range(1000, 1600))
+    async with rows(desk, lite, schema=SCHEMA) as system:
+        assert (await system.play(1, [FIND, *reports, SET]))["state"] == "SUCCESS"
+
+        start_again(system)
+        lite.sql(f"INSERT INTO product (id, kind, price) VALUES {many}")
+        large = ("write", ("UPDATE product SET price = price + 1 WHERE kind = 'bulk'", 600))
+        after_large_write = await system.play(1000, [ROUNDED, large, SET])
+
+        start_again(system)
+        monkeypatch.setattr(second_runs, "RUNS_MAX", 13)
+        after_many_reports = await system.play(2, [FIND, *reports, SET])
+    for waiting in (after_large_write, after_many_reports):
+        assert "reached a limit" in waiting["warnings"][0]
+        assert "since the agent read" in waiting["approval"]["why_manual"]
 
 
 async def test_a_person_decides_where_no_single_read_can_settle_it(desk, lite):
@@ -233,6 +290,12 @@ async def test_a_person_decides_where_no_single_read_can_settle_it(desk, lite):
         waiting = await system.play(1, [("edit", f"note = '{'x' * 10_050}'"), ("read",), NOTE])
         assert "since the agent read" in waiting["approval"]["why_manual"]
     assert lite.sql("SELECT price FROM product WHERE id = 1000") == [(2500,)]
+
+
+async def test_the_named_read_repeats_the_condition_if_it_cannot_list_the_keys(desk, any_db):
+    everything = ("write", ("UPDATE product SET price = 5 WHERE weight > 0", COUNT))
+    async with rows(desk, any_db, schema=SCHEMA) as system:
+        assert await outcomes_of_stale_jobs(system, {"many rows": [ROUNDED, RAISED, everything]}) == {}
 
 
 async def test_a_row_without_a_key_is_known_by_the_write_s_condition(desk, lite):

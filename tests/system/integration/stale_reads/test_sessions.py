@@ -93,6 +93,13 @@ async def test_what_a_session_inherits(desk, lite):
         assert outcome(await third.write(3, "stock = 7")) == "SUCCESS"
 
 
+async def test_an_older_version_of_a_document_in_another_session_stops_nothing(desk, lite):
+    async with rows(desk, lite) as system, sessions_of(system, 3) as chats:
+        system.edit(1, """note = '{"turn": 0}'""")
+        for turn, chat in enumerate(chats, start=1):
+            assert outcome(await chat.play(1, [("read",), ("write", f"""note = '{{"turn": {turn}}}'""")])) == "SUCCESS"
+
+
 async def test_the_runs_of_a_bot_count_each_other_s_writes(desk, lite):
     async with rows(desk, lite) as system, sessions_of(system, 4, agent="ann.bot.sync") as runs:
         for stock, run in enumerate(runs[:2]):
