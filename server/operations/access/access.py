@@ -23,9 +23,7 @@ from execution.store.connection import Connection
 from execution.views.waits import access_end as expiry
 from server.configuration.loader import load_config
 from server.configuration.roles import OperatorVerb
-from server.configuration.up_limits import agent_limits
 from server.operations.access import tokens
-from server.operations.access.system_scope import without_systems
 from server.permissions.operators import known_operators
 from server.runtime.installation import Installation
 
@@ -115,6 +113,9 @@ def renewal_decision(
     at: Installation, access: AgentAccess, *, by: str, days: int, uses: int
 ) -> authority.StoredDecision:
     """Build the decision that continues this access from now on, without recording it."""
+    from server.configuration.up_limits import agent_limits  # `remit ls` loads this module, and needs neither
+    from server.operations.access.system_scope import without_systems
+
     old, issuer = access.decision, at.config.settings.issuer
     # `remit up --ttl` may renew more often than the configuration says, which the old budget reflects.
     old_per_day = old.tokens_max * DAY_MS // max(DAY_MS, old.valid_until_ms - old.opened_at_ms)

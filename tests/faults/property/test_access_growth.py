@@ -45,12 +45,15 @@ SUBJECTS = {
         },
     ),
     "reads": (
-        ["up", "up --no-reads", "up --ttl 1m", "service install", "service install --no-reads", "narrow", "reboot"],
+        [
+            *("up", "up --no-reads", "up --ttl 1m", "up --new-access"),
+            *("service install", "service install --no-reads", "narrow", "reboot"),
+        ],
         {
             "up --reads": "writer reads",
             "service install --reads": "writer reads",
             "up --ttl 10m": "writer long tokens",
-            "up --new-access": "writer system *",
+            "up --full-access": "writer system *",
         },
     ),
     "systems": (
@@ -167,7 +170,7 @@ class Administrator:
     def implied_requests(self, step, rights):
         """Return what a step asks for because of the state in which it runs."""
         patterns = []
-        if step in ("narrow", "up --new-access") and not self.has_turned_reads_off:
+        if step in ("narrow", "up --new-access", "up --full-access") and not self.has_turned_reads_off:
             patterns.append("writer reads")
         if step == "reboot" and "--allow-rules" in self.service_options() and "writer rules short" in rights:
             patterns.append("writer rules all")
