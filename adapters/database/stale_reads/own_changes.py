@@ -127,7 +127,10 @@ def without_changes(table: Table, changes: Iterable[OwnChange], checked: Iterabl
         elif (row := present.get(identity_of(identity))) is None:
             version.update(identity, before)
         else:
-            reverted = {name: value for name, value in before.items() if name in after and after[name] == row.get(name)}
+            left = [name for name in before if name in after and name in row and after[name] == row[name]]
+            reverted = {name: before[name] for name in left}
+            for name in before:  # someone's newer value may equal what an older write of the session had left
+                row.pop(name, None)
             row.update(reverted)
             version.update(identity, reverted)
     return version

@@ -105,6 +105,13 @@ STALE = {name: [*reads, RAISED, SET] for name, reads in PRICES.items()} | {
         RAISED,
         SET,
     ],
+    "an edit back to an own earlier value": [
+        ("read",),
+        ("write", "price = 2500"),
+        ("write", "price = 1000"),
+        RAISED,
+        SET,
+    ],
     "an own addition on top": [ROUNDED, RAISED, ADD, SET],
     "a total, beside an own write": [FIND, REPORT, ANOTHER, RAISED, SET],
     "a fallback": [ROUNDED, RAISED, ("write", "price = coalesce(nullif(1100, 0), price)")],
