@@ -24,13 +24,14 @@ from adapters.database.preview.derivation import Cell, Collect, Derivation, Sear
 from adapters.database.preview.expression_constraints import may_meet_other_rows
 from adapters.database.preview.screening import Screened, require_assignable, writable_column
 from adapters.database.rows.catalog import Column, UniqueKey
-from adapters.database.rows.changes import LISTED_ROWS_MAX, Budget, Row, RowChange, RowId, Unknown, Value
+from adapters.database.rows.changes import Budget, Row, RowChange, RowId, Unknown, Value
 from adapters.database.rows.dialect import SEQUENCE_FUNCTIONS
 from adapters.database.rows.display import joined
 from adapters.database.rows.source import RowSource, Searched
 from adapters.database.settings import quoted
 from adapters.database.statement.clauses import Malformed, OnConflict
 from adapters.database.statement.text import Fragment, tokenize
+from adapters.database.tools import LISTED_ROWS_MAX
 from remit import ErrorCode, Rejected
 
 _ROWS_PER_TURN: Final = 200

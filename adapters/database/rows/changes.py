@@ -8,8 +8,7 @@ from dataclasses import dataclass, field
 from typing import Final, cast
 
 from adapters.database.rows.catalog import Table, Trigger
-from adapters.database.tools import LISTED_ROWS_MAX as LISTED_ROWS_MAX
-from adapters.database.tools import Action
+from adapters.database.tools import LISTED_ROWS_MAX, Action
 from remit import ErrorCode
 
 CHANGED_SINCE: Final = ErrorCode.CHANGED_SINCE

@@ -25,14 +25,14 @@ from adapters.database.preview.time_limit import query_timeout_s
 from adapters.database.privacy.secret_sources import finder_of
 from adapters.database.review.labels import label_columns
 from adapters.database.rows.cascades import follow
-from adapters.database.rows.changes import LISTED_ROWS_MAX, RowChange, known, pick
+from adapters.database.rows.changes import RowChange, known, pick
 from adapters.database.rows.hidden_errors import without_secret_values
 from adapters.database.rows.source import RowSource, TooManyRows
 from adapters.database.stale_reads import spelling
 from adapters.database.stale_reads.own_changes import record_of_unlisted
 from adapters.database.stale_reads.replacements import object_of, replacements_of_effects
 from adapters.database.stale_reads.written import Words, words_of
-from adapters.database.tools import SQL_READ
+from adapters.database.tools import LISTED_ROWS_MAX, SQL_READ
 from remit import AgentRead, Rejected, Replacements
 
 _MEMO_ENTRY: Final = "stale rows"
