@@ -123,8 +123,8 @@ def _only_offers_names(star: Node) -> bool:
     select = item.parent
     if not isinstance(select, exp.Select):
         return isinstance(select, exp.Count)
-    holder = select.parent.parent if isinstance(select.parent, exp.Subquery) else select.parent
-    is_table = isinstance(holder, exp.CTE | exp.From | exp.Join) and select.parent.arg_key != "on"
+    query = select.parent if isinstance(select.parent, exp.Subquery) else select
+    is_table = isinstance(query.parent, exp.CTE | exp.From | exp.Join) and query.arg_key == "this"
     keys = (key for clause in select.find_all(exp.Order) for key in clause.expressions)
     is_compared = (
         select.args.get("distinct") or select.args.get("group") or not all(key.find(exp.Column) for key in keys)

@@ -127,9 +127,11 @@ class UseReader:
             return
         node = source
         path: Path = ()
+        has_fallback = False
         while (steps := self._steps_to_parent(node)) is not None:
             node = node.parent
             path += steps
+            has_fallback |= isinstance(node, exp.Coalesce)
             if isinstance(node, exp.Cast) and node.is_type("json", "jsonb"):  # its error would quote the value
                 yield Use(Depth.WHOLE, (*path, _NO_MEMBER), _may_run_early(source))
         if path or function_call(node.parent)[0] in _PARSING_TESTS:  # MySQL's error tells where parsing has stopped
@@ -138,12 +140,13 @@ class UseReader:
             return
         if (members := _equated_members(node)) is not None:
             yield from (Use(Depth.EQUATED, path + each) for each in members)
-        elif use := self._shown(node, is_bare=node is source) or (None if path else self._stored(node, source)):
-            yield replace(use, path=path)
-        elif isinstance(node.parent, (*_EQUALITIES, exp.Group, exp.Ordered)):
-            yield Use(Depth.WHOLE, path, is_sorted=not isinstance(node.parent, _EQUALITIES))
-        else:
-            yield Use(Depth.PROBED, path, _may_run_early(source))
+            return
+        use = self._shown(node, is_bare=node is source) or (None if path else self._stored(node, source))
+        if use is None and isinstance(node.parent, (*_EQUALITIES, exp.Group, exp.Ordered)):
+            use = Use(Depth.WHOLE, is_sorted=not isinstance(node.parent, _EQUALITIES))
+        if use is None or (use.is_sorted and has_fallback):  # sorted among the agent's values, it can be searched for
+            use = Use(Depth.PROBED, may_run_early=_may_run_early(source))
+        yield replace(use, path=path)
 
     def _steps_to_parent(self, node: Node) -> Path | None:
         """Return the path to the member that the parent is, which is empty if it is the value itself, or None."""
@@ -208,7 +211,7 @@ class UseReader:
         reference = self._reference
         if reference is None or column is None or target.name.lower() != column.name.lower():
             return False
-        is_target = bool(target.table) or reference.node.parent.arg_key != "from_"
+        is_target = reference.node.find_ancestor(exp.From) is None
         return is_target and reference.scope is target.root() and reference.owns(target) and reference.owns(column)
 
 

@@ -149,6 +149,26 @@ async def test_a_write_cannot_store_a_secret_without_the_name_that_masks_it(db):
     assert MASK in (await query(db.connect(mask_credentials=True), "SELECT config FROM app WHERE id = 3"))["rows"][0][0]
 
 
+async def test_a_setting_is_not_copied_to_a_column_of_the_same_name_through_a_join(db):
+    schema = """CREATE TABLE settings (id integer PRIMARY KEY, name text, value text);
+        CREATE TABLE memo (id integer PRIMARY KEY, value text); INSERT INTO memo VALUES (1, '');
+        INSERT INTO settings VALUES (1, 'smtp_password', 'HUSH'), (2, 'title', 'Shop')"""
+    writer = Writer(db, schema, mask_credentials=True)
+    sql = "UPDATE memo SET value = s.value FROM memo m JOIN settings s ON s.id = {} WHERE memo.id = m.id"
+    assert (await writer.refused(writer.propose(sql.format(1)))).code == "masked_value"
+    await writer.run(sql.format(2))
+    assert db.sql("SELECT value FROM memo") == [("Shop",)]
+
+
+async def test_a_view_is_not_sorted_by_a_secret_among_the_agents_values(db):
+    db.sql(f"""CREATE TABLE t (id integer PRIMARY KEY, note text); CREATE VIEW v AS SELECT id, note FROM t;
+        INSERT INTO t VALUES (1, '{TOKEN} by mail'), (2, NULL), (3, 'a'), (4, 'b'), (5, 'c')""")
+    start = TOKEN.partition("HUSH")[0]
+    sql = "SELECT id FROM v WHERE id < 3 ORDER BY coalesce(note, '{}')"
+    first, second = [await query(db.connect(mask_credentials=True), sql.format(start + guess)) for guess in "GI"]
+    assert first == second
+
+
 async def test_a_plan_cannot_move_a_secret_into_the_rows_that_its_next_call_cuts(lite, desk):
     lite.sql(APP)
     await wrapped(desk, lite)
