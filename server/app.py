@@ -13,6 +13,7 @@ from typing import Final
 
 from _remit.collector import end_start_up
 from execution.articles.status.reader import ArticleStatusReader
+from execution.core.command import Command
 from execution.settings import EngineSettings, TenantQuotas
 from execution.store.access import changes
 from execution.store.errors import StoreUnavailable, StoreUnusable
@@ -120,13 +121,19 @@ async def _open_installation(
             cleanup.enter_context(using_postgresql(config.home))
             await sharing.download_intent_files(config, store)
         catalog = build_catalog(config, skip_invalid=skip_invalid_intents)
+
+        def still_approves(name: str, root: Command) -> bool:
+            from server.permissions import approving  # few statuses need the keys that it loads
+
+            return approving.still_approves(config, name, root)
+
         at = Installation(
             config=config,
             clock=clock,
             ids=ids,
             store=store,
             catalog=catalog,
-            status=ArticleStatusReader(store, catalog, clock, checks_workers=True),
+            status=ArticleStatusReader(store, catalog, clock, checks_workers=True, still_approves=still_approves),
             engine=engine_settings(config.settings),
             identity=identity,
         )

@@ -16,6 +16,7 @@ from __future__ import annotations
 import hashlib
 import json
 import logging
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final
 
@@ -105,6 +106,17 @@ def approvers_so_far(approval: Approval) -> tuple[str, ...]:
     if approval.state not in (ApprovalState.PENDING, ApprovalState.APPROVED, ApprovalState.CONSUMED):
         return ()
     return tuple(name for name, _ in approval.given)
+
+
+def without_lapsed_signatures(saga: SagaState, still_approves: Callable[[str, Command], bool]) -> SagaState:
+    """Return the saga to show. Its waiting request lacks the approvals that the next signature would drop."""
+    if not saga.approvals or saga.approvals[-1].state is not ApprovalState.PENDING:
+        return saga
+    *earlier, waiting = saga.approvals
+    kept = [each for each in waiting.given if still_approves(each[0], saga.root)]
+    if len(kept) == len(waiting.given):
+        return saga
+    return replace(saga, approvals=(*earlier, waiting.with_signatures(kept)))
 
 
 def rule_name(approval: Approval) -> str | None:

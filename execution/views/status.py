@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from types import MappingProxyType
@@ -44,7 +44,7 @@ from execution.core.states import (
     State,
 )
 from execution.core.stop_here import is_stopping, was_stopped_here
-from execution.policy.approvers import approvers_needed, approvers_so_far, rule_name
+from execution.policy.approvers import approvers_needed, approvers_so_far, rule_name, without_lapsed_signatures
 from execution.policy.signed_acts import REAUTHORIZE
 from execution.ports import Clock, Ports
 from execution.proposal import (
@@ -103,13 +103,23 @@ class StatusReader:
     """Reads statuses without blocking the writer. Each result comes from one snapshot.
 
     With `checks_workers`, a status says so if no worker is running. That relies on the workers' heartbeats.
+    `still_approves` says whether a person's approval of a waiting command still counts.
     """
 
-    def __init__(self, store: Store, catalog: Catalog, clock: Clock, *, checks_workers: bool = False) -> None:
+    def __init__(
+        self,
+        store: Store,
+        catalog: Catalog,
+        clock: Clock,
+        *,
+        checks_workers: bool = False,
+        still_approves: Callable[[str, Command], bool] | None = None,
+    ) -> None:
         self._store = store
         self._catalog = catalog
         self._clock = clock
         self._checks_workers = checks_workers
+        self._still_approves = still_approves
 
     def assume_worker(self) -> None:
         """Stop looking for heartbeats, because this process runs a worker, whose first one may be yet to come."""
@@ -241,6 +251,8 @@ class StatusReader:
         `with_contents` includes the arguments and results of a plan's calls, which lists do not need.
         """
         saga = unsealed_saga(registry.load_saga(conn, root_id))
+        if self._still_approves is not None:
+            saga = without_lapsed_signatures(saga, self._still_approves)
         view = self._own_status_view(conn, saga, with_contents=with_contents)
         view = with_refused_question(view)
         return self._with_added_steps(conn, view, saga)

@@ -4,23 +4,28 @@ from __future__ import annotations
 
 import json
 import logging
+import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
 from capabilities.resources import AGENT_PREFIX
 from execution.core.principals import PERSON
+from execution.ports import Clock
 from execution.proposal import Proposer
-from execution.store.access import authority
+from execution.store.access import authority, changes
 from execution.store.access import people as _people
 from execution.store.connection import Connection
 from execution.store.writer import Store
+from server.configuration.access_edits import TEAM, is_person
 from server.configuration.loader import Config, ConfigError
 from server.configuration.roles import OperatorRole
 from server.configuration.settings import OperatorSection, Settings
 from server.permissions.reloading import ReloadedSettings
 
 _OWN_COMMANDS: Final = "command/by-agent/"
+_TEAM_RECHECK_S: Final = 10.0
+"""A lone owner's proposals pay for at most one query in this time."""
 
 log = logging.getLogger("remit.operators")
 
@@ -80,23 +85,50 @@ def _is_named_after(agent: str, name: str) -> bool:
     return f"{agent}.".startswith(f"{name.casefold()}.")
 
 
-class ProposalOwners:
-    """Names the person of each new proposal on a shared server. It follows changes of remit.toml without a restart."""
+def _recorded_person(access: Mapping[str, str]) -> OperatorSection:
+    """Return as much of a person's section as says which agents are theirs."""
+    return OperatorSection.model_construct(
+        roles=tuple(map(OperatorRole, json.loads(access["roles"]))),
+        aliases=tuple(json.loads(access.get("aliases", "[]"))),
+    )
 
-    def __init__(self, config: Config, store: Store) -> None:
+
+class ProposalOwners:
+    """Names the person of each new proposal on a shared server. It follows changes of remit.toml without a restart.
+
+    A gateway's copy of that file may lack the team. The journal's record of access then supplies the people.
+    """
+
+    def __init__(self, config: Config, store: Store, clock: Clock) -> None:
         self._settings = ReloadedSettings(config)
         self._store = store
+        self._clock = clock
+        self._may_be_copy = config.database_override is not None or config.settings.database is not None
+        self._no_team_until_s = -math.inf
 
     async def person_of(self, proposer: Proposer) -> str:
         """Return the agent's person, also if an operator repeats or undoes that agent's command."""
+        if proposer.principal.startswith(PERSON):
+            return ""
         settings = self._current_settings()
-        if not settings.team.is_shared or proposer.principal.startswith(PERSON):
+        people = settings.operator if settings.team.is_shared else await self._recorded_team()
+        if not people:
             return ""
 
         def read_journal(conn: Connection) -> str:
-            return AgentOwners.load(settings, conn).of_agent(conn, proposer.principal, proposer.decision_id)
+            return AgentOwners(people, _people.removals(conn)).of_agent(conn, proposer.principal, proposer.decision_id)
 
         return await self._store.read(read_journal)
+
+    async def _recorded_team(self) -> Mapping[str, OperatorSection]:
+        """Return the people of the journal's team, or nobody if it has none."""
+        if not self._may_be_copy or self._clock.awake_s() < self._no_team_until_s:
+            return {}
+        known = await self._store.read(changes.load_known)
+        if "url" not in known.get(TEAM, {}):
+            self._no_team_until_s = self._clock.awake_s() + _TEAM_RECHECK_S
+            return {}
+        return {name: _recorded_person(access) for name, access in known.items() if is_person(name)}
 
     def _current_settings(self) -> Settings:
         try:

@@ -9,8 +9,10 @@ from execution.core.principals import PERSON
 from execution.policy.approvers import approvers_so_far
 from execution.policy.permissions import SIGNED_ACCESS, Action, ownership_refusal, refusal
 from server.configuration.end_dates import without_ended_access
+from server.configuration.loader import Config
 from server.configuration.settings import Settings
-from server.permissions.operators import approvers_of
+from server.permissions.operators import approvers_of, known_operators
+from server.permissions.reloading import with_current_people
 
 
 def is_barred_as_owner(settings: Settings, root: Command, name: str) -> bool:
@@ -35,6 +37,15 @@ def remaining_approvers(settings: Settings, saga: SagaState) -> list[str]:
     """Return the possible approvers who still have access and have not approved yet."""
     given = approvers_so_far(saga.approvals[-1]) if saga.approvals else ()
     return [name for name in possible_approvers(without_ended_access(settings), saga) if PERSON + name not in given]
+
+
+def still_approves(config: Config, name: str, root: Command) -> bool:
+    """Whether the role and limits of someone who has approved, as `operator:NAME`, still include the command.
+
+    A person whom this host does not know counts, because its remit.toml may be older than the workers'.
+    """
+    people = known_operators(without_ended_access(with_current_people(config)))
+    return name not in people or refusal(people, name, Action.REJECT, root) is None
 
 
 def unconfirmed_signers(settings: Settings, root: Command) -> list[str]:

@@ -11,7 +11,10 @@ from capabilities.resources import AGENT_PREFIX
 from execution.core.command import Command
 from execution.core.person import responsible_person
 from execution.core.principals import PERSON, person_in_name
+from execution.core.root_kinds import Role
+from execution.policy.people import systems_of
 from execution.store.access import authority
+from execution.store.connection import Connection
 from execution.store.writer import Store
 from server.configuration.loader import Config, ConfigError, load_settings_as_written
 from server.configuration.roles import OperatorRole
@@ -99,6 +102,16 @@ class PersonLimits:
             return self._settings.current(force=self._settings.last_valid.sso is not None)
         except ConfigError:  # the lookup of operators reports it
             return self._settings.last_valid
+
+
+def lost_systems(config: Config, conn: Connection, root: Command) -> list[str]:
+    """Return the command's systems that the limits of its person no longer let it change."""
+    name = responsible_person(root)
+    if not name or root.role is Role.ROLLBACK:
+        return []
+    decision = None if root.capability_id.startswith(PERSON) else authority.find_decision(conn, root.decision_id)
+    limits = _limits(config.settings, config.home, name, root.principal, decision)
+    return sorted(system for system in systems_of(root) if limits.tables_of(system) == ())
 
 
 def _is_bot_of(name: str, agent: str) -> bool:

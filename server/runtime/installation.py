@@ -80,7 +80,7 @@ class Installation:
             self.engine,
             wake=wake,
             offload=asyncio.to_thread,
-            person_of=ProposalOwners(self.config, self.store).person_of,
+            person_of=ProposalOwners(self.config, self.store, self.clock).person_of,
         )
 
     def inbox(self) -> Inbox:

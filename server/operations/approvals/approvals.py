@@ -29,7 +29,7 @@ from execution.core.root_kinds import Kind, Role
 from execution.core.run_time import run_time_ms, split_run_time, timed_signature
 from execution.core.states import ApprovalState
 from execution.engine.approval.reauthorization import load_authorizations
-from execution.policy.approvers import approval_statement
+from execution.policy.approvers import approval_statement, without_lapsed_signatures
 from execution.policy.emergency import split_signature
 from execution.policy.permissions import OWN_CHANGE
 from execution.proposal import ApprovalView
@@ -74,6 +74,7 @@ from server.operations.approvals.request import LiveArticle, RequestScreen
 from server.operations.approvals.run_time import check_run_time, kept_run_time_ms
 from server.operations.approvals.search_cautions import search_cautions
 from server.operations.approvals.undo_outlook import with_undo_outlook
+from server.permissions.approving import still_approves, whom_to_ask
 from server.permissions.operators import _check_key_approves, approvers_of, check_role
 from server.runtime.installation import Installation
 
@@ -164,7 +165,7 @@ def _read_pending(at: Installation, conn: Connection, command_id: str) -> Reques
     command = registry.find(conn, command_id)
     if command is None:
         raise OperationRefused("unknown_command")
-    saga = registry.load_saga(conn, command.root_id)
+    saga = without_lapsed_signatures(registry.load_saga(conn, command.root_id), partial(still_approves, at.config))
     approval = _pending_approval(saga)
     subject = full_subject(saga, approval)
     # Nobody may sign a request that cannot be shown in full.
@@ -370,8 +371,6 @@ async def approve(
             )
     except CommandFailed as error:
         if error.code in OWN_CHANGE:
-            from server.permissions.approving import whom_to_ask
-
             error.fix = whom_to_ask(settings, shown.saga)
         raise
     return approval_view(replace(shown.saga, approvals=(approval,)))

@@ -18,6 +18,7 @@ from execution.text.phrases import ForAdministrator, OffPage, join_phrases, mark
 from execution.views.deadline import unused_reauthorizations
 from server.operations.access import freezes
 from server.permissions.operators import known_operators
+from server.permissions.person_limits import lost_systems
 from server.runtime.installation import Installation
 
 _ACCESS_EXPIRED: Final = "The agent's access has expired."
@@ -53,6 +54,11 @@ def read_authorization_problem(at: Installation, conn: Connection, saga: SagaSta
     """Like `authorization_problem`, in a snapshot that is already open."""
     if ended := ended_access_problem(at, saga):
         return ended
+    if lost := lost_systems(at.config, conn, saga.root):
+        return (
+            f"The access of {responsible_person(saga.root)} no longer allows changes to {', '.join(lost)}, "
+            "so this change will fail unless an administrator gives that back first."
+        )
     problem = _grant_problem(at, conn, saga)
     if problem is None:
         return None
