@@ -116,7 +116,8 @@ def without_lapsed_signatures(saga: SagaState, still_approves: Callable[[str, Co
     kept = [each for each in waiting.given if still_approves(each[0], saga.root)]
     if len(kept) == len(waiting.given):
         return saga
-    return replace(saga, approvals=(*earlier, waiting.with_signatures(kept)))
+    shown = waiting.with_signatures(kept) if kept else replace(waiting, decided_by=None, signature=None)
+    return replace(saga, approvals=(*earlier, shown))
 
 
 def rule_name(approval: Approval) -> str | None:

@@ -15,7 +15,7 @@ from server.configuration.tool_modes import ToolMode, describe_loosening, tool_m
 from server.intents.loading import server_text
 from server.intents.wrapped.file import read_toml
 from server.jobs.access_watch import NOTICE_KIND
-from server.jobs.alerts.readers import divided
+from server.jobs.alert_readers import divided
 from server.permissions.viewer import ADMINISTRATOR, Viewer
 from server.runtime.installation import Installation
 

@@ -30,7 +30,7 @@ from execution.store.objects import objects
 from execution.text.plurals import count_of
 from server.intents.ports import build_page_checker
 from server.jobs import schedule
-from server.jobs.alerts.readers import divided
+from server.jobs.alert_readers import divided
 from server.permissions.viewer import Viewer
 from server.runtime.installation import Installation
 

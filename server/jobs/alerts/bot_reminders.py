@@ -8,7 +8,7 @@ from typing import Final
 from execution.ports.alerts import Alert
 from execution.text.timestamps import format_timestamp
 from server.jobs import schedule
-from server.jobs.alerts.readers import divided
+from server.jobs.alert_readers import divided
 from server.jobs.bot_status import Bot, list_bots
 from server.permissions.viewer import Viewer
 from server.runtime.installation import Installation

@@ -25,7 +25,7 @@ from execution.store.errors import StoreError
 from execution.text.timestamps import format_timestamp
 from server.configuration.loader import Config, ConfigError, load_config
 from server.configuration.phones import may_be_phone, phone_owner
-from server.jobs.alerts.readers import part_for
+from server.jobs.alert_readers import part_for
 from server.jobs.alerts.wording import worded_for_readers
 from server.machine import SystemClock
 from server.observability.logs import hide_in_logs

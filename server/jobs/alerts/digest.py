@@ -39,12 +39,12 @@ from execution.text.timestamps import format_timestamp
 from server.configuration.settings import Settings
 from server.jobs import schedule
 from server.jobs.access_watch import AccessWatch
+from server.jobs.alert_readers import about_commands, divided, divided_by_journal, for_everyone
 from server.jobs.alerts import dropped_writes
 from server.jobs.alerts.bot_reminders import bot_alerts
 from server.jobs.alerts.emergencies import emergency_alerts
 from server.jobs.alerts.outages import outage_alerts
 from server.jobs.alerts.pending_groups import ALIKE_SHOWN, suggested_command
-from server.jobs.alerts.readers import about_commands, divided, divided_by_journal, for_everyone
 from server.jobs.alerts.reminder_alerts import reminder_alerts
 from server.jobs.alerts.restore_alert import restore_alerts
 from server.jobs.alerts.waiting import describe_change

@@ -12,7 +12,7 @@ from execution.ports.alerts import Alert
 from execution.store.approvals.dropped_writes import FAILED, DroppedWrite, dropped_writes
 from execution.store.connection import Connection
 from server.configuration.settings import Settings
-from server.jobs.alerts.readers import about_commands
+from server.jobs.alert_readers import about_commands
 from server.jobs.alerts.waiting import describe_change
 from server.jobs.seen_outcomes import seen_outcomes
 from server.runtime.installation import Installation

@@ -7,7 +7,7 @@ from typing import Final
 from execution.ports.alerts import Alert
 from execution.store.approvals import emergencies
 from execution.store.approvals.emergencies import EmergencyApproval
-from server.jobs.alerts.readers import about_command
+from server.jobs.alert_readers import about_command
 from server.runtime.installation import Installation
 
 KIND: Final = "approval.emergency"

@@ -15,7 +15,7 @@ from execution.store.connection import Connection
 from execution.store.writer import Store
 from server.configuration.settings import Settings
 from server.jobs import schedule
-from server.jobs.alerts.readers import about_commands
+from server.jobs.alert_readers import about_commands
 from server.jobs.alerts.reminder_times import home_zone, reminder_ms
 from server.jobs.alerts.waiting import describe_change
 from server.jobs.alerts.wording import local_time

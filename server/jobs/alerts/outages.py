@@ -16,7 +16,7 @@ from execution.store.fleet import periodic_jobs
 from execution.store.writer import Store
 from execution.views.waits.conditions import WEBHOOK_FAILING, Condition, ConditionState
 from server.jobs import schedule
-from server.jobs.alerts.readers import about_command
+from server.jobs.alert_readers import about_command
 from server.runtime.conditions.current import current_conditions
 from server.runtime.conditions.waiting import DUE_WITHIN_MS, SystemOutage, current_outages
 

@@ -11,8 +11,8 @@ from execution.store.connection import Connection
 from server.configuration.loader import ConfigError, load_config
 from server.configuration.settings import Settings
 from server.jobs import schedule
+from server.jobs.alert_readers import divided_by_journal
 from server.jobs.alerts import expiry_alerts
-from server.jobs.alerts.readers import divided_by_journal
 from server.jobs.alerts.reminders import (
     ACCESS_ENDING,
     EXPIRED,

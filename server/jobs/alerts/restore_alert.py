@@ -10,7 +10,7 @@ from execution.ports.alerts import Alert
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from server.jobs import schedule
-from server.jobs.alerts.readers import for_everyone
+from server.jobs.alert_readers import for_everyone
 
 _JOB: Final = "restore_alert"
 _ALERT: Final = for_everyone(

@@ -20,10 +20,12 @@ async def test_the_journal_decides_whether_a_person_may_approve_her_own_agent(tm
         )
         settings = tomlkit.parse(team.desk.settings.read_text())
         settings.pop("team", None)
+        settings["gateway"].update(team.at.config.settings.gateway.model_dump(include={"issuer", "audience"}))
         settings["operator"] = {"olivia": settings["operator"]["olivia"]}
         settings["database"] = {"url": "postgresql://127.0.0.1:9/unused"}  # it is given the team's open journal
         (copy / "remit.toml").write_text(tomlkit.dumps(settings))
         gateway = Team(team.desk, replace(team.at, config=load_config(copy)))
 
         status = await (await gateway.agent("scribe")).propose("shop_sql", rename("x"))
+        assert status.get("state") == "AWAITING_APPROVAL", status
         assert await team.approve("olivia", status) == refusal
