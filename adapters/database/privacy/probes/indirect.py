@@ -19,6 +19,7 @@ from adapters.database.statement.syntax import Node, conjuncts, parse
 from remit import Rejected
 
 _STATISTICS: Final = ("most_common_vals", "most_common_elems", "histogram_bounds")
+_ANY_TABLE: Final = ""
 _DESCRIPTIONS: Final = (
     "schemaname",
     "tablename",
@@ -45,7 +46,8 @@ def refuse_indirect_probes(inspected: Inspected, reached: Reached, holders: Coll
     for name, code in probed_code(inspected, reached).items():
         if _may_use_secrets(code, held):
             raise _refusal(f"{name} can return a secret, so its values can only be selected as they are")
-    if held and _probes_statistics(inspected, held):
+    described = probed_statistics(inspected, reached)
+    if not described.isdisjoint([_ANY_TABLE, *(table for _, table, _ in held)]):
         raise _refusal("The statistics can contain a secret, so their values can only be selected as they are")
 
 
@@ -139,7 +141,11 @@ def _uses_of_call(inspected: Inspected, call: Node) -> Iterator[Use]:
             yield from reader.of_value(node)
 
 
-def _probes_statistics(inspected: Inspected, held: Sequence[ColumnName]) -> bool:
+def probed_statistics(inspected: Inspected, reached: Reached) -> set[str]:
+    """Return the names of the tables whose values in the statistics are not shown to be used plainly."""
+    if not reached.reach.is_unknown:
+        return set()
+
     def is_statistics(name: str) -> bool:
         return name.lower().startswith("pg_stats")
 
@@ -148,21 +154,18 @@ def _probes_statistics(inspected: Inspected, held: Sequence[ColumnName]) -> bool
 
     trees = inspected.trees
     if trees is None or not inspected.lost_names.isdisjoint(_STATISTICS):
-        return any(map(is_statistics, inspected.names))
+        return {_ANY_TABLE for name in inspected.names if is_statistics(name)}
     found = (reference for tree in trees for reference in references(tree, columns_of, inspected.kind))
-    return any(
-        _is_probed(use for name in _STATISTICS for use in uses_of(trees, reference, name))
+    return {
+        _described_table(reference)
         for reference in found
-        if _may_describe(reference, held)
-    )
-
-
-def _may_describe(statistics: Reference, held: Sequence[ColumnName]) -> bool:
-    """Return False if its query chooses a table without secrets."""
-    tests = (test for test in conjuncts(statistics.scope.args.get("where")) if isinstance(test, exp.EQ))
-    chosen = {
-        test.expression.name
-        for test in tests
-        if statistics.owns(test.this) and test.this.name == "tablename" and test.expression.is_string
+        if _is_probed(use for name in _STATISTICS for use in uses_of(trees, reference, name))
     }
-    return chosen <= {table for _, table, _ in held}
+
+
+def _described_table(statistics: Reference) -> str:
+    for test in conjuncts(statistics.scope.args.get("where")):
+        is_name = isinstance(test, exp.EQ) and statistics.owns(test.this) and test.this.name == "tablename"
+        if is_name and test.expression.is_string:
+            return str(test.expression.name)
+    return _ANY_TABLE

@@ -76,7 +76,7 @@ class Probe:
         name_column: The column that names its values, in a table of settings.
         identity: The expression by which its rows are told apart. It can be empty.
         condition: What the reachable rows meet. It can be empty.
-        is_survey: It has no uses, and only finds out whether a column that a function reads has secrets.
+        is_survey: It has no uses, and only finds out whether a function or the statistics can return a secret.
         is_holder: Secrets have been seen in the column, in any row.
         has_failed: The rows could not be read.
         has_all_rows: All reachable rows were read.

@@ -12,7 +12,7 @@ from sqlglot import exp
 from adapters.database.privacy.credentials import Masker
 from adapters.database.privacy.known_secrets import KnownSecrets
 from adapters.database.privacy.probes.conditions import is_fixed, row_condition
-from adapters.database.privacy.probes.indirect import probed_code
+from adapters.database.privacy.probes.indirect import probed_code, probed_statistics
 from adapters.database.privacy.probes.probe import ColumnName, Probe, SecretValue
 from adapters.database.privacy.probes.rows import ProbeRows
 from adapters.database.privacy.probes.sql import ProbeSql
@@ -150,10 +150,11 @@ class ProbeSearch:
 
     def _surveys(self, reached: Reached, inspected: Inspected) -> Iterator[Probe]:
         code = probed_code(inspected, reached).values()
-        for table in reached.named if code else ():
+        described = probed_statistics(inspected, reached)
+        for table in (*reached.named, *reached.others) if code or described else ():
             name = table.name[1]
             for column in self._searched(table):
-                is_read = any(each.mentions(name) and each.may_use(name, column) for each in code)
+                is_read = name in described or any(each.mentions(name) and each.may_use(name, column) for each in code)
                 if is_read and (*table.name, column) not in self.holders:
                     yield Probe(table, column, (), None, False, self._name_column(table, column), is_survey=True)
 

@@ -81,6 +81,18 @@ async def test_a_column_without_an_alias_and_functions_that_read_tables_reveal_n
 
 
 @pytest.mark.services
+async def test_the_statistics_of_a_large_table_can_be_probed_only_if_it_has_no_secret(pg):
+    pg.sql("""CREATE TABLE event (id integer PRIMARY KEY, config jsonb); CREATE TABLE city (name text);
+        INSERT INTO event SELECT i, jsonb_build_object('host', i) FROM generate_series(1, 2500) i;
+        INSERT INTO event VALUES (2501, '{"host": 1, "password": "HUSH-1"}');
+        INSERT INTO city VALUES ('Oslo'), ('Oslo'); ANALYZE event, city""")
+    sql = "SELECT upper(coalesce(most_common_vals::text, histogram_bounds::text)) FROM pg_stats WHERE tablename {}"
+    for test in ("= 'event'", "LIKE 'even%'"):
+        assert (await refusal(pg.connect(mask_credentials=True), sql.format(test))).code == "masked_value"
+    assert (await query(pg.connect(mask_credentials=True), sql.format("= 'city'")))["rows"] == [["{OSLO}"]]
+
+
+@pytest.mark.services
 async def test_the_catalog_names_every_built_in_function_that_reads_a_table_for_its_caller(pg):
     found = {name for (name,) in pg.sql(f"SELECT proname FROM pg_proc WHERE {READS_ANY_TABLE}")}
     by_source = pg.sql("SELECT proname FROM pg_proc WHERE prosrc ~ '_to_xml|^ts_stat|^tsquery_rewrite_query$'")
