@@ -16,7 +16,7 @@ from sqlglot.errors import TokenError
 from adapters.database.parts import Part
 from remit import ErrorCode, Rejected
 
-_WORD: Final = re.compile(r"[^\W\d][\w$]*(?=\s|$)")
+_WORD: Final = re.compile(r"[^\W\d][\w$]*(?=\s|$|/\*|--)")
 _LOWER: Final = str.maketrans(string.ascii_uppercase, string.ascii_lowercase)
 NESTING_MAX: Final = 200
 _BRACKET: Final = re.compile(r"[][()]")
