@@ -63,6 +63,7 @@ class _Evidence:
 
     Attributes:
         queries: Their queries. A newer read replaces an older one with the same.
+        newest: The first of them.
         suspects: Those that must be run again.
         plain: The read that shows the value as it is stored, beside a key.
         shown: What that read showed.
@@ -70,6 +71,7 @@ class _Evidence:
     """
 
     queries: set[str] = field(default_factory=set)
+    newest: Reading | None = None
     suspects: list[Reading] = field(default_factory=list)
     plain: Reading | None = None
     shown: Any = ReplacedValue.UNKNOWN
@@ -137,6 +139,7 @@ class TableComparison:
         if not reading.matches.of(checked.row) and reading.excludes(checked.row, checked.column):
             return False
         evidence.queries.add(reading.sql)
+        evidence.newest = evidence.newest or reading
         shown = _shown_plainly(checked, reading)
         is_present = checked.is_known and shown == checked.value.before
         evidence.is_present |= is_present
@@ -170,13 +173,21 @@ class TableComparison:
                     return
             texts |= difference.shown_texts
             is_seen |= difference.is_by_name and reading.selects(checked.column)
-        if not is_seen and await self._has_changed_unnamed(checked, evidence):
+        if await self._is_changed_back(checked, plain or evidence.newest):
+            outcome.changed.append(checked)
+        elif not is_seen and await self._has_changed_unnamed(checked, evidence):
             outcome.changed.append(checked)
             outcome.unattributed.append(checked)
         elif not (plain or evidence.is_present) and is_partly_shown(checked.replaced_text or "", texts):
             outcome.partly_read.append(checked)
         elif evidence.queries:
             outcome.current.append(checked)
+
+    async def _is_changed_back(self, checked: CheckedValue, reading: Reading | None) -> bool:
+        """Whether a value looks as it was read only because someone has replaced the session's own write of it."""
+        if reading is None or not checked.is_known or checked.value.before == checked.value.after:
+            return False
+        return await self._history.was_overwritten(checked.value, reading.read)
 
     async def _has_changed_unnamed(self, checked: CheckedValue, evidence: _Evidence) -> bool:
         """Step 3. The agent itself says that its write rests on the reads of `based_on`."""

@@ -42,6 +42,7 @@ class OwnWrite:
     session: str = ""
     record: str | None = None
     is_undo: bool = False
+    is_undone: bool = False
 
     def ended_before(self, at_ms: int) -> bool:
         return self.ended_at_ms is not None and self.ended_at_ms < at_ms

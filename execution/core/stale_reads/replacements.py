@@ -135,6 +135,10 @@ class ReadHistory(Protocol):
         """Whether the session's last write of the value since the read, even a relative one, has left it as it is."""
         ...
 
+    async def was_overwritten(self, value: ReplacedValue, read: AgentRead) -> bool:
+        """Whether one of the session's latest writes since the read has left another value, and was not undone."""
+        ...
+
     async def records_after(self, read: AgentRead) -> Sequence[tuple[Any, bool]]:
         """Return the `record` of each write of the session since the read, newest first, and whether it undoes that."""
         ...

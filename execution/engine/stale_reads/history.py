@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Sequence
+from contextlib import aclosing
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Final
@@ -128,7 +129,7 @@ class AgentHistory:
                 self._repeated[key] = None
         return read.restored(self._repeated.get(key))
 
-    async def writes_after(self, read: AgentRead) -> AsyncIterator[list[OwnWrite]]:
+    async def writes_after(self, read: AgentRead) -> AsyncGenerator[list[OwnWrite]]:
         """Yield the writes of all sessions, newest first. The list grows, because the latest few usually decide.
 
         The journal is read after the system, so it has every write that the preview has seen.
@@ -215,6 +216,17 @@ class SessionHistory:
     async def was_written(self, value: ReplacedValue, read: AgentRead) -> bool:
         """Whether the session's last write of the value since the read has left it as it is."""
         return await self._ask_writes(read, partial(has_left, value))
+
+    async def was_overwritten(self, value: ReplacedValue, read: AgentRead) -> bool:
+        """Whether one of the session's latest writes since the read has left another value, and was not undone.
+
+        This is asked of every value that looks unchanged, so a job that works through a list must not load all of them.
+        """
+        if self.is_named:
+            return False
+        async with aclosing(self._agent.writes_after(read)) as batches:
+            latest: Sequence[OwnWrite] = await anext(batches, [])
+        return has_left(value, [each for each in latest if self._is_own(each) and not each.is_undone]) is False
 
     async def records_after(self, read: AgentRead) -> Sequence[tuple[Any, bool]]:
         """Return the `record` of each write of the session since the read, newest first, and whether it undoes that."""

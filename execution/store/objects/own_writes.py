@@ -29,6 +29,7 @@ from execution.store.commands import registry
 from execution.store.commands.registry import ROOTS, C
 from execution.store.commands.saved_values import load_saved_values
 from execution.store.errors import CommandNotFound
+from execution.store.objects.undone import undone_by
 
 _SEARCHED_MAX: Final = 5_000
 """How many of the agent's newest commands are searched. One that waited for its approval may be older than the read."""
@@ -76,6 +77,7 @@ def load_own_write(conn: Connection, command_id: str) -> OwnWrite | None:
         session=session_of(conn, saga.root),
         record=_record_of(original or saga),
         is_undo=original is not None,
+        is_undone=original is None and undone_by(conn, saga.root) is not None,
     )
 
 

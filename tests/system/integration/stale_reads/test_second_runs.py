@@ -112,6 +112,7 @@ STALE = {name: [*reads, RAISED, SET] for name, reads in PRICES.items()} | {
         RAISED,
         SET,
     ],
+    "changed back after an own write": [("read",), CANCEL, ("edit", "state = 'unpaid'"), ("write", "state = 'late'")],
     "an own addition on top": [ROUNDED, RAISED, ADD, SET],
     "a total, beside an own write": [FIND, REPORT, ANOTHER, RAISED, SET],
     "a fallback": [ROUNDED, RAISED, ("write", "price = coalesce(nullif(1100, 0), price)")],
@@ -248,6 +249,15 @@ async def test_changes_that_the_write_does_not_lose_stop_nothing(desk, any_db):
             if status["state"] != "SUCCESS":
                 stopped[name] = status
     assert stopped == {}
+
+
+async def test_an_undo_by_a_person_is_no_edit_of_the_value_that_was_read(desk, lite):
+    async with rows(desk, lite, schema=SCHEMA) as system:
+        done = await system.play(1, [("read",), CANCEL])
+        undo = (await desk.asks("undo", done["command_id"])).document
+        await system.agent.approve(await system.agent.settled(undo | {"next_action": "wait"}))
+        assert system.value(1, "state") == "unpaid"
+        assert (await system.write(1, "state = 'late'"))["state"] == "SUCCESS"
 
 
 async def test_a_plan_is_refused_as_a_whole(desk, lite):
