@@ -20,7 +20,7 @@ from _remit.error_codes import ErrorCode
 from execution.core.attempt_evidence import landed_receipt
 from execution.core.calls.attachments import AGENT_REASON, SEALED, full_params, split_off_erasable_subject
 from execution.core.calls.preview_limit import TOO_LARGE
-from execution.core.calls.requests import REQUEST_FIELDS
+from execution.core.calls.requests import FORMER_PLACE, REQUEST_FIELDS
 from execution.core.command import Approval, StepContext, plan_hash, receipt_json
 from execution.core.decisions import decide
 from execution.core.decisions.apply import apply_decision, gate_of, record_message, record_receipt, void_approvals
@@ -36,6 +36,7 @@ from execution.core.root_kinds import Kind
 from execution.core.states import ApprovalState, Blocker, CommandKind, Phase, ReviewKind, State
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
+from execution.engine.approval.former_places import former_place_warning
 from execution.engine.approval.proposed_state import ask_person
 from execution.engine.approval.revisions import read_revision
 from execution.engine.approval.rule_approval import request_approval
@@ -247,6 +248,9 @@ async def _create_approval_request(leased: LeasedSaga, command_id: str) -> Next:
         subject["revision"] = revision
     params = full_params(leased.saga)
     subject |= {name: params[name] for name in (AGENT_REASON, *REQUEST_FIELDS) if params.get(name)}
+    former_place = await former_place_warning(leased)
+    if former_place:
+        subject[FORMER_PLACE] = former_place
     about_size = await size_fields(leased, subject)
     needs_two = REASON_FIELD in about_size
     if SEALED in leased.plan:
@@ -256,6 +260,13 @@ async def _create_approval_request(leased: LeasedSaga, command_id: str) -> Next:
     subject |= about_size
 
     request = _new_request(leased, command_id, subject, digest)
+    if former_place:  # neither a plan's page nor a rule's signer has been shown this
+        return await ask_person(leased, replace(request, reason=former_place), _record_request)
+    return await _submit_request(leased, gate, request, needs_two=needs_two)
+
+
+async def _submit_request(leased: LeasedSaga, gate: ApprovalGate[Any], request: Approval, *, needs_two: bool) -> Next:
+    command_id = request.command_id
     source = leased.env.hooks.approval_source(leased.saga.root)
     if source is not None:
         decided = await source.approve(leased, request, _record_request)

@@ -99,6 +99,8 @@ class WorkerContext:
     """Returns what one person may currently approve, by system."""
     last_rules: dict[str, list[str]] = field(default_factory=dict)
     """The IDs of the approval rules that were last found for each intent. They only tell what to read ahead."""
+    used_places: dict[tuple[str, str], list[str]] = field(default_factory=dict)
+    """By tenant and intent, the places that had commands when this worker first asked."""
     hooks: Hooks[LeasedSaga, WorkerContext]
 
     def decision_context(

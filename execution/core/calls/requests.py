@@ -14,6 +14,8 @@ from execution.core.calls.attachments import AGENT_REASON, REQUEST_ID, full_para
 from execution.core.command import SagaState
 from execution.core.events import length_prefixed
 
+FORMER_PLACE: Final = "former_place"
+"""In a subject, the warning that the same key has had an effect in a place that is no longer configured."""
 SAME_VALUES_AS: Final = "same_values_as"
 """In a root's parameters and an approval's subject: an earlier command with the same values, of another request."""
 CORRECTS: Final = "corrects"

@@ -14,6 +14,7 @@ from execution.core.calls.changes import ChangeList
 from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.choices import Choice, choices_in
 from execution.core.calls.member_order import MEMBER_ORDER
+from execution.core.calls.requests import FORMER_PLACE
 from execution.core.calls.risk_kinds import Lists, Risk, RiskKind, risks_of_kind
 from execution.core.calls.shown_values import is_on_request
 from execution.core.calls.tools import wrapped_tool_name
@@ -206,6 +207,8 @@ class CustomApprovalScreen(RequestScreen):
             yield Risk(RiskKind.REPEAT, f"It repeats a stopped command. These steps run a second time: {steps}.")
         elif earlier and earlier not in never_ran:
             yield Risk(RiskKind.REPEAT, f"Every step runs again, even if it succeeded in {earlier}.")
+        if FORMER_PLACE in self.subject:
+            yield Risk(RiskKind.REPEAT, self.subject[FORMER_PLACE], own_heading="May have been done already")
         if self.same_values:
             yield Risk(RiskKind.SAME_VALUES, self.same_values)
         yield from unknown_outcome_risks(each for each in self.recent if each.command_id not in self.with_other_keys)

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
 from execution.core.calls.attachments import AGENT_REASON
-from execution.core.calls.requests import REQUEST_FIELDS
+from execution.core.calls.requests import FORMER_PLACE, REQUEST_FIELDS
 from execution.core.calls.risk_kinds import SIGNED_IN_ARTICLES
 from execution.core.decisions.schedules import RENEWS_UNTIL
 from execution.core.follow_up import ADDED_STEPS, STEP_NOTICE
@@ -22,6 +22,7 @@ SHOWN_SEPARATELY: Final = frozenset(
         "search",
         "unchanged",
         *REQUEST_FIELDS,
+        FORMER_PLACE,
         AGENT_REASON,
         ADDED_STEPS,
         STEP_NOTICE,
