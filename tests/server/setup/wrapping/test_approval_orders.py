@@ -120,10 +120,12 @@ async def decided(agent, status):
 
 
 async def check_every_order(agent, work, steps):
+    """Return the orders in which no call was stopped."""
     for step in steps:
         apply(work / "model", step)
     expected = contents(work / "model")
     kept_texts = set(START.values()) & set(expected.values())
+    finished_orders = []
     for order in itertools.permutations(range(len(steps))):
         folder = filled(work / "".join(map(str, order)))
         statuses = [await agent.propose(*as_call(folder, step)) for step in steps]
@@ -141,6 +143,9 @@ async def check_every_order(agent, work, steps):
         assert all(status["done"] and status["error_code"] for status in stopped), context
         assert stopped or contents(folder) == expected, context
         assert not stopped or may_stop(steps, order), f"{context}: {stopped}"
+        if not stopped:
+            finished_orders.append(order)
+    return finished_orders
 
 
 def may_stop(steps, order):
@@ -155,7 +160,8 @@ def may_stop(steps, order):
 async def test_a_known_job_in_every_order(desk, work, name):
     filled(work / "model")
     async with serving(desk) as agent:
-        await check_every_order(agent, work, KNOWN_JOBS[name])
+        finished_orders = await check_every_order(agent, work, KNOWN_JOBS[name])
+    assert len(finished_orders) == (0 if name == "moved folder" else 2)
 
 
 FIRST_SEED = int(os.environ.get("FILE_FIRST_SEED", "0"))
@@ -168,7 +174,8 @@ async def test_a_drawn_job_in_every_order(desk, work, seed):
     shutil.rmtree(work / "model")
     filled(work / "model")
     async with serving(desk) as agent:
-        await check_every_order(agent, work, steps)
+        finished_orders = await check_every_order(agent, work, steps)
+    assert (0, 1, 2) in finished_orders or may_stop(steps, (0, 1, 2))
 
 
 async def test_the_list_and_the_pages_give_the_order(desk, work):
