@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import Final
 
 from adapters.database.privacy.credentials import Masker
@@ -62,6 +63,10 @@ def _stays_masked(value: SecretValue, use: Use, probe: Probe) -> bool:
     """Whether a process that has never seen the secret will mask it after the write."""
     masker = Masker(probe.table.settings.unmasked_names)
     names = [value.setting] if value.setting else []
+    if use.is_copy and probe.table.is_view:  # the names that mask it may be in the view's tables
+        return not value.differs_at(use.path)
+    if use.path:  # a member that only repeats a secret is not masked by such a process in its own place either
+        return not replace(value, masked=masker.value(value.text, names)).differs_at(use.path)
     text = value.text
     for old, new in use.replacements:
         if text.replace(old, CREDENTIAL_MASK) == value.masked:  # the agent has the secret, and removes it

@@ -141,7 +141,9 @@ class UseReader:
         if (members := _equated_members(node)) is not None:
             yield from (Use(Depth.EQUATED, path + each) for each in members)
             return
-        use = self._shown(node, is_bare=node is source) or (None if path else self._stored(node, source))
+        use = self._shown(node, is_bare=node is source) or (
+            self._copied(node, path) if path else self._stored(node, source)
+        )
         if use is None and isinstance(node.parent, (*_EQUALITIES, exp.Group, exp.Ordered)):
             use = Use(Depth.WHOLE, is_sorted=not isinstance(node.parent, _EQUALITIES))
         if use is None or (use.is_sorted and has_fallback):  # sorted among the agent's values, it can be searched for
@@ -206,6 +208,11 @@ class UseReader:
             is_copy = is_assignment(parent) and parent is parent.parent.expressions[-1]
         is_read_again = node.root() is not self._trees[-1] or node.root().args.get("returning")
         return replace(use, is_copy=True) if is_copy and not is_read_again else None
+
+    def _copied(self, member: Node, path: Path) -> Use | None:
+        """Return the use by a write that stores a member under ordinary keys, or None."""
+        use = self._stored(member, None) if all(map(is_ordinary_key, path)) else None
+        return None if use is None or use.replacements else use
 
     def _is_own_place(self, target: Node, column: Node) -> bool:
         reference = self._reference

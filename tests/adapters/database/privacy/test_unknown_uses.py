@@ -172,6 +172,19 @@ async def test_a_setting_is_not_copied_to_a_column_of_the_same_name_through_a_jo
     assert db.sql("SELECT value FROM memo") == [("Shop",)]
 
 
+async def test_a_member_is_copied_unless_it_has_a_secret_of_its_own(db):
+    config = '{"project": "support-13", "credentials": {"project": "support-13"}, "login": {"password": "HUSH-5"}}'
+    schema = f"{APP} INSERT INTO app VALUES (3, 'Bot', '{config}', ''); CREATE VIEW v AS "
+    writer = Writer(db, f"{schema} SELECT id, {member(db, 'password')} AS shown FROM app", mask_credentials=True)
+    for sql in (
+        f"UPDATE app SET name = {member(db, 'login')} WHERE id = 3",
+        "INSERT INTO app (id, name) SELECT 4, shown FROM v WHERE id = 2",
+    ):
+        assert (await writer.refused(writer.propose(sql))).code == "masked_value", sql
+    await writer.run(f"UPDATE app SET name = {member(db, 'project')} WHERE id = 3")
+    assert db.sql("SELECT name FROM app WHERE id = 3") == [("support-13",)]
+
+
 async def test_a_view_is_not_sorted_by_a_secret_among_the_agents_values(db):
     db.sql(f"""CREATE TABLE t (id integer PRIMARY KEY, note text); CREATE VIEW v AS SELECT id, note FROM t;
         INSERT INTO t VALUES (1, '{TOKEN} by mail'), (2, NULL), (3, 'a'), (4, 'b'), (5, 'c')""")
