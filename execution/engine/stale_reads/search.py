@@ -71,10 +71,10 @@ class ReadSearch:
             read_objects = {each.object for each in verdict.current}
             unread = [each for each in found.unseen if each.how == "sets" or each.object not in read_objects]
             await self._add_inherited_objections(found, unread)
-        found.is_cut_short = self._agent.is_cut_short
         if not (found.changed or found.doubt or self._own.is_named):
-            value = await drops_addition(self._agent, values)
+            value = await drops_addition(self._agent, values, self._compare)
             found.doubt = _DROPS_ADDITION.format(name=self._replacements.name(value)) if value else ""
+        found.is_cut_short = self._agent.is_cut_short
         return found
 
     async def reads(self) -> AsyncIterator[AgentRead]:
