@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 
+from execution.core.calls.batches import runs_in_batches
 from execution.core.calls.choices import choosing
 from execution.core.calls.waivers import waiving
 from execution.core.command import receipt_json
@@ -88,6 +89,9 @@ async def _check_again(leased: LeasedSaga, step_id: str, gate: CheckGate[Ports])
     # With its earlier result, a connector would keep to the rows and the time of the first preview.
     others = {name: receipt for name, receipt in context.receipts.items() if name != gate.name}
     outdated = context.receipts.get(gate.name)
+    if outdated and runs_in_batches(leased.saga) and not leased.saga.root.is_undo:
+        # Its page cannot show every edit since then, so the connector needs the memo to go on skipping them.
+        context = replace(context, previewed={gate.name: outdated})
     is_waived = leased.saga.approvals[-1].reason == WAIVED
     began_at_ms = leased.env.clock.now_ms()
     with waiving(outdated.data if outdated and is_waived else None):

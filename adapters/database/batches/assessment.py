@@ -7,10 +7,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from adapters.database.batches.choice.explanation import choice_notes, choice_warnings
+from adapters.database.batches.choice.explanation import GAP_WARNING, SKIPS_EDITED, choice_notes, choice_warnings
 from adapters.database.batches.choice.narrowing import Narrowing
-from adapters.database.batches.choice.previewed import guarded_family, previewed_rows
+from adapters.database.batches.choice.previewed import guarded_family, has_gap, previewed_rows
 from adapters.database.batches.choice.retest import Retest, plan_retest
+from adapters.database.batches.choice.stale_rows import earlier_stale_rows
 from adapters.database.batches.choice.trees import referring_rows, tree_keys
 from adapters.database.batches.cyclic_cascades import CyclicCascades, has_cycle
 from adapters.database.batches.divisibility import doubts, require_divisible
@@ -92,15 +93,15 @@ class Assessment:
 
 
 async def assess(
-    database: Database, statements: Sequence[Requested], ignored: Sequence[str] = (), *, is_new: bool = False
+    database: Database, statements: Sequence[Requested], ignored: Sequence[str], memo: Mapping[str, str] | None
 ) -> Assessment:
-    """Raises Rejected or Unavailable. A call that `is_new` is also refused if it probes a secret."""
+    """Raises Rejected or Unavailable. Without an earlier preview's memo, a call that probes a secret is refused."""
     if len(statements) != 1:
         raise not_in_batches(
             f"It takes one statement. Propose each as a call of its own. To move rows, write {MOVE_FORM}."
         )
     try:
-        return await _assess(database, statements[0], ignored, is_new)
+        return await _assess(database, statements[0], ignored, memo)
     except Underivable as reason:
         advice = "In an INSERT, use one SELECT that lists each value."
         raise not_in_batches(f"Its rows are unknown, because {reason}. {advice}") from None
@@ -114,11 +115,13 @@ async def assess(
         ) from None
 
 
-async def _assess(database: Database, requested: Requested, ignored: Sequence[str], is_new: bool) -> Assessment:
+async def _assess(
+    database: Database, requested: Requested, ignored: Sequence[str], memo: Mapping[str, str] | None
+) -> Assessment:
     catalog = await open_catalog(database)
     finder = finder_of(database)
     async with database.reading(query_timeout_s(database.settings, requested.rows, is_aggregated=True)) as session:
-        inspected = Inspected([requested.sql], database.settings.kind, is_write=True) if is_new else None
+        inspected = Inspected([requested.sql], database.settings.kind, is_write=True) if memo is None else None
         refuse_probes(await finder.learn(session, requested.sql, catalog.secrets, inspected))
         source = RowSource(session, catalog)
         with (
@@ -131,7 +134,7 @@ async def _assess(database: Database, requested: Requested, ignored: Sequence[st
             writes = [await _count(each, requested.rows) for each in target.writes]
             retest.previewed_family = await guarded_family(target, retest)
             cascaded = sum(writes[0].effect.counts.values())
-            previewed = await previewed_rows(target, retest, writes[0].survey.rows, cascaded)
+            previewed = await previewed_rows(target, retest, writes[0].survey.rows, cascaded, memo or {})
             for write in writes:
                 write.invalid.warnings += await policy_warnings(database, write.target)
             scope = await scope_of(source, [each.effect for each in writes])
@@ -140,13 +143,18 @@ async def _assess(database: Database, requested: Requested, ignored: Sequence[st
     if retest.stored and writes[0].undo_bytes > UNDO_BYTES_MAX:
         raise not_in_batches(f"Its new values would take over {UNDO_LIMIT}. Propose it in parts.")
     notes = choice_notes(target, retest)
+    if retest.edited:
+        notes.insert(0, SKIPS_EDITED)
     if clock_reads(target.proposed):
         notes.append(moment_note(target.proposed, moment))
     samples = [await _sample(database, each) for each in writes]
     if scope.unknown:  # each batch asks as the writer, who may find a table that the reader cannot
         scope = await _writers_scope(database, writes)
     findings = Findings()
+    if has_gap(previewed):
+        findings.add(RiskKind.UNNOTICED_EDITS, GAP_WARNING)
     findings.add(RiskKind.UNNOTICED_EDITS, *choice_warnings(feedback, retest))
+    previewed |= earlier_stale_rows(memo)
     return Assessment(moment, writes, samples, findings, notes, scope, previewed, retest.ignored)
 
 

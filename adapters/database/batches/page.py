@@ -42,7 +42,7 @@ _SQL_CHARS_MAX: Final = 1_000
 
 async def preview(call: Call[Any, Database]) -> Preview:
     """Return the page, with the real values of masked columns."""
-    found = await assess(call.client, call.args.statements, call.args.ignore_changes_in, is_new=call.memo is None)
+    found = await assess(call.client, call.args.statements, call.args.ignore_changes_in, call.memo)
     async with call.client.reading_markers() as session:
         runs = await runs_of(session, call.write_key, statement_digest(found.target.text))
         lost = await Marker(session, call.write_key, undo_key=call.undo_key).record()
@@ -58,7 +58,7 @@ async def preview(call: Call[Any, Database]) -> Preview:
 
 async def dry_run(call: Call[Any, Database]) -> Preview:
     """Return the page's content for an agent."""
-    found = await assess(call.client, call.args.statements, call.args.ignore_changes_in, is_new=True)
+    found = await assess(call.client, call.args.statements, call.args.ignore_changes_in, None)
     return await _describe(call.client, found, is_for_agent=True)
 
 

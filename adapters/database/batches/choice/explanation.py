@@ -12,6 +12,12 @@ from adapters.database.rows.display import joined, shortened
 from adapters.database.statement.conditions import conjuncts
 
 _CONDITION_CHARS_MAX: Final = 120
+GAP_WARNING: Final = (
+    "The tables have changed since an earlier preview, so Remit cannot tell which rows were edited since that one."
+)
+SKIPS_EDITED: Final = (
+    "This call skips the rows that have changed since the earlier preview, even if they are shown here."
+)
 
 
 def choice_notes(target: Target, retest: Retest) -> list[str]:

@@ -29,6 +29,7 @@ from remit import Rejected
 _MEMO_COLUMNS: Final = "previewed columns"
 _MEMO_FAMILY: Final = "previewed family"
 _MEMO_ROWS: Final = "previewed rows"
+_MEMO_GAP: Final = "previewed with a gap"
 _CHECKSUM_MASK: Final = 2**32 - 1
 _DIFFERENCES_MIN: Final = 2_000
 _DIFFERENCES_MAX: Final = 40_000
@@ -71,21 +72,39 @@ def family_numbers(key: Sequence[str], listed: str) -> Iterator[int]:
             yield zlib.crc32(ascii((*key, checksum, occurrence)).encode())
 
 
-async def previewed_rows(target: Target, retest: Retest, rows: int, cascaded: int) -> dict[str, str]:
-    """Read the matching rows, and return the entries of the preview's memo. `cascaded` counts the other rows."""
+async def previewed_rows(
+    target: Target, retest: Retest, rows: int, cascaded: int, earlier: Mapping[str, str]
+) -> dict[str, str]:
+    """Read the matching rows, and return the entries of the preview's memo. `cascaded` counts the other rows.
+
+    A repeated preview keeps the checksums in the `earlier` memo, and fills in `Retest.edited`. Raises Rejected.
+    """
     table = target.table
     if family := retest.previewed_family:
-        checksums = _empty_table(rows + cascaded)
-        await _read_families(target, family, checksums.add)
-        return {_MEMO_FAMILY: json.dumps(family), _MEMO_ROWS: checksums.pack()}
-    guarded = guarded_columns(target, retest)
-    if not guarded:
+        memo = {_MEMO_FAMILY: json.dumps(family)}
+        read = partial(_read_families, target, family)
+        rows += cascaded
+    elif guarded := guarded_columns(target, retest):
+        columns = {name: table.columns[name].type for name in (*table.key, *guarded)}
+        watched = Watched(table=[table.schema, table.name], path=[], columns=columns)
+        memo = {_MEMO_COLUMNS: json.dumps(watched)}
+        read = partial(_read_checksums, target, watched)
+    else:
         return {}
-    columns = {name: table.columns[name].type for name in (*table.key, *guarded)}
-    watched = Watched(table=[table.schema, table.name], path=[], columns=columns)
+    is_comparable = memo.items() <= earlier.items()
+    if _MEMO_GAP in earlier or (_MEMO_ROWS in earlier and not is_comparable):
+        memo[_MEMO_GAP] = ""
+    if is_comparable:
+        await note_edited_rows(target, retest, earlier)
+        return {**memo, _MEMO_ROWS: earlier[_MEMO_ROWS]}
     checksums = _empty_table(rows)
-    await _read_checksums(target, watched, checksums.add)
-    return {_MEMO_COLUMNS: json.dumps(watched), _MEMO_ROWS: checksums.pack()}
+    await read(checksums.add)
+    return {**memo, _MEMO_ROWS: checksums.pack()}
+
+
+def has_gap(memo: Mapping[str, str]) -> bool:
+    """Whether a repeated preview had to start from new checksums."""
+    return _MEMO_GAP in memo
 
 
 def _empty_table(rows: int) -> DifferenceTable:

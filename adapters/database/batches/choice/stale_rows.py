@@ -36,6 +36,7 @@ from adapters.database.tools import LISTED_ROWS_MAX, SQL_READ
 from remit import AgentRead, Rejected, Replacements
 
 _MEMO_ENTRY: Final = "stale rows"
+_MEMO_EARLIER: Final = "earlier stale rows"
 _DIGEST_BYTES: Final = 8
 _NAMES_MAX: Final = 1_000_000
 _NAME_CHARS_MAX: Final = 200
@@ -52,10 +53,20 @@ def replacements_in_batches(database: Database, target: Target, rows: int, ignor
 
 def without_stale_rows(target: Target, rows: Portion, memo: Mapping[str, str] | None) -> Portion:
     """Return those of the chosen rows that the preview has not left out."""
-    stale = set((memo or {}).get(_MEMO_ENTRY, "").split())
+    stale = _stale_digests(memo or {})
     if not stale:
         return rows
     return rows.where([_digest(key) not in stale for key in keys_of(target, rows)])
+
+
+def earlier_stale_rows(memo: Mapping[str, str] | None) -> dict[str, str]:
+    """Return the entry by which a repeated preview leaves out the same rows. The reads may have expired by then."""
+    stale = _stale_digests(memo or {})
+    return {_MEMO_EARLIER: " ".join(sorted(stale))} if stale else {}
+
+
+def _stale_digests(memo: Mapping[str, str]) -> set[str]:
+    return {digest for name in (_MEMO_ENTRY, _MEMO_EARLIER) for digest in memo.get(name, "").split()}
 
 
 async def _list_or_doubt(

@@ -113,3 +113,40 @@ async def test_a_total_that_has_changed_does_not_stop_a_backfill(desk, lite):
         assert "may have changed" in str(waiting)
         await system.agent.approve(waiting)
         assert states(lite) == {"cancelled": 1_199, "paid": 1}
+
+
+async def preview_again(system, waiting):
+    assert (await system.agent.desk.asks("approve", waiting["command_id"], "--preview-again")).code == 0
+    return await system.agent.page(waiting)
+
+
+async def test_a_new_preview_still_skips_what_has_changed_since_the_first(desk, any_db):
+    async with rows(desk, any_db, schema=SCHEMA) as system:
+        refill(system)
+        await system.read(0, UNPAID)
+        any_db.sql(PAY)
+        waiting = await propose(system, CANCEL, 30)
+        forget_reads(desk)
+        assert "since the earlier preview" not in await preview_again(system, waiting)
+        any_db.sql("UPDATE purchase SET state = 'paid' WHERE id = 8")
+        for _ in range(2):
+            assert "skips the rows that have changed since the earlier preview" in await preview_again(system, waiting)
+        assert "['purchase 7', 'purchase 8']" in str(await system.agent.approve(waiting))
+        assert states(any_db) == {"cancelled": 28, "paid": 2}
+
+        refill(system)
+        waiting = await propose(system, "DELETE FROM purchase", 30)
+        any_db.sql("INSERT INTO line VALUES (1, 3, 1); UPDATE line SET amount = 5 WHERE id = 108")
+        await preview_again(system, waiting)
+        await system.agent.approve(waiting)
+        assert any_db.sql("SELECT id FROM purchase ORDER BY id") == [(3,), (8,)]
+
+
+async def test_a_new_preview_after_a_migration_says_that_it_cannot_compare(desk, lite):
+    async with rows(desk, lite, schema=SCHEMA) as system:
+        refill(system)
+        waiting = await propose(system, "DELETE FROM purchase", 30)
+        lite.sql("ALTER TABLE line DROP COLUMN amount")
+        for _ in range(2):
+            assert "cannot tell which rows were edited" in await preview_again(system, waiting)
+        assert (await system.agent.approve(waiting))["state"] == "SUCCESS"
