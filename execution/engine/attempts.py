@@ -80,7 +80,7 @@ from execution.engine.approval.reauthorization import overriding_authorization
 from execution.engine.approval.renewals import renewed_until_ms, should_ask_again
 from execution.engine.approval.revisions import void_if_revised
 from execution.engine.approval.rule_approval import verify_rule_approval
-from execution.engine.approval.two_approvers import check_second_approver
+from execution.engine.approval.two_approvers import check_second_approver, with_deletion_limit
 from execution.engine.approval.undo_authority import has_persons_authority
 from execution.engine.approval.undo_choices import ask_for_choice, can_ask_for_choice
 from execution.engine.approval.write_limits import OutsideAccess, command_limit_problem
@@ -516,6 +516,7 @@ async def _commit_attempt_before_sending(
     receipts = leased.receipts(attempt.command_id).values()
     limit_problem = await command_limit_problem(leased.env, leased.saga.root, receipts)
     guard = with_recorded_effects(leased.saga, receipts, guard)
+    guard, locks = with_deletion_limit(leased, guard, turn.fence_locks(leased.saga.root))
     renewal_end_ms = await renewed_until_ms(leased.env, leased.saga)
     is_persons_undo = await has_persons_authority(leased)
 
@@ -537,12 +538,7 @@ async def _commit_attempt_before_sending(
     try:
         # `commit` succeeds only if nobody has changed the saga. Otherwise it reloads the saga and calls
         # `journal_attempt` again, or raises LeaseLost if another worker has claimed it.
-        await leased.commit(
-            journal_attempt,
-            fold=False,
-            guard=turn.fence_guard(leased.saga.root, guard),
-            locks=turn.fence_locks(leased.saga.root),
-        )
+        await leased.commit(journal_attempt, fold=False, guard=turn.fence_guard(leased.saga.root, guard), locks=locks)
     except UnknownCommit:
         # The journal may or may not hold the attempt, so sending is unsafe. If it does, mark the attempt as unsent.
         await record_late_result(leased.env, attempt, Unsent(code="fence_unknown"), None)

@@ -57,7 +57,7 @@ from execution.core.states import Blocker, Phase
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
 from execution.engine.approval.own_changes import find_own_change_in_plan
-from execution.engine.approval.two_approvers import lacks_second_approver
+from execution.engine.approval.two_approvers import lacks_second_approver, with_deletion_limit
 from execution.engine.gates import _may_preview_again, _retry_unread_gate, retry_approval_request
 from execution.engine.leased_saga import LeasedSaga
 from execution.engine.long_previews import run_preview
@@ -71,7 +71,7 @@ from execution.proposal import IntakeRefused, Proposal
 from execution.store.commands import registry
 from execution.store.commands.groups import load_document, referable_results
 from execution.store.connection import Connection
-from execution.store.errors import Stale
+from execution.store.errors import FenceRefused, Stale
 
 if TYPE_CHECKING:  # most workers never undo an agent's work
     from execution.plans.work_undo.sorting import SortedUndos
@@ -411,11 +411,14 @@ async def _admit(drive: LeasedSaga, now: _Situation, link: GroupLink) -> Next:
         proposal = replace(proposal, trace_id=drive.saga.root.trace_id)
         proposer = undo_proposer(call.proposer, proposal) if link.rollback else call.proposer
         incoming = await intake.plan_call_at_turn(proposal, proposer, link)
-        following = await drive.commit(
-            partial(_list_command, drive, now, link, incoming.command_id, snapshot),
-            guard=lambda conn, unit: intake.admit_call(conn, incoming),
-            locks=locks_to_admit(incoming),
+        guard, locks = with_deletion_limit(
+            drive, lambda conn, unit: intake.admit_call(conn, incoming), locks_to_admit(incoming)
         )
+        following = await drive.commit(
+            partial(_list_command, drive, now, link, incoming.command_id, snapshot), guard=guard, locks=locks
+        )
+    except FenceRefused:
+        return await drive.commit(lambda draft: void_approvals(draft, "approval_invalid", scopes=["too_few"]))
     except _Overtaken:
         return await drive.commit(lambda draft: None)
     except IntakeRefused as refused:

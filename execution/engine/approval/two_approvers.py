@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import json
 import logging
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any, Final
 
 from execution.core.calls.attachments import full_subject, unsealed_plan
 from execution.core.command import Approval
 from execution.core.decisions.apply import gate_of
+from execution.core.decisions.stale_approvals import is_untouched
 from execution.core.outcomes import Receipt
 from execution.core.plans.groups import Reversibility
 from execution.core.root_kinds import Kind, Role
 from execution.core.states import ApprovalState
+from execution.core.unit_of_work import CommitUnit
+from execution.engine.hooks import Guard
 from execution.engine.leased_saga import LeasedSaga
 from execution.policy.people import is_built_in, system_of
 from execution.policy.size_limits import (
@@ -24,9 +28,12 @@ from execution.policy.size_limits import (
     why_two_approvers,
 )
 from execution.store.approvals.deletions import DELETIONS_FIELD, approved_by_one
+from execution.store.connection import Connection
 from execution.store.errors import FenceRefusalReason, FenceRefused
 
 DAY_MS: Final = 86_400_000
+_OVERTAKING_MS: Final = 3_600_000
+"""This is far longer than a commit takes, or than the clocks of two machines differ."""
 _LOG: Final = logging.getLogger("remit.approvers")
 
 
@@ -84,6 +91,33 @@ async def check_second_approver(drive: LeasedSaga, command_id: str) -> None:
     if await lacks_second_approver(drive, given):
         _LOG.warning("approval %s of %s is invalid: too_few", given.approval_id, given.root_id)
         raise FenceRefused(FenceRefusalReason.APPROVAL_INVALID, ("too_few",))
+
+
+def with_deletion_limit(
+    drive: LeasedSaga, other: Guard | None, locks: Collection[str]
+) -> tuple[Guard | None, Collection[str]]:
+    """Extend the guard and the locks of the commit with which a command or a plan begins to write.
+
+    An approval gets its time before its commit, so a later one may have begun to write without seeing it. The guard
+    counts those too, and raises FenceRefused.
+    """
+    root = drive.saga.root
+    limits = drive.env.size_limits()
+    given = drive.saga.approval_pending_or_given()
+    if not limits or given is None or given.decided_at_ms is None or len(given.given) >= 2:
+        return other, locks
+    own = json.loads(given.subject).get(DELETIONS_FIELD)
+    if not own or not is_untouched(drive.saga):
+        return other, locks
+    since_ms = given.decided_at_ms - DAY_MS
+
+    def guard(conn: Connection, unit: CommitUnit) -> None:
+        if other is not None:
+            other(conn, unit)
+        if why_too_many_today(limits, own, approved_by_one(conn, root, since_ms, given, _OVERTAKING_MS)):
+            raise FenceRefused(FenceRefusalReason.APPROVAL_INVALID, ("too_few",))
+
+    return guard, (*locks, f"deletions:{root.tenant}/{root.principal}")
 
 
 def _measure_command(drive: LeasedSaga, subject: Mapping[str, Any] | None) -> CallSize:

@@ -3,6 +3,8 @@
 import contextlib
 import sqlite3
 
+import pytest
+
 from tests.server.console.visitor import text
 from tests.server.operations.people.conftest import editing, in_both, rename
 from tests.support.connectors import call
@@ -116,6 +118,28 @@ async def test_deletions_that_wait_together_add_up_when_they_are_approved(team):
     await needs_two(team, agent, second, "within 24 hours")
     other = await team.agent("other")
     await needs_one(team, other, await other.propose("shop_sql", deletion(2)))
+
+
+@pytest.mark.parametrize("is_plan", [False, True])
+@pytest.mark.parametrize("system", ["shop", "crm"])
+async def test_a_deletion_counts_one_that_was_approved_later_and_has_overtaken_it(team, system, is_plan):
+    async def delete(system, row):
+        if is_plan:
+            return await agent.plan(call(f"{system}_sql", **deletion(row)), call("crm_sql", **rename("x", row + 1)))
+        return await agent.propose(f"{system}_sql", deletion(row))
+
+    agent = await team.agent("writer")
+    await team.run("people", "two-approvers", "--deleted-rows", "1")
+    slow = await delete(system, 1)
+    fast = await delete("shop", 2)
+    await needs_one(team, agent, fast)
+    # An approval gets its time before its commit, and from the clock of its own machine.
+    with contextlib.closing(sqlite3.connect(team.desk.home / "remit.db", timeout=30)) as journal, journal:
+        journal.execute("UPDATE approvals SET decided_at_ms = decided_at_ms + 120000")
+    assert await team.approve("ben", slow) is None
+    assert (await agent.ended(slow, or_state="AWAITING_APPROVAL"))["state"] == "AWAITING_APPROVAL"
+    assert "a" in team.names(system)
+    await needs_two(team, agent, slow, "within 24 hours")
 
 
 async def test_what_cannot_be_undone_needs_two_people(team):
