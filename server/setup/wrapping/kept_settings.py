@@ -6,6 +6,8 @@ none goes to another program or origin.
 
 from __future__ import annotations
 
+import re
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
@@ -20,6 +22,8 @@ _TABLES: Final = ("env", "headers", "query")
 _LOGINS: Final = ("bearer", "basic", "oauth")
 _AUTHORIZATION: Final = "authorization"
 _FLAGS_WITHOUT_EFFECT: Final = ("-y", "--yes")
+_NAMED_VALUE: Final = re.compile(r"[A-Z][A-Z0-9_]*(?==[^=])|[A-Z][A-Z0-9]*_[A-Z0-9_]+$|[A-Za-z]+(?:-\w+)+(?=:(?!//))")
+"""A variable or a header that a launcher passes on, as in `docker run -e READ_ONLY=1`."""
 
 
 @dataclass(frozen=True)
@@ -95,7 +99,9 @@ class SavedServer:
         earlier = self.without_login() if _has_login(source.system) else self
         before = _setting_names(earlier.system, self.connection.url)
         after = {name.lower() for name in _setting_names(source.system, source.settings.get("url", ""))}
-        return [name for name in before if name.lower() not in after]
+        dropped = [name for name in before if name.lower() not in after]
+        fewer = Counter(_options(earlier.system)) - Counter(_options(source.system))
+        return dropped or [f"one of its {option} options" for option in fewer]
 
 
 NOTHING_KEPT: Final = SavedServer()
@@ -107,9 +113,16 @@ def _setting_names(system: Mapping[str, Any], url: str = "") -> list[str]:
     for table in _TABLES:
         names += system.get(table, ())
     names += [name for name, _ in _url_query(url)]
-    options = (word.partition("=")[0] for word in system.get("command", ()) if word.startswith("-"))
-    names += [option for option in options if option not in _FLAGS_WITHOUT_EFFECT]
+    names += _options(system)
+    for word in system.get("command", ()):
+        if named := _NAMED_VALUE.match(word.partition("=")[2] if word.startswith("-") else word):
+            names.append(named[0])
     return list(dict.fromkeys(names))
+
+
+def _options(system: Mapping[str, Any]) -> list[str]:
+    options = (word.partition("=")[0] for word in system.get("command", ()) if word.startswith("-"))
+    return [option for option in options if option not in _FLAGS_WITHOUT_EFFECT]
 
 
 def _has_login(system: Mapping[str, Any]) -> bool:

@@ -64,11 +64,23 @@ def test_another_program_gets_no_variables_and_needs_an_answer(desk, tmp_path, m
     assert SECRET not in (tmp_path / "other/starts").read_text()
 
 
-def test_an_option_is_not_dropped_unasked(desk, tmp_path):
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("--read-only", ""),
+        ("--deny push --deny merge", "--deny push"),
+        ("-e READ_ONLY -e TZ", "-e LANG -e TZ"),
+        ("--env=READ_ONLY=1", "--env=TZ=UTC"),
+        ("--header X-Readonly:true", "--header X-Team:blue"),
+        ("READ_ONLY=1 serve", "serve"),
+    ],
+)
+def test_an_option_is_not_dropped_unasked(desk, tmp_path, before, after):
     command = Upstream(tmp_path / "server", tool("save")).command
-    desk.modes("notes", command=[*command, "--read-only"])
-    assert desk.wrap("notes", "--yes", command=command).error == "not_confirmed"
-    assert saved(desk).command[-1] == "--read-only"
+    desk.modes("notes", command=[*command, *before.split()])
+    assert desk.wrap("notes", "--yes", command=[*command, *after.split()]).error == "not_confirmed"
+    assert list(saved(desk).command[len(command) :]) == before.split()
+    desk.modes("notes", command=[*command, "--verbose", *before.split()])
 
 
 @pytest.mark.parametrize(
