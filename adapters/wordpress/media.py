@@ -29,6 +29,7 @@ from adapters.wordpress.public_site import PublicSite
 from adapters.wordpress.refusals import DELETE, UPDATE, classify_refusal, classify_upload_refusal
 from adapters.wordpress.rest import API, PostNotFound, WordPressReader
 from capabilities.strict_json import JsonValue
+from execution.articles.text.copies.metadata import without_position
 from execution.core.draft_state import UNLISTED
 from execution.core.outcomes import (
     Absent,
@@ -164,6 +165,7 @@ class WordPressMedia:
             raise Unprepared(FailureClass.PERMANENT, "malformed_image")
         if hashlib.sha256(content).hexdigest() != image.sha256:
             raise Unprepared(FailureClass.PERMANENT, "artifact_altered")
+        content = without_position(content)  # the file's URL is public, even before an approval
         name, alt = image_name(marker, image.sha256), normalize_alt_text(image.alt)
         query = urlencode({"slug": name, **({"alt_text": alt} if alt else {})})
         if image.is_private:

@@ -68,11 +68,15 @@ async def test_pictures_and_new_tags_are_each_allowed_by_their_own_term(room, op
     assert (await room.person.get("posts")).json() == []
 
 
-async def test_a_photo_with_a_position_needs_a_person(room, monkeypatch):
+async def test_a_photo_that_keeps_its_position_needs_a_person(room, monkeypatch):
     monkeypatch.setattr(picture_notes, "has_position", lambda content: True)
     await room.token("--site blog --allow-rules")
     await room.remit(f"{RULE} --count 20 --pictures")
-    proposed = await room.propose(**new_article(status="draft", featured_image=data_url(png(1))))
+    uploaded = await room.propose(**new_article(status="draft", featured_image=data_url(png(1))))
+    assert uploaded["state"] == "SUCCESS"
+    headers = {"Content-Type": "image/png", "Content-Disposition": 'attachment; filename="jam.png"'}
+    listed = (await room.person.post("media", content=png(2), headers=headers)).json()["id"]
+    proposed = await room.propose(**new_article(status="draft", featured_image=str(listed)))
     assert proposed["state"] == "AWAITING_APPROVAL"
 
 

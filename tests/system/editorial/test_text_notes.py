@@ -2,7 +2,10 @@
 
 # ruff: noqa: RUF001 - the samples contain CJK punctuation
 
+import io
+
 import pytest
+from PIL import Image
 
 from execution.articles.text import markdown
 from server.console.app import console_app
@@ -95,13 +98,19 @@ async def test_an_expiring_picture_and_markdown_in_the_excerpt_get_notes_unless_
     assert "text_notes" not in (await site.shown(await room.propose(undo=added["command_id"])))["subject"]
 
 
-async def test_a_photo_with_a_position_is_named_and_uploaded_as_it_was_sent(room):
+async def test_a_photo_is_uploaded_without_its_position_and_one_in_the_library_is_named(room):
     site = Site(room)
     located = photo(latitude=(51, 30, 2))
-    content = f"![Jars]({data_url(photo())})\n\n![Our garden]({data_url(located)})".replace("image/png", "image/jpeg")
-    proposed = await site.article("garden", content=content)
+    headers = {"Content-Type": "image/jpeg", "Content-Disposition": 'attachment; filename="garden.jpg"'}
+    listed = (await room.person.post("media", content=photo(latitude=(48, 8, 1)), headers=headers)).json()["source_url"]
+    content = f"![Jars]({data_url(photo())})\n\n![Shed]({data_url(located)})\n\n![Our garden]({listed})"
+    proposed = await site.article("garden", content=content.replace("image/png", "image/jpeg"))
     subject = (await site.shown(proposed))["subject"]
     (note,) = subject["picture_notes"]
-    assert ('picture 2 ("Our garden")' in note, "Jars" in note, note in proposed["warnings"]) == (True, False, True)
+    assert ('picture 3 ("Our garden")' in note, "Shed" in note, note in proposed["warnings"]) == (True, False, True)
     assert all("GPS position" in screen for screen in await site.screens(proposed))
-    assert (await room.person.get(subject["pictures"][1]["url"])).content == located
+    await site.approve(proposed)
+    plain, cleaned = [(await room.person.get(each["url"])).content for each in subject["pictures"][:2]]
+    assert plain == photo()
+    assert not Image.open(io.BytesIO(cleaned)).getexif()
+    assert Image.open(io.BytesIO(cleaned)).tobytes() == Image.open(io.BytesIO(located)).tobytes()

@@ -5,6 +5,7 @@ Only what affects its appearance is kept: colours, transparency, animation and o
 
 from __future__ import annotations
 
+import re
 import struct
 import zlib
 from collections.abc import Iterator
@@ -12,6 +13,7 @@ from contextlib import suppress
 from typing import Final
 
 from execution.text.images import MARKER_IN_SCAN, colour_table_bytes, image_type, is_complete_image
+from execution.text.picture_position import has_position
 
 PROFILE_BYTES_MAX: Final = 1024 * 1024
 """Pillow refuses a PNG file with a larger colour profile."""
@@ -27,6 +29,17 @@ _WEBP_HAS_EXIF: Final = 0x08
 _WEBP_HAS_XMP: Final = 0x04
 _GIF_KEPT: Final = (b"\x21\xf9", b"\x21\x01", b"\x21\xff\x0bNETSCAPE2.0", b"\x21\xff\x0bICCRGBG1012")
 """The extensions for a frame's timing, drawn text, looping and colours."""
+_UNREAD_POSITION: Final = re.compile(
+    rb"GPSL(?:at|ong)itude|Raw profile type (?:exif|APP1|xmp)|XML:com\.adobe\.xmp\0\x01|ftyp(?:mp4|isom|qt  )"
+)
+"""What can hold a position that `has_position` cannot read: text, encoded or compressed profiles, and a video."""
+
+
+def without_position(content: bytes) -> bytes:
+    """Remove all metadata if it may say where the picture was taken. Any other file keeps its credits and captions."""
+    if has_position(content) or _UNREAD_POSITION.search(content):
+        return without_metadata(content)
+    return content
 
 
 def without_metadata(content: bytes) -> bytes:

@@ -3,10 +3,11 @@
 import io
 
 import pytest
-from PIL import Image
+from PIL import Image, PngImagePlugin
 
 from execution.articles.publishing.content.content import render
 from execution.articles.text.as_written.whole_text import plain_field_notes
+from execution.articles.text.copies.metadata import without_position
 from execution.text.picture_position import has_position
 from tests.support.pictures import photo, png
 
@@ -93,6 +94,15 @@ def test_a_position_is_found_in_each_format(kind):
         False,
     ]
     assert {type(has_position(located[:end])) for end in range(len(located))} == {bool}
+
+
+@pytest.mark.parametrize("keyword", ["Raw profile type exif", "XML:com.adobe.xmp", "exif:GPSLatitude"])
+def test_compressed_text_that_may_hold_a_position_is_removed(keyword):
+    text = PngImagePlugin.PngInfo()
+    text.add_itxt(keyword, '<x exif:GPSLatitude="51,30.03N"/>' * 9, zip=True)
+    file = io.BytesIO()
+    Image.new("RGB", (8, 8)).save(file, "PNG", pnginfo=text)
+    assert Image.open(io.BytesIO(without_position(file.getvalue()))).text == {}
 
 
 def test_a_position_in_xmp_is_found():
