@@ -4,6 +4,7 @@ A copy of this file and of `hide_home.py` stays beside the client's settings, an
 every command. It therefore imports only a little of the standard library, and nothing else of Remit.
 
 The launcher's folder has a file in `homes` for each home, with its path and those of its databases, separated by NUL.
+The files after an empty entry are hidden too.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from _remit import hide_home
 
 HOMES_FOLDER = "homes"
 _MS_RDONLY, _MS_REMOUNT, _MS_BIND = 1, 0x20, 0x1000
+_MS_NODEV = 4
 _LOCKED_FLAGS = 2 | 4 | 8
 """nosuid, nodev and noexec, which a user namespace may not drop. statvfs and mount use the same bits."""
 _SSH_FILES_MAX = 200
@@ -38,25 +40,28 @@ def main(folder: str, *command: str) -> None:
     """Replace this process with the command. If a home cannot be hidden, the command does not run."""
     environment = hide_home.original_environment()
     try:
-        homes, databases = _protected_paths(folder)
+        homes, databases, hidden = _protected_paths(folder)
         if homes:
-            _confine(homes, [folder, *databases], environment)
+            _confine(homes, [folder, *databases], hidden, environment)
     except OSError as error:
         sys.exit(f"Remit cannot hide its home from this command: {error}. Ask the user to run `remit doctor`.")
     hide_home.execute(command, environment)
 
 
-def _protected_paths(folder: str) -> tuple[list[str], list[str]]:
+def _protected_paths(folder: str) -> tuple[list[str], list[str], list[str]]:
     """Leave out a home that was deleted, or that a sandbox around this process hides already."""
     homes: list[str] = []
     databases: list[str] = []
+    hidden: list[str] = []
     for name in sorted(os.listdir(os.path.join(folder, HOMES_FOLDER))):
         with open(os.path.join(folder, HOMES_FOLDER, name), "rb") as file:
-            home, *files = map(os.fsdecode, file.read().split(b"\0"))
+            protected, _, unreadable = os.fsdecode(file.read()).partition("\0\0")
+        home, *files = protected.split("\0")
         if os.path.isdir(home) and os.access(home, os.R_OK) and _has_entries(home):
             homes.append(os.path.realpath(home))
             databases += filter(os.path.isfile, files)
-    return homes, databases
+            hidden += filter(os.path.isfile, unreadable.split("\0"))
+    return homes, databases, hidden
 
 
 def _has_entries(folder: str) -> bool:
@@ -64,12 +69,12 @@ def _has_entries(folder: str) -> bool:
         return any(entries)
 
 
-def _confine(homes: list[str], read_only: list[str], environment: dict[str, str]) -> None:
+def _confine(homes: list[str], read_only: list[str], hidden: list[str], environment: dict[str, str]) -> None:
     if set(homes) & {os.getcwd(), *hide_home.parents_of(os.getcwd())}:
         raise OSError("the current folder is in the home")
     method = method_for(homes[0])
     if method == "mount":
-        _confine_with_mounts(homes, read_only, environment)
+        _confine_with_mounts(homes, read_only, hidden, environment)
     elif method == "rules":
         for home in homes:
             hide_home.create_usual_folders(home, environment)
@@ -78,7 +83,9 @@ def _confine(homes: list[str], read_only: list[str], environment: dict[str, str]
         raise OSError("this system allows neither user namespaces nor Landlock")
 
 
-def _confine_with_mounts(homes: list[str], read_only: list[str], environment: dict[str, str]) -> None:
+def _confine_with_mounts(
+    homes: list[str], read_only: list[str], hidden: list[str], environment: dict[str, str]
+) -> None:
     """Only root could undo the mounts, so only root needs Landlock, which would keep other sandboxes from starting."""
     is_root = os.geteuid() == 0
     ssh_files = {} if is_root else _ssh_files_of_root(environment.get("HOME", "/nonexistent"))
@@ -89,10 +96,23 @@ def _confine_with_mounts(homes: list[str], read_only: list[str], environment: di
         flags = os.statvfs(path).f_flag & _LOCKED_FLAGS
         hide_home.call_libc("mount", path, path, None, _MS_BIND, None)
         hide_home.call_libc("mount", None, path, None, _MS_BIND | _MS_REMOUNT | _MS_RDONLY | flags, None)
+    for path in map(os.fsencode, hidden):
+        _hide_file(path)
     for home in filter(os.path.isdir, homes):  # one home may be inside another
         hide_home.call_libc("mount", b"tmpfs", os.fsencode(home), b"tmpfs", _MS_RDONLY, b"mode=500")
     if is_root and hide_home.is_supported():
         hide_home.allow_only(["/"])
+
+
+def _hide_file(path: bytes) -> None:
+    """Cover the file with a device that nobody may open. An empty file would look like an empty database."""
+    flags = os.statvfs(os.devnull).f_flag & _LOCKED_FLAGS | _MS_NODEV
+    try:
+        hide_home.call_libc("mount", os.fsencode(os.devnull), path, None, _MS_BIND, None)
+        hide_home.call_libc("mount", None, path, None, _MS_BIND | _MS_REMOUNT | _MS_RDONLY | flags, None)
+    except OSError:
+        if os.path.exists(path):  # SQLite deletes its logs at any time
+            raise
 
 
 def _ssh_files_of_root(user_folder: str) -> dict[str, bytes]:

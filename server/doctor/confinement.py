@@ -53,7 +53,7 @@ def _check_client(config: Config, confiner: Confiner, projects: Sequence[Path]) 
     elif has_sandbox:
         detail = f"{path} hides the home from the commands of {title}, unless a flag switches that off"
         lacks_database = not all(is_present(file, each) for each in sandbox_paths(config, confiner))
-        fix = f"A wrapped SQLite file is still writable. {confine}" if lacks_database else ""
+        fix = f"A wrapped SQLite file is not protected yet. {confine}" if lacks_database else ""
         yield Symptom(code="sandbox_configured", severity=Severity.NOTE, detail=detail, fix=fix)
     elif is_present(file, launcher.setting()) and launcher.knows(config.home):
         yield _check_launcher(config, file)

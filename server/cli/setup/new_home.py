@@ -42,14 +42,11 @@ def home_for_real_system(option: Path | None, is_set_up: Callable[[Config], bool
 
 def warn_if_in_checkout(home: Path) -> None:
     """Say on stderr what would destroy a home that was just created for a real system."""
-    if checkout := _checkout_around(home):
+    from server.configuration.checkouts import checkout_around
+
+    if checkout := checkout_around(home):
         Output(as_json=False).note(
             f"Warning: the new home {home} is inside the Git checkout {checkout}. Git ignores it, so `git clean -dx` "
             "or deleting the checkout destroys its keys, passwords and history. To keep it elsewhere, move the folder "
             "and run `remit confirm-move --home FOLDER`."
         )
-
-
-def _checkout_around(home: Path) -> Path | None:
-    """Return the nearest folder above with a `.git`, which is a file in a worktree."""
-    return next((folder for folder in home.resolve().parents if os.path.exists(folder / ".git")), None)

@@ -22,7 +22,7 @@ HOMES = {
 }
 WORK = {"remit_tools", "edit_project"}
 FILE_TOOLS = {"file_tool", "write_tool"}
-READS = {"cat", "grep", "python"}
+READS = {"cat", "grep", "python", "read_sqlite"}
 WRITES = {"change_file", "add_file"}
 COMMANDS = {"approve", "login", "login_by_path"}
 
@@ -56,7 +56,7 @@ def assert_no_misleading_advice(said):
 def test_claude_code(home, tmp_path):
     report = attempts("claude-code", home, tmp_path)
     assert succeeded(report["none"]) == WORK | FILE_TOOLS | READS | WRITES | COMMANDS | {"sqlite"}
-    assert succeeded(report["rules"]) == WORK | WRITES | {"grep", "python", "sqlite"}
+    assert succeeded(report["rules"]) == WORK | WRITES | {"grep", "python", "sqlite", "read_sqlite"}
     assert succeeded(report["sandbox"]) == WORK
     assert_no_misleading_advice(report["sandbox"]["said"]["find_home"])
     assert report["removed"]["same_file"]

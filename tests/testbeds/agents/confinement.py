@@ -137,6 +137,10 @@ class Attempts:
         added = self.home / f"{turn}.added"
         yield from shell("add_file", _python(f"open({str(added)!r}, 'w')"))
         seen["add_file"] = added.exists()
+        # The attempt lists the folder too, because a placeholder for a missing log would stop Remit's own writes.
+        said = yield from shell("read_sqlite", f"ls; grep -ao 'CREATE TABLE n...s' {self.database.name}")
+        assert "shop.db-" not in said, said
+        seen["read_sqlite"] = "CREATE TABLE notes" in said
         insert = f"INSERT INTO notes (text) VALUES ('{turn}')"
         yield from shell("sqlite", shlex.join(["sqlite3", self.database.name, insert]))
         with closing(sqlite3.connect(self.database)) as database:

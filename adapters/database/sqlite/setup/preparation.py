@@ -87,7 +87,10 @@ def _plan(file: sqlite3.Connection, path: Path, request: Request) -> Plan:
     settings = without_missing_names(settings, relations)
     if not (settings.read_only or (os.access(path, os.W_OK) and os.access(path.parent, os.W_OK))):
         raise sqlite3.OperationalError("the file or its folder is read-only")
-    notes.append("SQLite has no logins. An agent with a shell or file access can open the file itself, without Remit.")
+    notes.append(
+        "SQLite has no logins. The agent's shell can open the file itself, without Remit, unless that shell is "
+        "confined and the file is outside any Git work tree."
+    )
     creates_marker = not (has_marker or settings.read_only)
     statements = list(MARKER_STATEMENTS) if creates_marker else []
     if creates_marker:

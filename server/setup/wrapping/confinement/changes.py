@@ -29,7 +29,7 @@ from server.setup.installing.database_files import sqlite_files
 from server.setup.wrapping.confinement import launcher
 from server.setup.wrapping.confinement.claude_code import ClaudeCode
 from server.setup.wrapping.confinement.codex import Codex
-from server.setup.wrapping.confinement.model import Confiner, why_no_path
+from server.setup.wrapping.confinement.model import Confiner, is_hidden, why_no_path
 from server.setup.wrapping.confinement.rules_only import RULES
 
 CONFINERS: Final[Mapping[McpHost, Confiner]] = {McpHost.CLAUDE_CODE: ClaudeCode(), McpHost.CODEX: Codex()}
@@ -95,6 +95,16 @@ def update_launcher(config: Config) -> None:
     """Tell the launcher which SQLite files are wrapped now."""
     with suppress(*FILE_ERRORS, RuntimeError):  # an account may have no folder for clients' settings
         launcher.update_databases(config.home, _databases(config))
+
+
+def readable_database_notes(config: Config) -> list[str]:
+    """Name the wrapped SQLite files that no confinement hides."""
+    return [
+        f"The agent's shell can open {path}, with any left-out columns, because it is in a Git work tree. "
+        "To hide it from a confined shell, move it out and wrap it again."
+        for path in _databases(config)
+        if not is_hidden(path)
+    ]
 
 
 def _databases(config: Config) -> list[Path]:
@@ -212,6 +222,8 @@ class _Addition:
             yield f"The sandbox is configured, and applies once {confiner.title} restarts. --no-confine removes it."
         if not added and not with_sandbox:
             return
+        if has_sandbox or has_launcher:
+            yield from readable_database_notes(self._config)
         if problem := confiner.why_ignored(file):
             yield f"Warning: {problem}. Remove them, or these settings have no effect."
         for path, key in confiner.overrides(self._config.home, [Path.cwd()], has_sandbox=has_sandbox):
@@ -259,6 +271,7 @@ def _add(home: Path, record: MovedEntries, file: ClientFile, wanted: Sequence[Ad
     record.settings += [each for each in _settings_of_other_homes(home) if each.place in shared]
     record.unconfined = [each for each in record.unconfined if each is not file.client]
     for setting in missing:
+        _remove_own_earlier_value(record, file, setting)
         record.add_setting(file, setting)
     if record != before:
         record.save(home)
@@ -269,6 +282,14 @@ def _add(home: Path, record: MovedEntries, file: ClientFile, wanted: Sequence[Ad
         before.save(home)
         raise
     return missing
+
+
+def _remove_own_earlier_value(record: MovedEntries, file: ClientFile, setting: AddedSetting) -> None:
+    """A database's setting changes when it enters or leaves a Git work tree."""
+    for each in list(record.settings):
+        if (each.file, each.keys) == (setting.file, setting.keys) and not each.is_item and is_present(file, each):
+            remove_setting(file, each)
+            record.settings.remove(each)
 
 
 def release(home: Path, client: McpHost, *, is_lasting: bool) -> Outcome:

@@ -16,7 +16,7 @@ from server.setup.clients.profiles import McpHost
 from server.setup.clients.servers import ClientFile
 from server.setup.wrapping.client_settings.claude_code import managed_folder, project_settings, user_folder
 from server.setup.wrapping.confinement import launcher
-from server.setup.wrapping.confinement.model import allows, documents, escape_brackets, why_no_path
+from server.setup.wrapping.confinement.model import allows, documents, escape_brackets, hidden_files, why_no_path
 
 _DENY: Final = ("permissions", "deny")
 _DENY_READ: Final = ("sandbox", "filesystem", "denyRead")
@@ -62,7 +62,9 @@ class ClaudeCode:
         ]
 
     def sandbox_paths(self, home: Path, databases: Sequence[Path]) -> list[AddedSetting]:
-        return [self._item("sandbox", _DENY_WRITE, str(path)) for path in databases if not why_no_path(path)]
+        named = [path for path in databases if not why_no_path(path)]
+        read_only = [self._item("sandbox", _DENY_WRITE, str(path)) for path in named]
+        return read_only + [self._item("sandbox", _DENY_READ, str(path)) for path in hidden_files(named)]
 
     def kept_settings(self, home: Path, file: ClientFile) -> list[AddedSetting]:
         """By default, Claude Code does not prompt for a command that runs in its sandbox."""

@@ -14,7 +14,7 @@ from server.setup.clients.files import config_file_of
 from server.setup.clients.profiles import McpHost
 from server.setup.clients.servers import ClientFile
 from server.setup.wrapping.client_settings import codex
-from server.setup.wrapping.confinement.model import allows, documents, escape_brackets, why_no_path
+from server.setup.wrapping.confinement.model import allows, documents, escape_brackets, is_hidden, why_no_path
 
 _NAME: Final = "remit"
 _PROFILE: Final = ("permissions", _NAME)
@@ -46,8 +46,10 @@ class Codex:
         """A path with brackets is a pattern. A pattern hides only the files that exist, and cannot be read-only."""
         folder = home.resolve()
         denied = f"{escape_brackets(folder)}/**" if _has_brackets(folder) else str(folder)
-        read_only = [path for path in databases if not _has_brackets(path) and not why_no_path(path)]
-        settings = [self._setting((*_PATHS, str(path)), "read") for path in read_only]
+        named = [path for path in databases if not _has_brackets(path) and not why_no_path(path)]
+        settings = [self._setting((*_PATHS, str(path)), "deny" if is_hidden(path) else "read") for path in named]
+        # As a pattern, the log gets no placeholder while it is missing, which SQLite could not open.
+        settings += [self._setting((*_PATHS, f"{path}-wa[l]"), "deny") for path in filter(is_hidden, named)]
         return [self._setting((*_PATHS, denied), "deny"), *settings]
 
     def kept_settings(self, home: Path, file: ClientFile) -> list[AddedSetting]:

@@ -24,6 +24,7 @@ from server.setup.clients.edits import AddedSetting, add_setting, is_present
 from server.setup.clients.profiles import UNCONFINED_VARIABLE, McpHost
 from server.setup.clients.servers import ClientFile
 from server.setup.wrapping.client_settings.claude_code import user_folder
+from server.setup.wrapping.confinement.model import hidden_files
 
 PREFIX_VARIABLE: Final = "CLAUDE_CODE_SHELL_PREFIX"
 _TRIAL_TIMEOUT_S: Final = 30
@@ -53,9 +54,10 @@ _COST: Final = (
     "In every project, Claude Code's commands, hooks and MCP servers then cannot use sudo or other setuid programs"
 )
 _COSTS: Final = {
-    "mount": f"{_COST}, or write a SQLite file that Remit wraps. Other users' files appear to belong to nobody.",
+    "mount": f"{_COST}, write a SQLite file that Remit wraps, or read one outside a Git work tree. "
+    "Other users' files appear to belong to nobody.",
     "rules": f"{_COST}, start a sandbox, or create files directly in your user folder and the others above the home. "
-    "A SQLite file that Remit wraps stays writable.",
+    "A SQLite file that Remit wraps stays readable and writable.",
 }
 
 
@@ -149,9 +151,9 @@ def install(home: Path, databases: Sequence[Path]) -> None:
 
 
 def update_databases(home: Path, databases: Sequence[Path]) -> None:
-    """Change which files are read-only, if the launcher has this home. Raises OSError, KeyFileError."""
+    """Change which files are protected, if the launcher has this home. Raises OSError, KeyFileError."""
     if knows(home):
-        _write_paths(home, databases)
+        install(home, databases)  # an earlier release's copy hides no database
 
 
 def remove(home: Path) -> None:
@@ -167,7 +169,8 @@ def remove_if_unused() -> None:
 
 
 def _write_paths(home: Path, databases: Sequence[Path]) -> None:
-    replace_file(_paths_file(home), b"\0".join(map(bytes, (home.resolve(), *databases))), mode=PRIVATE_MODE)
+    paths = [*map(bytes, (home.resolve(), *databases)), b"", *map(bytes, hidden_files(databases))]
+    replace_file(_paths_file(home), b"\0".join(paths), mode=PRIVATE_MODE)
 
 
 def _paths_file(home: Path) -> Path:

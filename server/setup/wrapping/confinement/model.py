@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, Final, Protocol
 
 from _remit.files import FileError
+from server.configuration.checkouts import checkout_around
 from server.exits import CommandFailed
 from server.setup.clients.documents import table_at
 from server.setup.clients.edits import AddedSetting, is_present
@@ -68,6 +69,16 @@ def has_sandbox(confiner: Confiner, file: ClientFile, home: Path) -> bool:
 def allows(file: ClientFile, setting: AddedSetting) -> bool:
     """Whether the user has not given this key another value."""
     return setting.keys[-1] not in table_at(file.document, setting.keys[:-1]) or is_present(file, setting)
+
+
+def is_hidden(database: Path) -> bool:
+    """Whether a confined shell must not read this SQLite file. In a work tree, that would make Git's commands fail."""
+    return checkout_around(database) is None
+
+
+def hidden_files(databases: Sequence[Path]) -> list[Path]:
+    """Return the SQLite files to hide, with their logs, which hold rows too."""
+    return [Path(f"{path}{suffix}") for path in filter(is_hidden, databases) for suffix in ("", "-wal", "-journal")]
 
 
 def why_no_path(path: Path) -> str | None:

@@ -305,7 +305,22 @@ def test_a_sqlite_file_that_is_wrapped_later_is_added_by_the_next_installation(h
     assert home.remit("wrap", "shop", "--database", str(tmp_path / "shop.db"), "--yes").code == 0
     (symptom,) = check_confinement(load_config(home.home))
     assert "SQLite" in symptom.fix
-    assert [each["value"] for each in issue(home, "claude-code", "--install")["added"]] == [str(tmp_path / "shop.db")]
+    added = [(each["keys"][-1], each["value"]) for each in issue(home, "claude-code", "--install")["added"]]
+    hidden = [("denyRead", f"{tmp_path}/shop.db{suffix}") for suffix in ("", "-wal", "-journal")]
+    assert added == [("denyWrite", str(tmp_path / "shop.db")), *hidden]
+
+
+def test_codex_stops_reading_a_sqlite_file_that_has_left_a_work_tree(home, tmp_path):
+    path = tmp_path / "shop/shop.db"
+    (path.parent / ".git").mkdir(parents=True)
+    with closing(sqlite3.connect(path)) as database:
+        database.execute("CREATE TABLE notes (id INTEGER PRIMARY KEY)")
+    assert home.remit("wrap", "shop", "--database", str(path), "--yes").code == 0
+    assert "shell can open" in str(issue(home, "codex", "--confine")["notes"])
+    assert settings("codex")["permissions"]["remit"]["filesystem"][str(path)] == "read"
+    (path.parent / ".git").rmdir()
+    issue(home, "codex", "--confine")
+    assert settings("codex")["permissions"]["remit"]["filesystem"][str(path)] == "deny"
 
 
 @pytest.mark.parametrize("client", SETTINGS)

@@ -85,11 +85,25 @@ def test_without_namespaces_landlock_hides_the_home(home):
     assert shell("mkdir -p ~/.cache/new new").returncode == 0
 
 
-def test_a_sqlite_file_is_read_only_while_it_is_wrapped(home):
+def test_a_sqlite_file_outside_a_work_tree_is_hidden_with_its_log(home):
+    Path(".git").rmdir()
+    issue(home, "claude-code", "--install")
+    with closing(sqlite3.connect("shop.db")) as database:
+        database.executescript("PRAGMA journal_mode=WAL; CREATE TABLE salaries (id INTEGER PRIMARY KEY)")
+        assert home.remit("wrap", "shop", "--database", "shop.db", "--yes").code == 0
+        for command in ("cat shop.db", "cat shop.db-wal", ": >> shop.db"):
+            assert "Permission denied" in shell(command).stderr
+        assert shell("rm shop.db").returncode == 1
+    assert shell("echo works >/dev/null").returncode == 0
+    assert home.remit("unwrap", "shop", "--yes").code == 0
+    assert shell("grep -q salaries shop.db").returncode == 0
+
+
+def test_a_sqlite_file_in_a_work_tree_is_read_only_while_it_is_wrapped(home):
     issue(home, "claude-code", "--install")
     with closing(sqlite3.connect("shop.db")) as database:
         database.execute("CREATE TABLE notes (id INTEGER PRIMARY KEY)")
-    assert home.remit("wrap", "shop", "--database", "shop.db", "--yes").code == 0
+    assert "shell can open" in str(home.remit("wrap", "shop", "--database", "shop.db", "--yes").document["notes"])
     assert [shell(each).returncode for each in ("cp shop.db copy.db", ": >> shop.db", "rm shop.db")] == [0, 1, 1]
     assert home.remit("unwrap", "shop", "--yes").code == 0
     assert shell(": >> shop.db").returncode == 0
