@@ -329,15 +329,35 @@ def existing_home(option: Path | None) -> Path:
     if len(known) > 1:
         fix = f"Choose one with --home DIR or {HOME_VARIABLE}: {', '.join(map(str, known))}."
         raise ConfigError(str(home.parent), "this folder has no home, and you have several elsewhere", fix)
-    return next(iter(known or known_homes.hidden_homes(state_folder(), CONFIG_NAME)), personal_home() or home)
+    if found := known or known_homes.hidden_homes(state_folder(), CONFIG_NAME):
+        return found[0]
+    _refuse_copy_of_snap()
+    return personal_home() or home
+
+
+def _refuse_copy_of_snap() -> None:
+    """The remembered home was deleted with its revision, and this copy lacks what happened since the snap's update."""
+    from server.configuration import snap_folders
+
+    user = folder_from_environment("HOME") or Path(os.devnull)
+    copy = (folder_from_environment("XDG_DATA_HOME") or user / ".local/share") / "remit/home"
+    lasting = personal_home()
+    has_copy = snap_folders.revision_folder(copy) and os.path.exists(copy / CONFIG_NAME)
+    if has_copy and lasting and not os.path.exists(lasting / CONFIG_NAME):
+        problem = "this home is in the folder of a snap's revision, so it may be an older copy from an update"
+        fix = f"Move it to {lasting} and run `remit confirm-move`, or restore a newer backup there."
+        raise ConfigError(str(copy), problem, fix)
 
 
 def personal_home() -> Path | None:
     """Return where a new home with a real system goes, which is outside every project."""
-    if data := folder_from_environment("XDG_DATA_HOME"):
+    from server.configuration import snap_folders
+
+    data = folder_from_environment("XDG_DATA_HOME")
+    if data and not snap_folders.revision_folder(data):
         return data / "remit/home"
     user = folder_from_environment("HOME" if os.name == "posix" else "USERPROFILE")
-    return user / ".local/share/remit/home" if user else None
+    return snap_folders.lasting_user_folder(user) / ".local/share/remit/home" if user else None
 
 
 def _refuse_if_joined() -> None:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from server.configuration.loader import Config
+from server.configuration.loader import Config, personal_home
+from server.configuration.snap_folders import revision_folder
 from server.runtime.conditions.pending_default import PendingDefault
 from server.setup.backup.recovery_key import find_missing_key
 from server.setup.database_privacy import find_open_databases
@@ -19,7 +20,16 @@ def _find_open_shells(config: Config) -> Iterable[PendingDefault]:
     return find_open_shells(config)
 
 
+def _find_home_in_snap(config: Config) -> Iterable[PendingDefault]:
+    if revision := revision_folder(config.home.resolve()):
+        yield PendingDefault(
+            headline=f"The home is in {revision}, which an update of that snap will delete.",
+            step=f"Stop Remit, move the home to {personal_home() or 'another folder'}, and run `remit confirm-move`.",
+        )
+
+
 FINDERS: Final[list[Callable[[Config], Iterable[PendingDefault]]]] = [
+    _find_home_in_snap,
     find_missing_key,
     _find_open_shells,
     find_unguarded_reads,

@@ -12,6 +12,7 @@ import pytest
 
 from server.cli.main import run
 from server.configuration.loader import load_config, personal_home
+from server.setup.pending_defaults import pending_defaults
 from tests.repo.tree import ROOT
 from tests.support.empty_account import PERSONAL_HOME
 
@@ -55,6 +56,28 @@ def test_the_data_folder_is_used_and_found_without_a_record(project, monkeypatch
     monkeypatch.setenv("XDG_STATE_HOME", os.devnull)
     assert run(WRAP) == 0
     assert load_config().home == project.parent / "data/remit/home"
+
+
+@pytest.mark.parametrize(("user", "lasting"), [("", ""), ("snap/code/187", "snap/code/common")])
+def test_a_new_home_is_not_in_the_folder_of_a_snaps_revision(project, monkeypatch, user, lasting):
+    monkeypatch.setenv("HOME", str(project.parent / user))
+    monkeypatch.setenv("XDG_DATA_HOME", str(project.parent / "snap/code/187/.local/share"))
+    assert run(WRAP) == 0
+    assert load_config().home == project.parent / lasting / PERSONAL_HOME
+
+
+def test_the_copy_from_a_snaps_update_is_not_used_without_a_word(project, monkeypatch, capsys):
+    snap = project.parent / "snap/code"
+    assert run([*WRAP, "--home", str(snap / "187" / PERSONAL_HOME)]) == 0
+    shutil.copytree(snap / "187", snap / "188")
+    monkeypatch.setenv("XDG_DATA_HOME", str(snap / "188/.local/share"))
+    assert load_config().home == snap / "187" / PERSONAL_HOME
+    assert "snap will delete" in pending_defaults(load_config())[0].headline
+    shutil.rmtree(snap / "187")
+    capsys.readouterr()
+    assert run(WRAP) != 0
+    assert "older copy" in " ".join(capsys.readouterr().err.split())
+    assert not personal_home().exists()
 
 
 def test_without_a_user_folder_the_home_must_be_named(project, monkeypatch, capsys):
