@@ -60,10 +60,6 @@ def file_symptoms(database: Path) -> Iterator[Symptom]:
         yield Symptom(code=code, severity=Severity.PROBLEM, detail=error.what, fix=error.fix)
         return
     yield _check_journal_mode(found)
-    if diagnostics.has_wal_reset_bug(found.sqlite_version):
-        detail = f"SQLite {found.sqlite_version} has a rare race that can lose commits when several processes write"
-        fix = "Use a Python with SQLite 3.51.3 or later (or 3.50.7, 3.44.6), unless your vendor has backported the fix."
-        yield Symptom(code="sqlite_wal_reset_bug", severity=Severity.NOTE, detail=detail, fix=fix)
     yield _check_wal(found)
     yield from _check_other_processes(found, processes_holding(database))
 

@@ -25,7 +25,9 @@ from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
 from sqlalchemy.pool import StaticPool
 
 from execution.store.connection import READING
+from execution.store.drivers import checkpoints
 from execution.store.drivers.buffered_cursors import BufferedConnection
+from execution.store.drivers.checkpoints import FULL_SYNC
 from execution.store.errors import StoreUnavailable, StoreUnusable
 from execution.store.sql import statements
 from execution.store.sql.driver_errors import corruption_error
@@ -33,8 +35,6 @@ from execution.store.sql.driver_errors import corruption_error
 T = TypeVar("T")
 BUSY_TIMEOUT: Final = "PRAGMA busy_timeout=30000"
 """How long a process waits for another one's write; the worst wait measured with four writers was 1.2 s."""
-FULL_SYNC: Final = "PRAGMA fullfsync=ON"
-"""Makes macOS flush the drive's cache. Every connection needs it, because any of them may run a WAL checkpoint."""
 READERS_MAX: Final = 4
 WRITERS_MAX: Final = 3
 """How many batches of one kind a process writes to PostgreSQL at the same time."""
@@ -101,6 +101,9 @@ def writer_engine(url: URL, pool_size: int = WRITERS_MAX) -> Engine:
         _create_file(path)
         engine = create_engine(url, connect_args={"check_same_thread": False})
     event.listen(engine, "connect", _writer_pragmas)
+    if path is not None and checkpoints.has_wal_reset_bug():
+        event.listen(engine, "connect", lambda dbapi, _: checkpoints.stop_automatic_checkpoints(dbapi))
+        event.listen(engine, "begin", lambda conn: _checkpoint_before_write(conn, path))
     event.listen(engine, "begin", _begin_transaction)
     return engine
 
@@ -193,6 +196,12 @@ def _reader_pragmas(dbapi: Any, _: Any) -> None:
     for pragma in (BUSY_TIMEOUT, FULL_SYNC, "PRAGMA query_only=ON", "PRAGMA trusted_schema=OFF"):
         cursor.execute(pragma)
     cursor.close()
+
+
+def _checkpoint_before_write(conn: Connection, path: Path) -> None:
+    driver = conn.connection.driver_connection
+    if driver is not None and not conn.get_execution_options().get(READING, False):
+        checkpoints.checkpoint_if_due(driver, path)
 
 
 def _begin_transaction(conn: Connection) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -18,8 +18,8 @@ from sqlalchemy import Connection, Engine, func, select
 from execution.core.states import ApprovalState, AttemptSettlement, State
 from execution.store import schema
 from execution.store.commands.registry import counts_by_state
-from execution.store.drivers import history, logins, server_probes
-from execution.store.drivers.engine import FULL_SYNC, database_path
+from execution.store.drivers import checkpoints, history, logins, server_probes
+from execution.store.drivers.engine import database_path
 from execution.store.fleet import periodic_jobs
 from execution.store.incarnation import clock_high_ms
 from execution.store.sql.driver_errors import corruption_error, from_driver_error
@@ -63,7 +63,7 @@ def examine_file(path: Path) -> FileCondition:
             conn.isolation_level = None
             mode = str(_fetch_one(conn, "PRAGMA journal_mode")[0])
             locked, free = _is_database_locked(conn), _free_bytes(conn)
-            kept = _wal_frames_kept(conn)
+            kept = _wal_frames_kept(conn, path)
             sound = str(_fetch_one(conn, "PRAGMA quick_check(1)")[0]) if size <= CHECKED_BYTES_MAX else "ok"
     except UnicodeDecodeError:
         raise corruption_error(path.name, "its schema is not valid UTF-8") from None
@@ -159,6 +159,8 @@ def vacuum(engine: Engine, *tables: str) -> int:
 def truncate_wal(path: Path) -> bool:
     """Checkpoint and truncate the write-ahead log. Return False if a reader prevents it."""
     with _open_sqlite(path) as conn:
+        if checkpoints.has_wal_reset_bug():
+            return checkpoints.empty_log(conn, path, LOCK_WAIT_S)
         busy, _, _ = _fetch_one(conn, "PRAGMA wal_checkpoint(TRUNCATE)")
         return not busy
 
@@ -179,16 +181,12 @@ def vacuum_file(path: Path) -> int:
     return before - path.stat().st_size
 
 
-def has_wal_reset_bug(version: str) -> bool:
-    """Return whether this SQLite version can lose commits when a checkpoint races with another connection's write."""
-    number = tuple(int(part) for part in version.split("."))
-    return not (number >= (3, 51, 3) or (3, 50, 7) <= number < (3, 51) or (3, 44, 6) <= number < (3, 45))
-
-
 @contextmanager
 def _open_sqlite(path: Path, timeout_s: float = LOCK_WAIT_S) -> Iterator[sqlite3.Connection]:
     with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=rw", uri=True, timeout=timeout_s)) as conn:
-        conn.execute(FULL_SYNC).close()
+        conn.execute(checkpoints.FULL_SYNC).close()
+        if checkpoints.has_wal_reset_bug():
+            checkpoints.stop_automatic_checkpoints(conn)
         yield conn
 
 
@@ -196,7 +194,11 @@ def _free_bytes(conn: sqlite3.Connection) -> int:
     return int(_fetch_one(conn, "PRAGMA freelist_count")[0]) * int(_fetch_one(conn, "PRAGMA page_size")[0])
 
 
-def _wal_frames_kept(conn: sqlite3.Connection) -> int:
+def _wal_frames_kept(conn: sqlite3.Connection, path: Path) -> int:
+    if checkpoints.has_wal_reset_bug():
+        with suppress(sqlite3.OperationalError):  # a held lock is reported separately
+            return checkpoints.checkpoint_under_lock(conn, path)
+        return 0
     _, logged, moved = _fetch_one(conn, "PRAGMA wal_checkpoint(PASSIVE)")
     return max(0, int(logged) - int(moved))
 
@@ -237,7 +239,7 @@ def held_back_bytes(engine: Engine) -> int:
         return 0
     try:
         with _open_sqlite(path) as conn:
-            return _wal_frames_kept(conn) * int(_fetch_one(conn, "PRAGMA page_size")[0])
+            return _wal_frames_kept(conn, path) * int(_fetch_one(conn, "PRAGMA page_size")[0])
     except sqlite3.Error as error:  # the checkpoint writes, so it fails on a full disk
         raise from_driver_error(error, str(path)) from error
 
