@@ -14,6 +14,7 @@ from execution.core.plans.groups import call_ids
 from execution.store.commands.acts import OperatorAct
 from execution.store.commands.saved_values import saved_at_ms
 from execution.store.maintenance.diagnostics import truncate_wal
+from server.configuration.upgrade_copies import describe_copies, upgrade_copies
 from server.operations.access.signing import recording_act
 from server.operations.approvals.approvals import explain_refusals
 from server.operations.history.lookup import saga_of
@@ -51,4 +52,6 @@ async def erase_signed(at: Installation, act: OperatorAct) -> str:
         sentences.append("A copy remains in the write-ahead log until another process stops reading the database.")
     if done.absent:
         sentences.append(f"These missing archives may contain a copy: {', '.join(done.absent)}.")
+    if copies := upgrade_copies(at.config.home):
+        sentences += [describe_copies(copies), "Delete them on the server once you no longer need to go back."]
     return " ".join(sentences)

@@ -66,6 +66,14 @@ def attachment_digests(conn: Connection, root_id: str) -> list[str]:
     return [sha256 for _, _, sha256 in _OF_ROOT.rows(conn, root_id)]
 
 
+def stored_documents(conn: Connection, root_id: str) -> list[str]:
+    """Return all of a command's documents that are neither erased nor archived."""
+    joined = select(schema.ARTIFACTS.c.content).join_from(
+        schema.ATTACHMENTS, schema.ARTIFACTS, _T.sha256 == schema.ARTIFACTS.c.sha256
+    )
+    return [bytes(each).decode(errors="replace") for each in conn.scalars(joined.where(_T.root_id == root_id)) if each]
+
+
 def attachment_owners(conn: Connection, sha256: str) -> list[str]:
     """Return the IDs of the commands that the document is attached to."""
     return list(conn.scalars(select(_T.root_id).where(_T.sha256 == sha256)))

@@ -59,7 +59,7 @@ def list_reads(
         _confirm_erasure(f"arguments of {pluralize(len(found), 'read')}", yes=yes, as_json=as_json)
         async with who.attempt(pluralize(len(found), "read"), reason=reason):
             await erase_reads(at, found)
-        data, rest = _finish_erasure(at, ErasureResult(commands=tuple(found), absent=()))
+        data, rest = _finish_erasure(at, ErasureResult(commands=tuple(found), absent=()), may_ask=not (yes or as_json))
         said = f"Erased the arguments and results of {pluralize(len(found), 'read')}.{rest}"
         Output(as_json).show(data, text_line(said))
 

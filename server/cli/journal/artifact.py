@@ -6,6 +6,7 @@ import hashlib
 import json
 import re
 import sys
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -150,6 +151,27 @@ def get(
     with_installation(home, run_get)
 
 
+@artifact.command("search")
+def search(
+    text: Annotated[str, typer.Argument(help="A value such as an email address. Case is ignored.")],
+    home: HomeOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """List the commands whose arguments, pages or results hold a text, whether or not they ran."""
+    from server.operations.repair.stored_text import commands_holding
+
+    if not text.strip():
+        raise CommandFailed(ErrorCode.USAGE, "The text is empty.", "Give the value to look for.", ExitCode.USAGE)
+
+    async def run_search(at: Installation) -> None:
+        found = await commands_holding(at, text.strip())
+        lines = [*found] or ["No command holds this text."]
+        lines.append("Archived details, undo copies and the text of articles were not searched.")
+        Output(as_json).show({"commands": found}, *map(text_line, lines))
+
+    with_installation(home, run_search)
+
+
 @artifact.command("erase")
 def erase(
     ref: Annotated[str, typer.Argument(help="artifact://sha256/…, artifact://NAME, or a full command ID.")],
@@ -170,7 +192,7 @@ def erase(
         _confirm_erasure(digest, yes=yes, as_json=as_json)
         async with who.attempt(digest, reason=reason) as by, explain_refusals():
             done = await erase_content(at, digest, operator=by, reason=reason)
-        data, rest = _finish_erasure(at, done)
+        data, rest = _finish_erasure(at, done, may_ask=not (yes or as_json))
         said = f"Erased {digest}, used by {pluralize(len(done.commands), 'command')}.{rest}"
         Output(as_json).show({"sha256": digest, **data}, text_line(said))
 
@@ -180,7 +202,7 @@ def erase(
         _confirm_erasure(found.root_id, yes=yes, as_json=as_json)
         async with who.attempt(found.root_id, reason=reason) as by, explain_refusals():
             done = await erase_command(at, found, operator=by, reason=reason)
-        data, rest = _finish_erasure(at, done)
+        data, rest = _finish_erasure(at, done, may_ask=not (yes or as_json))
         data |= {"arguments_erased": found.has_arguments, "related_commands": list(found.related)}
         what = "arguments, title, results and messages" if found.has_arguments else "outputs and messages"
         caveats = (text_line(each, "yellow") for each in found.caveats())
@@ -189,9 +211,10 @@ def erase(
     with_installation(home, erase_command_documents if re.fullmatch(r"cmd_[0-9a-z]{26}", ref) else erase_artifact)
 
 
-def _finish_erasure(at: Installation, done: ErasureResult) -> tuple[dict[str, object], str]:
+def _finish_erasure(at: Installation, done: ErasureResult, *, may_ask: bool) -> tuple[dict[str, object], str]:
     """Empty the write-ahead log. Return the report's data, and sentences about the copies that remain."""
     from execution.store.maintenance.diagnostics import truncate_wal
+    from server.configuration import upgrade_copies
     from server.jobs.backups.status import describe_retention
 
     emptied, absent = not at.config.uses_postgresql and truncate_wal(at.config.database), ", ".join(done.absent)
@@ -202,7 +225,21 @@ def _finish_erasure(at: Installation, done: ErasureResult) -> tuple[dict[str, ob
     rest += f" These missing archives may contain a copy. Restore them and erase again: {absent}." if absent else ""
     if retention := describe_retention(at.config):
         rest += f" {retention}"
-    return {**data, "absent_archives": list(done.absent)}, rest
+    if may_ask and on_terminal():
+        _offer_to_delete_copies(at.config.home)
+    if copies := upgrade_copies.upgrade_copies(at.config.home):
+        rest += f" {upgrade_copies.describe_copies(copies)} Delete them once you no longer need to go back."
+    return {**data, "absent_archives": list(done.absent), "upgrade_copies": list(map(str, copies))}, rest
+
+
+def _offer_to_delete_copies(home: Path) -> None:
+    from server.configuration import upgrade_copies
+
+    for copy in upgrade_copies.upgrade_copies(home):
+        question = f"Erasure does not reach {copy}, with which you can go back to the release before an upgrade."
+        with suppress(typer.Abort):  # the erasure is done, and must still be reported
+            if typer.confirm(f"{question} Delete it?", default=False):
+                upgrade_copies.delete_copy(copy)
 
 
 def _confirm_erasure(digest: str, *, yes: bool, as_json: bool) -> None:

@@ -39,10 +39,11 @@ def migrate_if_needed(config: Config) -> Path | None:
     if version is None:
         return None
     from execution.store.maintenance.exclusive import migrate_with_backup
+    from server.configuration.upgrade_copies import new_copy_path
     from server.setup.installing.upgrade_notes.announcement import announce_migration
 
     stamp = format_timestamp(SystemClock().now_ms()).replace(":", "")
-    backup = config.home / "backups" / f"remit-schema-{version}-{stamp}.db"
+    backup = new_copy_path(config.home, version, stamp)
     migrate_with_backup(config.database, backup)
     announce_migration(config.home, version)
     return backup
