@@ -145,11 +145,15 @@ class GitHubRepository:
 
     async def probe(self) -> tuple[Symptom, ...]:
         found = [await diagnose(self._read, self._archive.base_branch)]
-        if found[0].severity is not Severity.PROBLEM and await self._read.is_public():
+        if found[0].severity is not Severity.PROBLEM and await self.is_public():
             found.append(_PUBLIC)
         if self._app:
             found.append(APP_NOTE)
         return tuple(found)
+
+    async def is_public(self) -> bool:
+        """Whether GitHub says that anyone can read the repository."""
+        return await self._read.is_public()
 
     async def aclose(self) -> None:
         """Close the pooled connections."""

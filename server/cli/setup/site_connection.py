@@ -11,6 +11,7 @@ from adapters.http.network import DIRECT, NetworkSettings
 from adapters.wordpress.plugin.archive import write_archive
 from server.cli.output import Output
 from server.cli.setup import wordpress_setup
+from server.cli.setup.public_archive import confirm_public_archive
 from server.cli.setup.site_options import SiteOptions, table_changes, with_answers
 from server.cli.setup.site_report import SiteReport
 from server.cli.setup.site_upkeep import can_add_upkeep
@@ -59,7 +60,9 @@ def chosen_changes(
     options = request.options
     if can_ask and not request.is_scripted:
         options = with_answers(options, local_journal=local_journal, offers_upkeep=can_add_upkeep(account, current))
-    return table_changes(options, account, current, local_journal=local_journal, can_ask=can_ask)
+    changes = table_changes(options, account, current, local_journal=local_journal, can_ask=can_ask)
+    confirm_public_archive(changes, current, request.network, can_ask=can_ask)
+    return changes
 
 
 def save_site(home: Path, account: WordPressAccount, changes: list[TableChange]) -> SiteReport:

@@ -1,5 +1,6 @@
 """`remit init --wordpress` sets up a site and its further steps without an editor, also in an existing home."""
 
+import io
 import re
 import shlex
 import subprocess
@@ -7,9 +8,11 @@ import sys
 import tomllib
 import zipfile
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
+from adapters.github.rest import GitHubReader
 from server.cli.setup import wordpress_setup
 from server.cli.setup.setup import create_bare_home
 from server.configuration.loader import load_config
@@ -30,6 +33,13 @@ def account(tmp_path, wordpress):
     editor = wordpress.users["editor"]
     (tmp_path / "password").write_text(editor.application_password)
     return ("--wordpress", wordpress.url, "--user", editor.login, "--password-file", str(tmp_path / "password"))
+
+
+@pytest.fixture(autouse=True)
+def is_public(monkeypatch):
+    """Setup would ask the real GitHub."""
+    monkeypatch.setattr(GitHubReader, "is_public", AsyncMock(return_value=False))
+    return GitHubReader.is_public
 
 
 def written(desk):
@@ -84,6 +94,20 @@ def test_one_command_adds_a_site_and_all_steps_to_a_home_and_can_be_repeated(des
     assert "a-secret-token" not in done.stdout + done.stderr + str(written(desk))
     assert b"remit_checks" in (desk.home / "monitoring.db").read_bytes()
     assert desk.remit("init", *account, *steps, *tokens).document["changed"] is False
+
+
+def test_a_public_archive_needs_a_confirmation_once(desk, account, tmp_path, is_public, monkeypatch):
+    is_public.return_value = True
+    create_bare_home(desk.home)
+    before = written(desk)
+    (tmp_path / "token").write_text("a-secret-token\n")
+    words = ("init", *account, "--github", "acme/content", "--github-token-file", str(tmp_path / "token"))
+    assert (desk.remit(*words).error, written(desk)) == ("not_confirmed", before)
+    with monkeypatch.context() as terminal:
+        terminal.setattr(wordpress_setup, "can_ask", lambda output: True)
+        terminal.setattr("sys.stdin", io.StringIO("y\n"))
+        assert desk.remit(*words, as_json=False).code == 0
+    assert desk.remit(*words).document["changed"] is False
 
 
 def test_repeating_the_printed_step_keeps_the_bots_credentials(desk, account, tmp_path):
