@@ -55,6 +55,10 @@ class Errors(Part):
     def classify(self, error: Any) -> Failure:
         """Return what a `driver_error` means. The message must quote no left-out value."""
 
+    def local_advice(self, error: Any) -> str:
+        """Say what on this machine may have made a connection fail, or return an empty string."""
+        return ""
+
     def obstacle(self, error: Any) -> Obstacle:
         """Return what a `driver_error` means if it was raised while connecting."""
         return Obstacle.NO_CONNECTION

@@ -60,7 +60,8 @@ def guarded_login(
             connection = await connect_across_rotation()
         except errors.driver_error as error:
             message = translate(error, settings).message
-            failure = _explain(errors.obstacle(error), message, settings, is_writer=is_writer)
+            advice = errors.local_advice(error)
+            failure = _explain(errors.obstacle(error), message, settings, advice, is_writer=is_writer)
             if failure.condition == "login_refused":
                 backoff.failed(failure)
             raise failure from None
@@ -70,7 +71,7 @@ def guarded_login(
     return log_in
 
 
-def _explain(obstacle: Obstacle, message: str, settings: Settings, *, is_writer: bool) -> Unavailable:
+def _explain(obstacle: Obstacle, message: str, settings: Settings, advice: str, *, is_writer: bool) -> Unavailable:
     role = "writer" if is_writer else "reader"
     login = settings.writer if is_writer else settings.reader
     match obstacle:
@@ -89,7 +90,7 @@ def _explain(obstacle: Obstacle, message: str, settings: Settings, *, is_writer:
         case Obstacle.TLS:
             cause = "The server's certificate, TLS or kind of authentication does not pass Remit's check."
             fix = f"If you know why it has changed, repair the server, or run {_SETUP} with the right TLS options."
-            return Unavailable(condition="changed", cause=cause, fix=fix, message=message)
+            return Unavailable(condition="changed", cause=cause, fix=advice or fix, message=message)
         case Obstacle.FULL:
             return Unavailable(cause="The server allows no more connections.", message=message)
         case Obstacle.NO_CONNECTION:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Final
 from urllib.parse import parse_qsl, quote, unquote, urlencode, urlsplit
@@ -60,6 +60,11 @@ class Address:
     def is_remote_without_mode(self) -> bool:
         """Whether the connection leaves this machine, and the URL does not say how to protect it."""
         return not (self.ssl_mode or self.ssl_ca or self.ssl_pin or self.socket or is_local_host(self.host))
+
+    @property
+    def is_remote_and_only_encrypted(self) -> bool:
+        """Whether the URL has `ssl-mode=REQUIRED`, as providers print it, and no other choice about the server."""
+        return self.ssl_mode == "REQUIRED" and replace(self, ssl_mode="").is_remote_without_mode
 
 
 @lru_cache

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from typing import Final
 
@@ -29,6 +30,9 @@ LOGIN_FAILURE: Final = re.compile(
 TLS_FAILURE: Final = re.compile(
     r"certificate|does not support SSL|SSL error|verified SSL|channel binding|authentication method requirement"
 )
+UNTRUSTED: Final = re.compile(r"SSL error: (?!.*(alert|eof))")
+"""A handshake that the client ended. OpenSSL has other words for it if two authorities have the same name."""
+_DEFAULT_AUTHORITY: Final = "~/.postgresql/root.crt"
 _OBSTACLES: Final = {
     Obstacle.PASSWORD: LOGIN_FAILURE,
     Obstacle.NO_DATABASE: re.compile(r'database ".*" does not exist|no such database'),
@@ -60,6 +64,21 @@ class PostgresqlErrors(Errors):
         """libpq gives a failed connection no SQLSTATE, so this reads the messages of PostgreSQL and its poolers."""
         matching = (obstacle for obstacle, pattern in _OBSTACLES.items() if pattern.search(str(error)))
         return next(matching, Obstacle.NO_CONNECTION)
+
+    def local_advice(self, error: psycopg.Error) -> str:
+        """Name the default authority's file if a certificate was checked against it."""
+        uses_default = "sslrootcert" not in self.settings.connection_url
+        return default_authority_advice() if uses_default and UNTRUSTED.search(str(error)) else ""
+
+
+def default_authority_advice() -> str:
+    """Name the file against which libpq checks every server without being asked, if it exists."""
+    if not os.path.isfile(os.path.expanduser(_DEFAULT_AUTHORITY)):
+        return ""
+    return (
+        f"Unless the URL has sslrootcert, the certificate is checked against {_DEFAULT_AUTHORITY}. If that file is "
+        "for another database, rename it and name it in that database's URL."
+    )
 
 
 def _message(error: psycopg.Error, settings: Settings) -> str:

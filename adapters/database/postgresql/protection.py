@@ -15,17 +15,22 @@ from adapters.database.postgresql.login import CONNECTION_DEFAULTS, login_parame
 from adapters.database.settings import Settings
 
 _SCRAM: Final = {"require_auth": "scram-sha-256"}
-LEVELS: Final = (
+VERIFYING_LEVELS: Final = (
     {"sslmode": "verify-full"},
     {"sslmode": "require", "channel_binding": "require"},  # needs no authority, and survives a new certificate
+)
+LEVELS: Final = (
+    *VERIFYING_LEVELS,
     {"sslmode": "require", **_SCRAM},  # a pooler has no channel binding
 )
 """The strongest is first."""
 
 
-def strongest_level(parameters: Mapping[str, str]) -> dict[str, str] | None:
-    """Return the parameters with the first of `LEVELS` that fits. The login need not work. Raises psycopg.Error."""
-    for level in LEVELS:
+def strongest_level(
+    parameters: Mapping[str, str], levels: Sequence[Mapping[str, str]] = LEVELS
+) -> dict[str, str] | None:
+    """Return the parameters with the first level that fits. The login need not work. Raises psycopg.Error."""
+    for level in levels:
         candidate = _with_level(parameters, level)
         try:
             if _connects({key: value for key, value in candidate.items() if key != "search_path"}):

@@ -43,6 +43,12 @@ def is_remote_without_mode(parameters: Mapping[str, str]) -> bool:
     return _is_remote(given) and not (is_required or given.keys() & {"sslmode", "sslrootcert", "service"})
 
 
+def is_remote_and_only_encrypted(parameters: Mapping[str, str]) -> bool:
+    """Whether the URL has `sslmode=require`, as providers print it, and no other choice about the server's identity."""
+    has_choice = parameters.keys() & {"sslrootcert", "channel_binding", "require_auth", "service"}
+    return parameters.get("sslmode") == "require" and not has_choice and _is_remote(parameters)
+
+
 def _is_remote(parameters: Mapping[str, str]) -> bool:
     hosts = parameters.get("hostaddr") or parameters.get("host", "")
     return not all(map(is_local_host, hosts.split(",")))

@@ -26,6 +26,10 @@ _CREATE: Final = "correct the name in the database URL, or create the database w
 _OWNER: Final = "connect as the role that owns the database and Remit's tables"
 _PRIMARY: Final = "put the primary in the database URL, or list every server, as in postgresql://db1,db2/remit"
 _REACH: Final = "check that PostgreSQL is running, and check the host, port and sslmode in the database URL"
+_AUTHORITY: Final = (
+    "name the server's authority with sslrootcert in the database URL; without that, ~/.postgresql/root.crt is used if"
+    " it exists, even if it is for another database"
+)
 _AT_LIMIT: Final = r"^53300|too many c|slots are reserved|no more connections allowed|max clients reached"
 _RAISE_LIMIT: Final = "lower `pool_size` under [database], stop unused processes, or raise the server's limit"
 _POSTGRESQL: Final[tuple[tuple[str, type[StoreUnusable | StoreUnavailable], str, str], ...]] = (
@@ -37,6 +41,7 @@ _POSTGRESQL: Final[tuple[tuple[str, type[StoreUnusable | StoreUnavailable], str,
     (r"^42703|^XX00[12]", StoreUnusable, "is damaged", "stop Remit and restore the newest backup"),
     (r"^53100", StoreUnavailable, "has a full disk", _ROOM),
     (_AT_LIMIT, StoreUnavailable, "has no free connection", _RAISE_LIMIT),
+    (r"SSL error: .*(certificate verify|signature|padding)", StoreUnavailable, "is not trusted", _AUTHORITY),
     (r"^(?![0-9A-Z]{5}$)|^08|^57P", StoreUnavailable, "cannot be reached", _REACH),
 )
 """Patterns for a SQLSTATE, or for the message of a connection error, which has none."""

@@ -1,9 +1,10 @@
-"""Chooses how the certificate of a remote server is checked, if its URL names no mode."""
+"""Chooses how the certificate of a remote server is checked, if its URL names no check."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 
 from asyncmy.errors import MySQLError
 
@@ -15,6 +16,8 @@ from adapters.database.setup.plan import SetupError
 
 def with_protection(address: Address, trusts: Callable[[str], bool]) -> Address:
     """Add the strongest check that works, unless the operator has chosen one. Raises SetupError."""
+    if address.is_remote_and_only_encrypted:
+        return _with_public_authority(address)
     if not address.is_remote_without_mode:
         return address
     try:
@@ -37,3 +40,12 @@ def with_protection(address: Address, trusts: Callable[[str], bool]) -> Address:
     if found.address.ssl_pin and not trusts(question):
         raise SetupError("not_confirmed", "No password was sent.", "Add ?ssl-ca=FILE with the server's authority.")
     return found.address
+
+
+def _with_public_authority(address: Address) -> Address:
+    """Nothing is pinned, because a provider may replace its own authority without notice."""
+    with suppress(MySQLError):  # the connection that follows reports it
+        found = asyncio.run(strongest_protection(address)).address
+        if not found.ssl_pin:
+            return found
+    return address

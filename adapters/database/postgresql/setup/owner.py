@@ -8,6 +8,7 @@ from typing import Any
 import psycopg
 
 import remit
+from adapters.database.postgresql.errors import UNTRUSTED, default_authority_advice
 from adapters.database.postgresql.login import CONNECTION_DEFAULTS
 from adapters.database.postgresql.setup import logins
 from adapters.database.postgresql.setup.supabase import pooler_advice
@@ -59,6 +60,8 @@ def connection_failure(error: psycopg.Error, target: Mapping[str, str]) -> Setup
     fix = "Check the URL and the password."
     if "no password supplied" in text:
         fix = "Set PGPASSWORD."
+    elif UNTRUSTED.search(text) and "sslrootcert" not in target and (advice := default_authority_advice()):
+        fix = advice
     elif "certificate verify failed" in text or "does not match host name" in text:
         fix = (
             "Use the host name in the server's certificate, and add sslrootcert=FILE with your provider's "

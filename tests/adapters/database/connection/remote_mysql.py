@@ -72,6 +72,16 @@ async def test_a_renewed_certificate_works_and_another_authority_needs_its_pin(s
     assert await read_note(desk.home) == ROWS
 
 
+async def test_a_providers_url_gains_a_check_only_with_a_public_authority(server, shop, desk, tmp_path, monkeypatch):
+    authority = Authority()
+    serve_mysql(server, authority.issue())
+    await wrapped(desk, shop, url=f"{shop.remote_url}?ssl-mode=REQUIRED")
+    assert "ssl-mode=REQUIRED" in section(desk)["url"]
+    authority.make_public(tmp_path, monkeypatch)
+    await wrapped(desk, shop, url=f"{shop.remote_url}?ssl-mode=REQUIRED")
+    assert "ssl-mode=VERIFY_IDENTITY" in section(desk)["url"]
+
+
 async def test_a_public_authority_is_never_pinned(server, shop, desk, tmp_path, monkeypatch):
     authority = Authority()
     authority.make_public(tmp_path, monkeypatch)

@@ -1,7 +1,12 @@
 """PostgreSQL and PgBouncer on another machine, with URLs that name no mode. `test_remote.py` runs this file."""
 
+import os
+import shutil
+
+import psycopg
 import pytest
 
+from execution.store.sql.driver_errors import from_driver_error
 from tests.adapters.database.beds import PostgresqlBed
 from tests.adapters.database.connection.remote_servers import (
     NOTES,
@@ -88,6 +93,38 @@ async def test_a_pooler_must_use_scram_and_a_later_setup_accepts_no_less(server,
     with pooler(server, Authority().issue(), "plain"):
         assert await read_note(desk.home) == "changed"
         assert "scram-sha-256" in (await wrap(desk, shop, url=url)).document["error"]["message"]
+
+
+async def test_a_providers_url_gains_channel_binding(server, shop, desk):
+    serve_postgres(server, Authority().issue())
+    await wrapped(desk, shop, url=f"{shop.remote_url}?sslmode=require")
+    assert "channel_binding=require" in section(desk)["url"]
+    assert await read_note(desk.home) == ROWS
+
+
+async def test_a_providers_url_of_a_pooler_does_not_come_to_require_scram(server, shop, desk):
+    serve_postgres(server, None)
+    with pooler(server, Authority().issue()):
+        await wrapped(desk, shop, url=f"postgresql://{ADDRESS}:{POOLER_PORT}/{shop.name}?sslmode=require")
+    assert section(desk)["url"].endswith("?sslmode=require")
+
+
+async def test_the_authority_of_another_database_is_named(server, shop, desk, tmp_path, monkeypatch):
+    serve_postgres(server, Authority().issue())
+    await wrapped(desk, shop, url=shop.remote_url)
+    Authority().make_public(tmp_path, monkeypatch)
+    other = tmp_path / ".postgresql/root.crt"
+    other.parent.mkdir()
+    shutil.copy(os.environ["SSL_CERT_FILE"], other)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    await desk.asks("ls")  # creates the journal
+    (problem,) = [each for each in (await desk.asks("doctor")).document["symptoms"] if each["severity"] == "problem"]
+    assert "root.crt" in problem["fix"], problem["detail"]
+    for query in ("", "?sslmode=require"):
+        assert "root.crt" in (await wrap(desk, shop, url=shop.remote_url + query)).document["error"]["fix"]
+    with pytest.raises(psycopg.Error) as refused:
+        psycopg.connect(f"{shop.remote_url}?sslmode=require")
+    assert "root.crt" in from_driver_error(refused.value, "the journal").fix
 
 
 async def test_a_saved_url_without_a_mode_only_ever_gains_protection(server, shop, desk):
