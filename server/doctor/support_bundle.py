@@ -15,6 +15,7 @@ import re
 import tarfile
 from collections.abc import Callable, Mapping
 from dataclasses import asdict
+from functools import partial
 from importlib import metadata
 from pathlib import Path
 from typing import Any, Final
@@ -43,7 +44,7 @@ from execution.core.calls.check_fields import (
     WARNING_FIELD,
 )
 from execution.core.calls.read_back import LOST_VALUES, NEW_KEYS, NOT_STORED, STORED
-from execution.core.command import Approval, Command, SagaState
+from execution.core.command import Approval, Attempt, Command, SagaState
 from execution.core.events import JournalEvent, canonical
 from execution.proposal import CommandView
 from execution.store.access import authority
@@ -137,8 +138,8 @@ async def write_bundle(at: Installation, view: CommandView, why: str, file: Path
         "manifest.json": manifest(at, view, with_content=with_content),
         "status.json": full_status(view).model_dump(mode="json", exclude_none=True),
         "journal.json": [_event_json(event, saga, with_content=with_content) for event in told.events],
-        "registry.json": [_command_json(row, with_content=with_content) for row in (saga.root, *saga.members)],
-        "attempts.json": [asdict(attempt) for attempt in saga.attempts],
+        "registry.json": [_command_json(row, saga, with_content=with_content) for row in (saga.root, *saga.members)],
+        "attempts.json": [_attempt_json(attempt, saga, with_content=with_content) for attempt in saga.attempts],
         "approvals.json": [_approval_json(approval, with_content=with_content) for approval in saga.approvals],
         "reviews.json": [asdict(review) for review in saga.reviews],
         "grant.json": None if grant is None else asdict(grant),
@@ -224,21 +225,34 @@ def _readable_secrets(config: Config) -> list[ConfigSecret]:
 
 def _event_json(event: JournalEvent, saga: SagaState, *, with_content: bool) -> dict[str, Any]:
     step = saga.member(event.command_id).command_type
-    body = json.loads(event.body, object_hook=None if with_content else _without_diff_and_title)
+    body = json.loads(event.body, object_hook=None if with_content else partial(_without_content, saga))
     return {**asdict(event), "type": event.type.value, "body": body, "step": step}
 
 
-def _without_diff_and_title(fields: dict[str, Any]) -> dict[str, Any]:
-    """The checks and steps of an intent that is not erasable store these in their receipts."""
+def _without_content(saga: SagaState, fields: dict[str, Any]) -> dict[str, Any]:
+    """An intent that is not erasable stores diffs and results in its receipts. Only an article's fields are known."""
+    if not saga.kind.writes_article and "resource_id" in fields and isinstance(fields.get("data"), dict):
+        return fields | {"data": dict.fromkeys(fields["data"], LEFT_OUT)}
     return fields | {name: LEFT_OUT for name in _CONTENT_FIELDS if name in fields}
 
 
-def _command_json(row: Command, *, with_content: bool) -> dict[str, Any]:
+def _attempt_json(attempt: Attempt, saga: SagaState, *, with_content: bool) -> dict[str, Any]:
+    document = asdict(attempt)
+    if not with_content and attempt.receipt:
+        document["receipt"] = _receipt_without_content(attempt.receipt, saga)
+    return document
+
+
+def _receipt_without_content(receipt: str, saga: SagaState) -> str:
+    return canonical(json.loads(receipt, object_hook=partial(_without_content, saga)))
+
+
+def _command_json(row: Command, saga: SagaState, *, with_content: bool) -> dict[str, Any]:
     document = asdict(row)
     if not with_content and row.params:
         document["params"] = f"{LEFT_OUT} sha256:{hashlib.sha256(row.params.encode()).hexdigest()}"
     if not with_content and row.receipt:
-        document["receipt"] = canonical(json.loads(row.receipt, object_hook=_without_diff_and_title))
+        document["receipt"] = _receipt_without_content(row.receipt, saga)
     return document
 
 

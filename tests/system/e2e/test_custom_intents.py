@@ -20,6 +20,7 @@ from tests.repo.tree import ROOT
 from tests.server.console.visitor import Visitor, text
 from tests.support.administration import approve, issue
 from tests.support.desk import furnish
+from tests.support.diagnostics import read
 from tests.system.e2e.world import Agent, Home, answer, environment
 
 REFUND = {"order_id": "o-1", "cents": 500}
@@ -224,6 +225,19 @@ async def test_a_support_bundle_has_no_secret_setting_or_argument(desk):
         content = b"".join(bundle.extractfile(member).read() for member in bundle)
     assert b"intent_loaded" in content
     assert [value for value in (b"first-secret", b"us-ledger", b"private-note") if value in content] == []
+
+
+async def test_a_support_bundle_has_a_stored_result_only_on_request(desk):
+    source = desk.home / "ledger_intent.py"
+    result = 'return remit.Result(ctx.key, data={"payee": "canary-payee"})\n'
+    source.write_text(source.read_text().replace("return ctx.key\n", result))
+    async with serving(desk) as call:
+        command = (await finished(desk, call))["command_id"]
+    for options in ((), ("--with-content",)):
+        bundle = desk.home / f"{len(options)}.tgz"
+        assert (await desk.asks("why", command, "--bundle", str(bundle), *options)).code == 0
+        found = [name for name, content in read(bundle).items() if "canary-payee" in content]
+        assert bool(found) == bool(options), found
 
 
 async def test_the_doctor_reports_untested_credentials_and_waiting_commands(desk):
