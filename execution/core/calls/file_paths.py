@@ -12,7 +12,8 @@ import unicodedata
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
-PATH_MARK: Final = "path--"
+from execution.core.calls.objects import PATH_MARK
+
 _HASH_CHARS: Final = 7
 _ROOT: Final = "/"
 

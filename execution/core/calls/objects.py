@@ -9,11 +9,11 @@ import hashlib
 from collections.abc import Sequence
 from typing import Final
 
-from execution.core.calls.file_paths import PATH_MARK
 from execution.core.command import Command, parse_params
 from execution.core.events import canonical
 
 OBJECTS: Final = "objects"
+PATH_MARK: Final = "path--"
 _TITLE: Final = "title--"
 
 

@@ -6,8 +6,8 @@ from typing import Final
 
 from sqlalchemy import Connection, or_, select
 
-from execution.core.calls.file_paths import PATH_MARK, depends_on
-from execution.core.calls.objects import stored_paths
+from execution.core.calls.file_paths import depends_on
+from execution.core.calls.objects import PATH_MARK, stored_paths
 from execution.core.calls.order import proposal_order
 from execution.core.calls.tools import has_tool_error
 from execution.core.command import Command, SagaState

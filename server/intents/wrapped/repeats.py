@@ -14,7 +14,6 @@ from functools import partial
 from typing import Any, Final
 
 from execution.catalog import CatalogEntry, RepeatSupport
-from execution.core.calls.file_paths import path_marks
 from execution.core.calls.objects import object_hash, title_hash
 from execution.core.calls.readings import CURRENT, Readings, from_document, is_same_state
 from execution.core.command import StepContext
@@ -56,6 +55,8 @@ def with_repeats(entry: CatalogEntry, intent: Intent, tool: WrappedTool | None, 
 
 
 def _call_objects(intent: Intent, tool: WrappedTool, proposal: Proposal) -> tuple[str, ...]:
+    from execution.core.calls.file_paths import path_marks  # a command that only lists calls does not load this
+
     arguments = proposal.arguments.get("arguments", {})
     names = _object_names(tool, arguments)
     if hashes := sorted({object_hash(intent.name, proposal.site, name) for name in names}):
