@@ -11,13 +11,14 @@ of the other harmless writes is. DATABASE_SESSIONS sets the number of sessions, 
 
 import json
 import os
+import re
 from collections import Counter, defaultdict
 from random import Random
 
 import pytest
 
 from tests.system.integration.stale_reads.agents import SESSIONS, Unjournalled, installed
-from tests.system.integration.stale_reads.drawing import COLUMNS, Desk, schema, stored
+from tests.system.integration.stale_reads.drawing import COLUMNS, MEMBERS, Desk, schema, stored
 
 pytestmark = pytest.mark.slow
 
@@ -147,7 +148,7 @@ class Session:
             error = await self.agent.read(session, sql)
             self.require(error is None, f"2: the named read is not accepted: {error}")
             self.counts["refusals settled"] += 1
-            self.learn_from(session, sql, writes)
+            self.learn_from(session, sql)
             ending = await self.agent.write(session, way, writes)
             self.log.append(f"  after that read, {ending}")
             if ending.state != "refused":
@@ -155,11 +156,19 @@ class Session:
         self.require(ending.state == "written", "2: the named read does not settle the refusal")
         return ending
 
-    def learn_from(self, session, sql, writes):
-        """The session knows a replaced cell only if the named read has really returned its value."""
-        result = str(self.db.read(sql))
-        cells = [cell for write in writes for cell in write.replaced if str(self.desk.value(cell)) in result]
-        self.known[session] |= {cell: self.desk.value(cell) for cell in cells}
+    def learn_from(self, session, sql):
+        """The named read has plain columns, which begin with each table's ID. Several tables have aliases."""
+        items, _, sources = re.sub('["`]', "", sql).removeprefix("SELECT ").partition(" FROM ")
+        tables = {alias: table for table, alias in re.findall(r"JOIN (\w+) (t\d)", sources)} or {"": sources.split()[0]}
+        for row in self.db.read(sql):
+            ids = {}
+            for item, value in zip(items.split(", "), row, strict=True):
+                alias, _, column = item.rpartition(".")
+                number = ids.setdefault(alias, value)
+                if number is not None:
+                    names = MEMBERS if column == "meta" else [column]
+                    cells = [(tables[alias], int(number), name) for name in names]
+                    self.known[session] |= {cell: self.desk.value(cell) for cell in cells}
 
     def check_write(self, session, write, skipped):
         known = self.known[session]
