@@ -11,6 +11,7 @@ FULL_VARIABLES = {
     "DATABASE_FAULTS": "all",
     "DIRECT_SEEDS": "10",
     "KUBERNETES_POSITIONS": "1,2,3,4",
+    "MASK_STATEMENTS": "3000",
     "OUTAGE_HOURS": "6",
     "PLAN_ROUNDS": "60",
 }

@@ -33,6 +33,24 @@ def arguments(*statements):
     return {"title": "A change", "statements": [{"sql": sql, "rows": rows} for sql, rows in pairs]}
 
 
+def call_of(client, *statements, planned=None, key=None):
+    key = key or uuid.uuid4().hex[:24]
+    return Call(
+        args=SqlWrite(**arguments(*statements)),
+        client=client,
+        settings=client.settings,
+        place="",
+        step="call",
+        key=key,
+        write_key=key,
+        undo_key=f"undo{key}",
+        key_of=str,
+        results={},
+        command_id=uuid.uuid4().hex,
+        planned={} if planned is None else planned,
+    )
+
+
 def hiding(db, *names):
     return {"leave_out": tuple(f"{db.schema}.{name}" for name in names)}
 
@@ -119,21 +137,7 @@ class Writer:
         self.client = db.connect(**settings)
 
     async def propose(self, *statements, planned=None, key=None):
-        key = key or uuid.uuid4().hex[:24]
-        call = Call(
-            args=SqlWrite(**arguments(*statements)),
-            client=self.client,
-            settings=self.client.settings,
-            place="",
-            step="call",
-            key=key,
-            write_key=key,
-            undo_key=f"undo{key}",
-            key_of=str,
-            results={},
-            command_id=uuid.uuid4().hex,
-            planned={} if planned is None else planned,
-        )
+        call = call_of(self.client, *statements, planned=planned, key=key)
         return Proposed(SQL_WRITE, call, await SQL_WRITE.preview(call))
 
     async def run(self, *statements):
