@@ -118,7 +118,7 @@ class TableComparison:
             undecided[checked.row].append(checked)
         async for reading in self._reads.naming():
             matches = reading.matches
-            for written in dict.fromkeys([*matches.keyed, *matches.named, *reading.named_in_sql]):
+            for written in dict.fromkeys([*matches.keyed, *matches.named, *reading.asked_for]):
                 if written not in undecided:
                     continue
                 if reading.teaches(written):

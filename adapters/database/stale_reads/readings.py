@@ -15,6 +15,7 @@ from adapters.database.privacy.statement_reach import Reach
 from adapters.database.stale_reads import spelling
 from adapters.database.stale_reads.origins import Origin, Origins
 from adapters.database.stale_reads.outline import Outline, outline_of
+from adapters.database.stale_reads.reach import may_name
 from adapters.database.stale_reads.written import (
     CheckedValue,
     Name,
@@ -101,6 +102,14 @@ class Reading:
         return dict(found)
 
     @property
+    def asked_for(self) -> Iterator[WrittenRow]:
+        """The rows that the query names. The `code` in a key such as (`person_id`, `code`) names only a kind of row."""
+        table = self.table.table
+        parents = {name for key in table.references for name in key.columns}
+        kinds = set(table.key) - parents if parents.intersection(table.key) else set()
+        return (row for row, names in self.named_in_sql.items() if any(name.column not in kinds for name in names))
+
+    @property
     def is_direct(self) -> bool:
         """Whether the query uses no view or function that may read the table."""
         return self.reach is not None and self.reach.is_direct
@@ -126,6 +135,9 @@ class Reading:
         names = [name for name in dict.fromkeys((table.name, partitioned)) if reach.mentions(name)]
         if reach.is_unknown or (names and reach.mentions("natural")):
             return frozenset(table.columns)
+        texts = [self.sql, *(code for codes in self.definitions.values() for code in codes)]
+        if names == [partitioned] == [table.name] and not may_name(texts, reach.kind, table.schema, table.name):
+            return frozenset()
         used = frozenset(column for column in table.columns if any(reach.may_use(name, column) for name in names))
         return frozenset(table.columns) if any(table.columns[name].is_generated for name in used) else used
 
