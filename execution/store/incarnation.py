@@ -41,7 +41,6 @@ from execution.store.drivers import history
 from execution.store.drivers.engine import FILE_MODE, database_path
 from execution.store.drivers.high_water import HighWaterFile, HighWaterRecord
 from execution.store.errors import StoreUnavailable
-from execution.store.fleet import periodic_jobs
 from execution.store.sql.statements import CompiledQuery
 from execution.store.writer import Store
 
@@ -277,6 +276,8 @@ def begin_incarnation(conn: Connection, incarnation: str, now_ms: int) -> None:
 
 
 def _record_tick(conn: Connection, now_ms: int, vouched_ms: int) -> int:
+    from execution.store.fleet import periodic_jobs  # only workers tick
+
     conn.execute(update(M).where(M.c.id == 1, M.c.clock_high_ms < vouched_ms).values(clock_high_ms=vouched_ms))
     periodic_jobs.record_running(conn, periodic_jobs.WORKER, now_ms=now_ms)
     _record_position(conn)
