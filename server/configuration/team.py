@@ -28,6 +28,8 @@ class TeamSection(ConfigSection):
 
     url: str | None = Field(default=None, pattern=URL_PATTERN)
     """HTTPS URL of the TLS proxy. It turns on sign-in and the console, and overrides the listeners' `public_url`."""
+    stopped: bool = False
+    """Set it in place of `url` to stop sharing a PostgreSQL journal, which otherwise remembers its team."""
     host: str = "127.0.0.1"
     """Address on which `remit up` accepts the proxy's requests."""
     port: int = Field(default=8780, ge=1, le=65_535)

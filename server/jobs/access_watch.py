@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
@@ -24,6 +25,10 @@ from server.runtime.installation import Installation
 
 NOTICE_KIND: Final = "access"
 _PEOPLE_ADD: Final = "people add"
+_TEAM_KEYS: Final = ("url", "stopped")
+"""A file with neither says nothing about the team of a journal that several hosts use."""
+
+log = logging.getLogger("remit.operators")
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,12 +81,26 @@ def _record_changes(at: Installation, conn: Connection) -> None:
         known = waiting[0].before if waiting else current
         for subject, settings in known.items():
             changes.save_known(conn, subject, settings, 0)
+    if at.config.uses_postgresql and "url" in known.get(TEAM, {}) and current[TEAM].keys().isdisjoint(_TEAM_KEYS):
+        # The file is an outdated copy, so only the edits that commands have made are news.
+        log.warning(
+            "the journal has a team, but %s does not; copy the current file, or set `stopped = true` under [team]",
+            home / CONFIG_NAME,
+        )
+        for edit in waiting:
+            _record_edit(at, conn, _within_team(edit, known[TEAM]["url"]))
+        return
     for edit in waiting:
         if known != edit.after:
             _record_edit(at, conn, AccessEdit(by=BY_HAND, at_ms=edit.at_ms, before=known, after=edit.before))
         _record_edit(at, conn, edit)
         known = edit.after
     _record_edit(at, conn, AccessEdit(by=BY_HAND, at_ms=at.clock.now_ms(), before=known, after=current))
+
+
+def _within_team(edit: AccessEdit, url: str) -> AccessEdit:
+    before, after = ({**access, TEAM: {**access[TEAM], "url": url}} for access in (edit.before, edit.after))
+    return edit.model_copy(update={"before": before, "after": after})
 
 
 def _record_edit(at: Installation, conn: Connection, edit: AccessEdit) -> None:
