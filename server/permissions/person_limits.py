@@ -11,8 +11,6 @@ from capabilities.resources import AGENT_PREFIX
 from execution.core.command import Command
 from execution.core.person import responsible_person
 from execution.core.principals import PERSON, person_in_name
-from execution.core.root_kinds import Role
-from execution.policy.people import systems_of
 from execution.store.access import authority
 from execution.store.connection import Connection
 from execution.store.writer import Store
@@ -80,11 +78,8 @@ class PersonLimits:
         """Return the tables that a bot may change, if its access was replaced after it proposed the command."""
         if bot_agent("", "") not in root.principal:
             return NO_LIMITS
-        for name, client in self._current_settings().client.items():
-            is_proposer = root.principal == AGENT_PREFIX + bot_agent(client.owner, name)
-            if is_proposer and client.decision != root.decision_id and (later := await self._decision(client.decision)):
-                return AccessLimits(writes=AccessLimits.of_decision(json.loads(later.resources)).writes)
-        return NO_LIMITS
+        later_id = _later_decision_id(self._current_settings(), root)
+        return _tables_of(await self._decision(later_id) if later_id else None)
 
     async def _decision(self, decision_id: str) -> authority.StoredDecision | None:
         """Only a decision's signer, agent and limits are used, which never change."""
@@ -104,14 +99,28 @@ class PersonLimits:
             return self._settings.last_valid
 
 
-def lost_systems(config: Config, conn: Connection, root: Command) -> list[str]:
-    """Return the command's systems that the limits of its person no longer let it change."""
-    name = responsible_person(root)
-    if not name or root.role is Role.ROLLBACK:
-        return []
-    decision = None if root.capability_id.startswith(PERSON) else authority.find_decision(conn, root.decision_id)
-    limits = _limits(config.settings, config.home, name, root.principal, decision)
-    return sorted(system for system in systems_of(root) if limits.tables_of(system) == ())
+def read_limits(config: Config, conn: Connection, root: Command) -> AccessLimits:
+    """Like `PersonLimits.of_command`, in a snapshot that is already open."""
+    is_requested = root.capability_id.startswith(PERSON)
+    later_id = None if is_requested else _later_decision_id(config.settings, root)
+    of_bot = _tables_of(authority.find_decision(conn, later_id) if later_id else None)
+    if not (name := responsible_person(root)):
+        return of_bot
+    decision = None if is_requested else authority.find_decision(conn, root.decision_id)
+    return _limits(config.settings, config.home, name, root.principal, decision).narrowed(of_bot)
+
+
+def _later_decision_id(settings: Settings, root: Command) -> str | None:
+    for name, client in settings.client.items():
+        if root.principal == AGENT_PREFIX + bot_agent(client.owner, name) and client.decision != root.decision_id:
+            return client.decision
+    return None
+
+
+def _tables_of(decision: authority.StoredDecision | None) -> AccessLimits:
+    if decision is None:
+        return NO_LIMITS
+    return AccessLimits(writes=AccessLimits.of_decision(json.loads(decision.resources)).writes)
 
 
 def _is_bot_of(name: str, agent: str) -> bool:

@@ -189,7 +189,7 @@ def _with_advice(
         screen,
         high_risk=_is_high_risk(at, conn, saga),
         approve_by_ms=approve_by_ms(conn, saga, screen.approval),
-        unauthorized=read_authorization_problem(at, conn, saga),
+        unauthorized=read_authorization_problem(at, conn, saga, screen),
         notes=approval_notes(conn, saga, at.clock.now_ms(), at.config, unfinished),
         held_after=held_after(saga),
         repeated_steps=repeated_steps(conn, saga),

@@ -1,11 +1,11 @@
 """Explains what, apart from approval, keeps a command from running, and how to clear it."""
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from execution.core.command import Command, SagaState
 from execution.core.decisions.schedules import long_schedule_of, signed_renewal_ms
 from execution.core.person import responsible_person
-from execution.core.root_kinds import Kind
+from execution.core.root_kinds import Kind, Role
 from execution.engine.approval.renewals import offered_renewal_ms
 from execution.policy.fence import command_scopes
 from execution.policy.signed_undos import find_signed_undo, without_agents_access
@@ -18,8 +18,11 @@ from execution.text.phrases import ForAdministrator, OffPage, join_phrases, mark
 from execution.views.deadline import unused_reauthorizations
 from server.operations.access import freezes
 from server.permissions.operators import known_operators
-from server.permissions.person_limits import lost_systems
+from server.permissions.person_limits import read_limits
 from server.runtime.installation import Installation
+
+if TYPE_CHECKING:
+    from server.operations.approvals.request import RequestScreen
 
 _ACCESS_EXPIRED: Final = "The agent's access has expired."
 
@@ -50,15 +53,14 @@ async def authorization_problem(at: Installation, saga: SagaState) -> str | None
     )
 
 
-def read_authorization_problem(at: Installation, conn: Connection, saga: SagaState) -> str | None:
-    """Like `authorization_problem`, in a snapshot that is already open."""
+def read_authorization_problem(
+    at: Installation, conn: Connection, saga: SagaState, shown: RequestScreen | None = None
+) -> str | None:
+    """Like `authorization_problem`, in a snapshot that is already open. `shown` tells which tables would change."""
     if ended := ended_access_problem(at, saga):
         return ended
-    if lost := lost_systems(at.config, conn, saga.root):
-        return (
-            f"The access of {responsible_person(saga.root)} no longer allows changes to {', '.join(lost)}, "
-            "so this change will fail unless an administrator gives that back first."
-        )
+    if narrowed := _narrowed_access_problem(at, conn, saga.root, shown):
+        return narrowed
     problem = _grant_problem(at, conn, saga)
     if problem is None:
         return None
@@ -68,6 +70,29 @@ def read_authorization_problem(at: Installation, conn: Connection, saga: SagaSta
             problem,
             ForAdministrator(f"It will not continue until you {renew}run `remit reauthorize {saga.root.command_id}`."),
         )
+    )
+
+
+def _narrowed_access_problem(
+    at: Installation, conn: Connection, root: Command, shown: RequestScreen | None
+) -> str | None:
+    limits = read_limits(at.config, conn, root)
+    if root.role is Role.ROLLBACK or (limits.writes is None and limits.systems is None):
+        return None
+    from server.operations.approvals.outside_limits import systems_outside  # few commands have limits
+
+    outside = systems_outside(conn, root, shown, limits, at.clock.now_ms() // 1000)
+    if not outside:
+        return None
+    losses = (
+        f"allows changes in {system} only to {', '.join(tables)}"
+        if (tables := limits.tables_of(system))
+        else f"no longer allows changes to {system}"
+        for system in outside
+    )
+    return (
+        f"The access behind this proposal {' and '.join(losses)}, "
+        "so this change will fail unless an administrator gives that access back first."
     )
 
 

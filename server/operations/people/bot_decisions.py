@@ -6,7 +6,6 @@ import json
 import math
 from collections.abc import Collection
 from dataclasses import replace
-from functools import partial
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
@@ -14,13 +13,8 @@ from capabilities.access_limits import AccessLimits
 from capabilities.revocation import RevocationKind, RevocationScope
 from execution.admin.operations import OperationRefused
 from execution.core.command import SagaState
-from execution.core.outcomes import Receipt
 from execution.core.person import requester_of
-from execution.core.plans.groups import listed_calls
-from execution.core.root_kinds import Kind
-from execution.policy.people import system_of, systems_of
 from execution.policy.restrictions import ITSELF
-from execution.policy.write_limits import limit_problem
 from execution.store.access import authority
 from execution.store.access import people as _people
 from execution.store.connection import Connection
@@ -95,22 +89,12 @@ async def cancel_proposals(
 
 async def _is_within(at: Installation, saga: SagaState, limits: AccessLimits) -> bool:
     """A proposal that has no preview yet is left to the worker, which judges each write by the bot's present limits."""
-    from server.operations.approvals.all_changes import load_signed_results
     from server.operations.approvals.approvals import load_last_request
+    from server.operations.approvals.outside_limits import systems_outside
 
-    root = saga.root
     shown = await load_last_request(at, saga)
-    if shown is None:
-        return all(limits.tables_of(system) != () for system in systems_of(root))
-    systems = [(0, system) for system in systems_of(root)]
-    if root.saga_kind is Kind.PLAN:
-        systems = list(enumerate((system_of(call["definition"], call["site"]) for call in listed_calls(root)), start=1))
-    for position, system in systems:
-        results = await at.store.read(partial(load_signed_results, shown=shown, position=position))
-        checks = [Receipt(resource_id="", data=data) for data in results]
-        if limit_problem(system, {}, limits, checks, at.clock.now_ms() // 1000):
-            return False
-    return True
+    now_s = at.clock.now_ms() // 1000
+    return not await at.store.read(lambda conn: systems_outside(conn, saga.root, shown, limits, now_s))
 
 
 async def end_removed_bot(at: Installation, name: str, decision_id: str, *, kept: Collection[str]) -> None:

@@ -1,9 +1,16 @@
 """A waiting proposal shows what has become of its agent's and its approvers' access."""
 
+import contextlib
+import sqlite3
+
 import pytest
 
+from server.operations.people import bot_decisions
 from tests.server.console.visitor import text
-from tests.server.operations.people.conftest import editing, rename
+from tests.server.operations.people.conftest import editing, in_both, rename
+from tests.server.operations.people.test_administration import in_days
+from tests.server.operations.people.test_ended_access import Bot
+from tests.support.access.administrators import administrator
 from tests.support.access.people import ended
 
 
@@ -39,3 +46,33 @@ async def test_an_approval_by_someone_who_has_lost_the_system_is_not_counted(tea
     with editing(team.desk) as settings:
         settings["operator"]["ann"].update(change)
     assert not await is_counted()
+
+
+@pytest.mark.parametrize("narrowed", ["owner's tables", "owner's systems", "bot's tables"])
+async def test_the_page_warns_of_exactly_those_proposals_that_a_bot_may_no_longer_make(team, monkeypatch, narrowed):
+    async def has_no_preview_yet(*_):
+        return True
+
+    with contextlib.closing(sqlite3.connect(team.desk.home.parent / "crm.db")) as db:
+        db.execute("CREATE TABLE invoice (id INTEGER PRIMARY KEY)")
+    bot = await Bot.added(team)
+    kept = await bot.propose("shop_sql", rename("x"))
+    lost = [await bot.propose("crm_sql", rename("y")), await bot.plan(*in_both("z", 2))]
+    tables = ("--table", "shop:customer", "--table", "crm:invoice")
+    if narrowed == "bot's tables":
+        monkeypatch.setattr(bot_decisions, "_is_within", has_no_preview_yet)  # or else they are cancelled
+        monkeypatch.setattr("server.operations.previews.dry_runs.is_worker_running", lambda *_, **__: True)
+        fields = {"writes": "tables", "tables": "shop:customer, crm:invoice", "last_day": in_days(70)}
+        await (await administrator(team, "olivia")).changes("limit bot", "sync", fields)
+    else:
+        await team.run("people", "set", "dan", *(tables if narrowed == "owner's tables" else ("--system", "shop")))
+
+    ben = await team.console("ben")
+    assert "this change will fail" not in text(await ben.proposal(kept))
+    warning = "no longer allows changes to crm" if narrowed == "owner's systems" else "in crm only to invoice"
+    for status in lost:
+        assert f"{warning}, so this change will fail" in text(await ben.proposal(status))
+    for status in (kept, lost[0]):
+        assert await team.approve("ben", status) is None
+        await ended(team, status)
+    assert (team.names(), team.names("crm")) == (["x", "b", "c"], ["a", "b", "c"])
