@@ -112,12 +112,30 @@ class Claims:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class FormerWork:
+    """What removed people's agents did: the work under their `decisions`, and under one name before `until_ms`."""
+
+    decisions: frozenset[str] = frozenset()
+    until_ms: int = 0
+
+
+NO_FORMER_WORK: Final = FormerWork()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Capability:
     """A verified token's claims, signing key id and key set digest. Safe to log: it omits the token text."""
 
     claims: Claims
     kid: str
     key_set: str = ""
+    former_work: FormerWork = NO_FORMER_WORK
+    """The gateway adds it from the journal."""
+
+    def is_own(self, agent: str, decision_id: str, at_ms: int) -> bool:
+        """Whether a command or read is the bearer's, and not that of an earlier agent with its name."""
+        former = self.former_work
+        return agent == self.claims.sub and decision_id not in former.decisions and at_ms >= former.until_ms
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -22,9 +22,10 @@ from capabilities.access_limits import NO_LIMITS, AccessLimits
 from capabilities.credential import texts_in, tokens_in
 from capabilities.details import DETAILS_MAX, AuthorizationDetail, GrantAction, IntentName
 from capabilities.errors import CredentialError, ExpiredTokenError, KeyFileError, ScopeCode, ScopeError
+from capabilities.resources import QueryScope
 from capabilities.revocation import RevocationScope, scopes_of, token_scope
 from capabilities.scope import find_detail, may_query, permits, query_scopes
-from capabilities.token import Capability, Claims, TokenVerifier
+from capabilities.token import NO_FORMER_WORK, Capability, Claims, FormerWork, TokenVerifier
 from execution.core.command import Command
 from execution.core.identity import resource_name
 from execution.core.plans.groups import GROUP_KIND
@@ -154,7 +155,7 @@ class Gateway:
     """Authenticates and authorizes the tool calls of one installation.
 
     `limits_of` returns the current limits of the person behind an agent and a decision. `advise` fits a refusal's
-    advice to the token with an ID.
+    advice to the token with an ID. `former_work_of` returns what removed people's agents did before a token's agent.
     """
 
     def __init__(
@@ -169,10 +170,12 @@ class Gateway:
         places: Mapping[IntentName, Collection[str]],
         rates: SharedRates | None = None,
         limits_of: Callable[[str, str], Awaitable[AccessLimits]] | None = None,
+        former_work_of: Callable[[Claims], Awaitable[FormerWork]] | None = None,
         advise: Callable[[Refusal, str], Awaitable[Refusal]] | None = None,
     ) -> None:
         self._advise = advise
         self._limits_of = limits_of
+        self._former_work_of = former_work_of
         self._verifier = verifier
         self._proposals = proposals
         self.statuses = statuses
@@ -278,7 +281,12 @@ class Gateway:
     async def accept(self, admitted: AuthorizedProposal) -> AcceptedProposal:
         """Submit the proposal to admission. Raises GatewayRefused."""
         try:
-            return await self._proposals.propose(admitted.proposal, admitted.proposer)
+            accepted = await self._proposals.propose(admitted.proposal, admitted.proposer)
+            if accepted.deduplicated and admitted.capability.former_work != NO_FORMER_WORK:
+                root = await self.statuses.row(accepted.command_id)
+                if root is not None and _is_namesakes(admitted.capability, root):
+                    raise IntakeRefused(ErrorCode.ALREADY_PROPOSED, command_id=root.command_id)
+            return accepted
         except IntakeRefused as error:
             # The refusal can be about another agent's command, whose ID this caller may not be allowed to see.
             command_id = await self._command_id_if_visible(error.command_id, admitted.capability)
@@ -405,6 +413,8 @@ class Gateway:
 
     async def _within_current_limits(self, capability: Capability, intent: str, target: str) -> Capability:
         """Narrow a token whose person has less access than when it was issued. Raises GatewayRefused."""
+        if self._former_work_of is not None:
+            capability = replace(capability, former_work=await self._former_work_of(capability.claims))
         if self._limits_of is None:
             return capability
         claims = capability.claims
@@ -592,9 +602,17 @@ def with_choices(found: Refusal, choices: Sequence[str]) -> GatewayRefused:
     return GatewayRefused(replace(found, fix=f"{found.fix} {advice}"))
 
 
+def _is_namesakes(capability: Capability, view: CommandView | Command) -> bool:
+    """Whether the command is that of a removed person's agent, whose name the bearer has now."""
+    has_same_name = view.principal == capability.claims.sub
+    return has_same_name and not capability.is_own(view.principal, view.decision_id, view.created_at_ms)
+
+
 def may_see_command(capability: Capability, view: CommandView | Command) -> bool:
     """Whether the token's query scope covers the command."""
     claims = capability.claims
+    if _is_namesakes(capability, view) and QueryScope() not in query_scopes(claims.details):
+        return False
     return may_query(
         claims.details, token_tenant=claims.tenant, tenant=view.tenant, dec=view.decision_id, agent=view.principal
     )

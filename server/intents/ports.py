@@ -27,6 +27,7 @@ from server.configuration.sandbox_timings import time_scale_of
 from server.configuration.secret_scripts import never_block_this_loop
 from server.configuration.settings import CloudflareSection, MailSection, TimeBoundedSection
 from server.intents.cipher import HomeCipher
+from server.intents.open_receivers import OpenReceivers
 from server.intents.places import secret_sources
 from server.intents.rotation import SecretReader, rotating_adapter, sub_adapter
 from server.intents.scripted_secrets import with_stand_ins
@@ -157,7 +158,7 @@ def build_adapters(at: Installation, *, requires_scripts: bool = False) -> Exter
         if settings.mail
         else None,
         recipients=MappingProxyType({name: found.recipients for name, found in notify.items() if found.recipients}),
-        webhooks=MappingProxyType(webhooks),
+        webhooks=OpenReceivers(config, webhooks),
         links=with_secret_rotation(lambda: PublicLinkChecker(network=config.network()))
         if config.settings.links.check
         else None,

@@ -54,6 +54,14 @@ class AgentOwners:
         removed = {each.name: each.aliases for each in self.removed}
         return _owner_by_name(agent, current) or _owner_by_name(agent, removed)
 
+    def name_freed_at_ms(self, agent: str) -> int:
+        """Return when the last person was removed who had this agent by its name or as an alias, or 0."""
+        others = dict.fromkeys(self.people, ())
+        former = (
+            each for each in self.removed if _owner_by_name(agent, {**others, each.name: each.aliases}) == each.name
+        )
+        return max((each.at_ms for each in former), default=0)
+
     def of_decision(self, decision: authority.StoredDecision) -> str:
         """Return the decision's signer, unless an administrator signed it for another person's agent."""
         for removal in self.removed:

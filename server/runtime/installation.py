@@ -161,6 +161,7 @@ class Installation:
         from capabilities.details import grant_action_named
         from execution.admission.reads import ReadQuotas
         from execution.admission.withdrawals import Withdrawals
+        from server.configuration.phones import phone_owner
         from server.gateway.advice.token_origin import with_origin_advice
         from server.gateway.gateway import Gateway
         from server.gateway.offers import propose_tools_for
@@ -171,6 +172,7 @@ class Installation:
         from server.gateway.records import StoreRecords
         from server.gateway.tools import GatewayTools
         from server.gateway.wrapped import wrapped_offers, wrapped_queries
+        from server.permissions.former_agents import FormerAgents
         from server.permissions.operators import ConfiguredOperators, known_operators
         from server.permissions.person_limits import PersonLimits
 
@@ -183,8 +185,9 @@ class Installation:
             clock=self.clock,
             rates=self.rates(),
             limits_of=PersonLimits(self.config, self.store).of_agent,
+            former_work_of=FormerAgents(self.config, self.store).work_before,
             advise=partial(with_origin_advice, self.store),
-            lists=frozenset(settings.notify),
+            lists=frozenset(name for name in settings.notify if phone_owner(self.config, name) is None),
             places={grant_action_named(name): places for name, places in settings.grants().items()},
         )
         quotas = ReadQuotas(settings.limits.reads_per_hour, settings.limits.read_mib_per_hour * 2**20)

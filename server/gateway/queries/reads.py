@@ -136,7 +136,9 @@ class ReadService:
         now_ms = self.clock.now_ms()
         read = await self.store.read(PrefetchingWork(lambda conn: reads.find(conn, command_id, now_ms)))
         claims = capability.claims
-        if read is None or (read.tenant, read.principal) != (claims.tenant, claims.sub):
+        if read is None or read.tenant != claims.tenant:
+            return None
+        if not capability.is_own(read.principal, read.decision_id, read.created_at_ms):
             return None
         if not read.is_covered_by(claims.reads) or (read.intent, read.operation) not in self.catalog.reads:
             target = f"{read.intent}/{read.place}"

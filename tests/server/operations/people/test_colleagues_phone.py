@@ -5,11 +5,15 @@ import contextlib
 import json
 from dataclasses import dataclass
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
+from execution.bundled.notifications import WebhookEvent, webhook_step
+from execution.core.outcomes import Unprepared
 from execution.engine.scheduling.throttle import Throttle
 from execution.ports.alerts import Alert
+from server.app import open_installation
 from server.configuration.loader import load_config
 from server.console.app import console_app
 from server.hosting.processes.processes import _background_jobs
@@ -19,7 +23,7 @@ from server.jobs.alerts.digest import claim_due_alerts
 from tests.adapters.raw_server import reply, serving
 from tests.server.console.passkeys import Device
 from tests.server.console.visitor import text
-from tests.server.operations.people.conftest import URL, Team, rename, running_team
+from tests.server.operations.people.conftest import URL, Team, editing, rename, running_team
 from tests.support.access.administrators import administrator
 from tests.support.waiting import until
 
@@ -184,3 +188,44 @@ async def test_a_phone_whose_invitation_was_cancelled_never_gets_an_alert(home, 
     second_topic = await home.add_phone()
     await home.sender.alert(NEWS)
     assert [len(home.ntfy.on(each)) for each in (first_topic, second_topic, "desk")] == [0, 1, 3]
+
+
+async def test_an_article_cannot_name_her_phone(home):
+    await home.add_phone("--system", "shop")
+    with editing(home.team.desk) as settings:
+        settings["site"] = {"blog": {"url": home.ntfy.url, "user": "remit", "password_env": "BLOG"}}
+    async with open_installation(load_config(home.team.desk.home)) as at:
+        team = Team(home.team.desk, at)
+        opened = await team.run("access", "open", "--agent", "writer", "--site", "blog", "--operator", "olivia")
+        writer = await team.agent("writer", decision_id=opened.document["decision_id"])
+        article = {
+            "site": "blog",
+            "article_id": "jam",
+            "version": 1,
+            "title": "Jam",
+            "content": "<p>Jam</p>",
+            "wait_seconds": 0,
+        }
+        refusal = await writer.send("propose_publish", {**article, "notify": ["phone-eve"]})
+    assert refusal.get("code") == "unknown_list", refusal
+    assert "phone-desk" in refusal["fix"]
+
+
+@pytest.mark.parametrize("change", [("set", "eve", "--system", "shop"), ("remove", "eve")], ids=["limited", "removed"])
+async def test_an_accepted_article_notifies_her_phone_only_while_she_sees_everything(home, change):
+    await home.add_phone()
+    event = WebhookEvent(event_id="evt_1", kind="test", data={"summary": "Jam", "lines": ""})
+    step = webhook_step(name="send", operation="notify", event=lambda _: event, summary="notify")
+    async with (
+        open_installation(load_config(home.team.desk.home)) as at,
+        contextlib.aclosing(build_adapters(at)) as outside,
+    ):
+
+        async def prepare(name):
+            return await step.action.forward(outside.ports, SimpleNamespace(params={"webhook": name}))
+
+        assert await prepare("phone-eve")
+        await home.team.run("people", *change)
+        with pytest.raises(Unprepared):
+            await prepare("phone-eve")
+        assert await prepare("phone-desk")
