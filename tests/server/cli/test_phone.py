@@ -187,7 +187,7 @@ async def test_an_outage_of_the_journal_raises_one_alert_and_its_end_another(off
 
 
 async def test_a_full_disk_is_a_store_error_for_the_alert_job(office, monkeypatch):
-    def fill_disk(conn):
+    def fill_disk(conn, path):
         conn.execute("PRAGMA max_page_count = 1")
         conn.execute("CREATE TABLE filler AS SELECT zeroblob(50000000)")
 

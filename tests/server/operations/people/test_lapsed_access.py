@@ -2,14 +2,13 @@
 
 import contextlib
 import sqlite3
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from server.operations.people import bot_decisions
 from tests.server.console.visitor import text
 from tests.server.operations.people.conftest import editing, in_both, rename
-from tests.server.operations.people.test_administration import in_days
-from tests.server.operations.people.test_ended_access import Bot
 from tests.support.access.administrators import administrator
 from tests.support.access.people import ended
 
@@ -55,14 +54,18 @@ async def test_the_page_warns_of_exactly_those_proposals_that_a_bot_may_no_longe
 
     with contextlib.closing(sqlite3.connect(team.desk.home.parent / "crm.db")) as db:
         db.execute("CREATE TABLE invoice (id INTEGER PRIMARY KEY)")
-    bot = await Bot.added(team)
+    scope = ("--system", "shop", "--system", "crm", "--until", "60d", "--operator", "olivia")
+    await team.run("bot", "add", "sync", "--owner", "dan", *scope)
+    (listed,) = (await team.run("bot", "ls")).document["bots"]
+    bot = await team.agent("dan.bot.sync", decision_id=listed["decision_id"])
     kept = await bot.propose("shop_sql", rename("x"))
     lost = [await bot.propose("crm_sql", rename("y")), await bot.plan(*in_both("z", 2))]
     tables = ("--table", "shop:customer", "--table", "crm:invoice")
     if narrowed == "bot's tables":
         monkeypatch.setattr(bot_decisions, "_is_within", has_no_preview_yet)  # or else they are cancelled
         monkeypatch.setattr("server.operations.previews.dry_runs.is_worker_running", lambda *_, **__: True)
-        fields = {"writes": "tables", "tables": "shop:customer, crm:invoice", "last_day": in_days(70)}
+        last_day = (datetime.now(UTC) + timedelta(days=70)).date().isoformat()
+        fields = {"writes": "tables", "tables": "shop:customer, crm:invoice", "last_day": last_day}
         await (await administrator(team, "olivia")).changes("limit bot", "sync", fields)
     else:
         await team.run("people", "set", "dan", *(tables if narrowed == "owner's tables" else ("--system", "shop")))

@@ -9,6 +9,7 @@ from execution.store import schema
 from execution.store.errors import StoreError
 from server.operations.people import removal
 from tests.server.operations.people.conftest import PEOPLE, editing, in_both, rename
+from tests.support.access.people import ended
 from tests.support.connectors import call
 from tests.system.integration.world import eventually
 
@@ -86,9 +87,9 @@ async def test_a_colleague_can_undo_a_removed_persons_change(team):
     assert (await team.run("people", "remove", "ann")).document["ended"]["agents"] == ["ann.codex"]
     undo = (await team.run("undo", status["command_id"], "--operator", "olivia")).document
     assert (await team.run("people", "remove", "ann")).document["ended"]["proposals"] == []
-    watcher = await team.agent("ann.codex")
-    assert await team.approve("ben", await watcher.settled(undo)) is None
-    await watcher.ended(undo)
+    await team.desk.asks("watch", undo["command_id"])
+    assert await team.approve("ben", undo) is None
+    await ended(team, undo)
     assert team.names()[0] == "a"
 
 
