@@ -137,7 +137,7 @@ class ProbeSearch:
 
     def _probes_at(self, reference: Reference, table: StoredTable, inspected: Inspected) -> Iterator[Probe]:
         trees = inspected.trees or []
-        can_shadow = not inspected.is_write and _is_replaceable(reference, inspected)
+        can_shadow = not inspected.is_write and _is_replaceable(reference.node)
         for column in self._searched(table):
             uses = uses_of(trees, reference, column.lower())
             if column.lower() in inspected.lost_names:
@@ -243,14 +243,10 @@ def _table_of(node: Node, tables: Sequence[StoredTable]) -> StoredTable | None:
     return min(found, key=lambda table: table.name[1] != spelling, default=None)
 
 
-def _is_replaceable(reference: Reference, inspected: Inspected) -> bool:
-    """A subquery cannot follow ONLY or TABLE, or have an index hint."""
-    node = reference.node
-    if any(value for key, value in node.args.items() if key not in _TABLE_OPTIONS):
-        return False
-    if not all("start" in part.meta for part in node.parts):
-        return False
-    return not re.search(r"(?i)\btable\s*$", inspected.statements[0][: node.parts[0].meta["start"]])
+def _is_replaceable(node: Node) -> bool:
+    """A subquery cannot follow ONLY, or have an index hint."""
+    has_options = any(value for key, value in node.args.items() if key not in _TABLE_OPTIONS)
+    return not has_options and all("start" in part.meta for part in node.parts)
 
 
 def _decoded(value: str | bytes | None) -> str:

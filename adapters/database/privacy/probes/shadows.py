@@ -23,6 +23,7 @@ from adapters.database.privacy.probes.sql import ProbeSql
 from adapters.database.privacy.probes.uses import Depth
 from adapters.database.settings import Settings, quoted
 from adapters.database.statement.columns import Reference
+from adapters.database.statement.text import Fragment, tokenize
 from remit import CREDENTIAL_MASK
 
 _DESCENDANTS: Final = re.compile(r"\s*\*")
@@ -37,16 +38,22 @@ def with_shadows(settings: Settings, query: str, probes: Sequence[Probe]) -> Mas
             refuse_probes([probe])
         elif _meets_masks(probe) or _must_hide_rows(probe):
             by_reference[probe.reference].append(probe)
+    if not by_reference:
+        return MaskedQuery(query, [])
     sql = ProbeSql.of(settings.kind)()
-    edits = {edit for reference, own in by_reference.items() for edit in _edits(sql, query, reference, own)}
+    tokens = tokenize(query, settings.kind)
+    edits = {edit for reference, own in by_reference.items() for edit in _edits(sql, tokens, reference, own)}
     for start, end, text in sorted(edits, reverse=True):
         query = f"{query[:start]}{text}{query[end:]}"
     labels = {probe.label for each in by_reference.values() for probe in each if _meets_masks(probe)}
     return MaskedQuery(query, sorted(labels))
 
 
-def _edits(sql: ProbeSql, query: str, reference: Reference, probes: Sequence[Probe]) -> Iterator[tuple[int, int, str]]:
+def _edits(
+    sql: ProbeSql, text: Fragment, reference: Reference, probes: Sequence[Probe]
+) -> Iterator[tuple[int, int, str]]:
     """Yield the start and end of each part of the query that a shadow replaces, with its new text."""
+    query = text.source
     node = reference.node
     start = node.parts[0].meta["start"]
     end = node.this.meta["end"] + 1
@@ -54,7 +61,12 @@ def _edits(sql: ProbeSql, query: str, reference: Reference, probes: Sequence[Pro
     if descendants := _DESCENDANTS.match(query, end):
         end = descendants.end()
     items = ", ".join(_items(sql, reference, probes))
-    yield start, end, f" (SELECT {items} FROM {query[start:end]}{sql.subquery_end(query)}){alias} "
+    shadow = f" (SELECT {items} FROM {query[start:end]}{sql.subquery_end(query)}){alias} "
+    previous = next(token for token in reversed(text.tokens) if token.start < start)
+    if (previous.kind, previous.text) == ("word", "table"):
+        yield previous.start, end, f"SELECT * FROM{shadow}"
+    else:
+        yield start, end, shadow
     for column in (*reference.columns, *reference.rows):
         if column.args.get("db"):  # a subquery has no schema
             yield column.parts[0].meta["start"], column.args["table"].meta["start"], ""

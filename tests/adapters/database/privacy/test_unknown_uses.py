@@ -69,6 +69,9 @@ async def test_a_column_without_an_alias_and_functions_that_read_tables_reveal_n
     client = pg.connect(mask_credentials=True)
     unnamed = "SELECT left(max, 4) FROM (SELECT max(config ->> 'password') FROM app) t"
     assert (await query(client, unnamed))["rows"] == [[MASK[:4]]]
+    assert (await query(client, "SELECT id FROM (TABLE app) t WHERE config::text LIKE '%HUSH%'"))["rows"] == []
+    commented = "SELECT id FROM -- the table\napp WHERE config::text LIKE '%HUSH%'"
+    assert (await query(client, commented))["rows"] == []
     for sql in (
         "SELECT reverse(table_to_xml('app', true, true, '')::text)",
         "SELECT schema_to_xml(current_schema, true, true, '')",
