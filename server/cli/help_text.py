@@ -192,6 +192,7 @@ archive restore COMMAND
 clock
 artifact put picture.png
 artifact get REF --out article.md
+artifact search ann@example.com
 artifact erase REF --reason "data deletion request" --yes
 backup /mnt/backups
 restore remit-backup.tar.gz --home restored-home

@@ -31,7 +31,7 @@ async def test_agents_read_without_approval_after_one_command(db, tmp_path):
     assert done.code == 0, done.stderr
     assert "users.password_hash" in done.stderr
     assert "Next, run `remit up" in done.stdout
-    assert ("file access" in done.stderr) == db.is_sqlite
+    assert ("can open the file itself" in done.stderr) == db.is_sqlite
     passwords = [file.read_text().strip() for file in desk.home.glob("secrets/shop.*")]
     assert len(set(passwords)) == (0 if db.is_sqlite else 3)
     assert not any(password in done.stdout + done.stderr for password in [*passwords, "p@ss", "p%40ss"])
