@@ -435,7 +435,7 @@ async def _issue_token(
         decision = await issuing.load_verified_decision(at, named)
         request = _token_request(at, decision, _without_removed_systems(at, wanted, named), limits)
         resources = sorted({resource for item in request.permissions for resource in item.resources})
-        said = {"decision": named, "resources": resources, "watch": watch, **limits}
+        said = {"decision": named, "resources": resources, "watch": watch, "when_spent": False, **limits}
         said |= {"reads": list(request.reads)} if request.reads else {}
         said |= {"limits": listed} if (listed := wanted.limits.as_decision_resources()) else {}
         async with who.attempt(wanted.agent, act_id=token_id, **said) as by:

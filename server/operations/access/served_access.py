@@ -220,7 +220,12 @@ async def is_issued_by_hand(at: Installation, agent: str) -> bool:
     issued = await at.store.read(lambda conn: acts.find(conn, token_id))
     if issued is None or issued.verb != OperatorVerb.TOKEN_ISSUE:
         return False
-    return not json.loads(issued.what).get("when_spent")  # only `remit up` renews a token when it is spent
+    terms = json.loads(issued.what)
+    if "when_spent" in terms:  # only `remit up` renews a token when it is spent
+        return not terms["when_spent"]
+    # The acts of the first releases do not say so, but name the access that `remit up` serves.
+    served_id = served_decisions(at.config.home).get(agent)
+    return not (terms.get("watch") and served_id is not None and terms.get("decision") == served_id)
 
 
 async def check_token_is_replaceable(at: Installation, agent: str) -> None:
