@@ -107,14 +107,18 @@ async def test_doctor_names_what_setup_left_readable_and_changes_finish(release,
     assert len(chosen) == 2
     update = "UPDATE users SET name = 'New' WHERE id = {}"
     calls = {name: ("shop_sql", change(update.format(number))) for number, name in enumerate(STATES)}
+    missed = {"salary_history.amount", "diagnosis_log.finding", "users.twofa_key"}
     async with upgraded(old, calls) as (agent, finished):
         await undo_all(agent, finished)
+        for table, column in (name.split(".") for name in missed if db.is_sqlite):  # the first call hides them
+            result = await agent.read("shop_sql", sql=f"SELECT {column} FROM {table}")
+            assert result["untrusted"].get("code") in ("permission_denied", "left_out"), result
     assert db.sql("SELECT * FROM users ORDER BY id") == before
 
-    missed = {"salary_history.amount", "diagnosis_log.finding", "users.twofa_key"}
-    warning = (await doctors_warnings(desk))["secret_column_readable"]
-    assert [name for name in missed if name not in warning] == []
-    assert ("remit wrap" in warning, ".note" in warning) == (True, False)
+    if not db.is_sqlite:
+        warning = (await doctors_warnings(desk))["secret_column_readable"]
+        assert [name for name in missed if name not in warning] == []
+        assert ("remit wrap" in warning, ".note" in warning) == (True, False)
     await wrapped(desk, db)
     assert {entry.partition(".")[2] for entry in set(section(desk)["leave_out"]) - chosen} == missed
     assert "secret_column_readable" not in await doctors_warnings(desk)
