@@ -98,6 +98,7 @@ async def test_a_deliberately_short_grant_is_not_renewed_and_blocks_nothing(lapt
     async with connected(laptop.desk, "--effects", "1h") as agent:
         status = await propose(agent, "call")
     await laptop.desk.approve(status)
+    (laptop.desk.home / "tokens/writer").unlink()  # `remit up` does not replace a token that was issued by hand
     laptop.pass_days(1)
     async with laptop.running() as agent:
         await laptop.until(status, lacks_authorization)
