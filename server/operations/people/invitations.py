@@ -30,7 +30,7 @@ from execution.store.commands import acts
 from execution.text.timestamps import format_timestamp
 from server.configuration.inviters import SERVER
 from server.configuration.loader import load_config
-from server.configuration.removed_people import Removed, remembered
+from server.configuration.removed_people import remembered
 from server.configuration.roles import OperatorRole, OperatorVerb
 from server.exits import CommandFailed, ExitCode
 from server.jobs.access_watch import record_waiting_edits
@@ -138,7 +138,7 @@ async def has_lost_inviter(at: Installation, invitation: Invitation) -> bool:
     removed = remembered(at.config.home).by_name
     created_at_ms = invitation.expires_at_ms - invitation.valid_s * 1000
     for name, was_administrator in inviters.items():
-        if name not in people or removed.get(name, Removed()).person_at_ms >= created_at_ms:
+        if name not in people or (name in removed and removed[name].person_at_ms >= created_at_ms):
             return True
         if people[name].is_locked_out or (was_administrator and OperatorRole.ISSUE not in people[name].roles):
             return True

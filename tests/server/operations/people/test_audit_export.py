@@ -16,7 +16,7 @@ from tests.support.access.people import export, parsed
 from tests.support.connectors import call, connector_home
 from tests.support.ports import free_port
 
-RANGE = "SELECT name FROM customer WHERE id BETWEEN 1 AND 3"
+RANGE = "SELECT count(name) FROM customer WHERE id BETWEEN 1 AND 3"
 
 
 def columns(rows, *names):
