@@ -373,10 +373,14 @@ class ServerTool:
     has_undo: bool = False
     switches_context: bool = False
     """It points its server at another connection, context or project."""
+    labels: tuple[str, ...] = ()
+    """For a connector's write, the arguments that only describe a call."""
     similar_facts: tuple[str, ...] = ()
     """For a connector's write, the facts of its preview that a rule for similar calls keeps."""
     facts_schema: Mapping[str, Any] | None = None
     """For a connector's write, the JSON Schema of its facts. It is empty if the connector does not describe them."""
+    ceilings: Callable[[Mapping[str, Any]], Mapping[str, int]] | None = None
+    """For a connector's write, the highest values of facts that a call's arguments allow. Raises IntakeRefused."""
     parts: Callable[[str, Mapping[str, Any]], tuple[str, list[dict[str, Any]]]] | None = None
     """`parts(place, arguments)` returns a title, and the arguments of the calls to make. Raises IntakeRefused."""
     has_location: bool = False

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Final, Literal, Self
+from typing import Annotated, Any, Final, Literal, Self
 
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 
@@ -35,13 +35,49 @@ class Query(BaseModel):
     )
 
 
+def _without_null(schema: dict[str, Any]) -> None:
+    """Describe an optional field by its type alone, which keeps the tool list short."""
+    own_type, _ = schema.pop("anyOf")
+    schema.update(own_type)
+    del schema["default"]
+
+
 class SqlStatement(BaseModel):
     """One statement."""
 
     model_config = ConfigDict(extra="forbid")
 
     sql: str = Field(min_length=1, max_length=SQL_CHARS_MAX, description="One INSERT, UPDATE or DELETE.")
-    rows: int = Field(ge=0, lt=2**53, description="How many rows you expect it to change, not counting cascades.")
+    rows: int | None = Field(
+        default=None,
+        ge=0,
+        lt=2**53,
+        description="How many rows you expect it to change, not counting cascades.",
+        json_schema_extra=_without_null,
+    )
+    rows_max: int | None = Field(
+        default=None,
+        ge=1,
+        le=LISTED_ROWS_MAX,
+        description="For a recurring job: a ceiling in place of the required `rows`.",
+        json_schema_extra=_without_null,
+    )
+
+    @model_validator(mode="after")
+    def _require_one_count(self) -> Self:
+        if (self.rows is None) == (self.rows_max is None):
+            raise ValueError("give either `rows` or, in a recurring job, `rows_max`")
+        return self
+
+    @property
+    def row_limit(self) -> int:
+        """The most rows that it may change."""
+        return self.rows_max or self.rows or 0
+
+    @property
+    def has_ceiling(self) -> bool:
+        """Whether it may also change fewer rows, or none."""
+        return self.rows_max is not None
 
 
 class SqlWrite(BaseModel):
@@ -70,6 +106,8 @@ class SqlArguments(SqlWrite):
     def _require_batches(self) -> Self:
         if self.ignore_changes_in and not self.in_batches:
             raise ValueError("`ignore_changes_in` needs `in_batches: true`")
+        if self.in_batches and any(each.has_ceiling for each in self.statements):
+            raise ValueError("`in_batches` needs `rows` instead of `rows_max`")
         return self
 
 
@@ -80,6 +118,12 @@ class SqlFacts(BaseModel):
     statements: list[Action]
     columns: list[str]
     rows: int
+
+
+def _ceilings(args: SqlWrite) -> dict[str, int]:
+    if not any(each.has_ceiling for each in args.statements):
+        return {}
+    return {"rows": sum(each.row_limit for each in args.statements)}
 
 
 SCHEMA_READ: Final = Read(
@@ -133,4 +177,5 @@ SQL_CHANGE: Final = Write(
     normal_form=lambda args, settings: load("normal_form")(args.statements, settings.kind),
     facts=SqlFacts,
     similar=("tables", "statements", "columns", "rows"),
+    ceilings=_ceilings,
 )

@@ -44,7 +44,7 @@ def with_checked_advice(preview: _Previewer) -> _Previewer:
 
 async def is_divisible(call: Call[Any, Database]) -> bool:
     """Whether the call's largest statement could run in batches."""
-    largest = max(call.args.statements, key=lambda each: each.rows)
+    largest = max(call.args.statements, key=lambda each: each.row_limit)
     try:
         catalog = await open_catalog(call.client)
         async with call.client.reading() as session:

@@ -120,7 +120,7 @@ async def _assess(
 ) -> Assessment:
     catalog = await open_catalog(database)
     finder = finder_of(database)
-    async with database.reading(query_timeout_s(database.settings, requested.rows, is_aggregated=True)) as session:
+    async with database.reading(query_timeout_s(database.settings, requested.row_limit, is_aggregated=True)) as session:
         inspected = Inspected([requested.sql], database.settings.kind, is_write=True) if memo is None else None
         refuse_probes(await finder.learn(session, requested.sql, catalog.secrets, inspected))
         source = RowSource(session, catalog)
@@ -131,7 +131,7 @@ async def _assess(
             moment = await read_moment(session)
             target = await Target.parse(source, requested.sql, moment)
             feedback, retest = await plan_batches(target, ignored)
-            writes = [await _count(each, requested.rows) for each in target.writes]
+            writes = [await _count(each, requested.row_limit) for each in target.writes]
             retest.previewed_family = await guarded_family(target, retest)
             cascaded = sum(writes[0].effect.counts.values())
             previewed = await previewed_rows(target, retest, writes[0].survey.rows, cascaded, memo or {})

@@ -11,7 +11,7 @@ from adapters.database.connection.client import Database
 from adapters.database.preview.forecast import Forecast, forecast
 from adapters.database.preview.inserts import derive
 from adapters.database.preview.pinning import Pinning
-from adapters.database.preview.prediction import COUNT_DIFFERS, SAMPLE_ROWS, Effect, Mode
+from adapters.database.preview.prediction import COUNT_DIFFERS, SAMPLE_ROWS, Effect, ExpectedRows, Mode
 from adapters.database.preview.screening import Screened
 from adapters.database.rows.cascades import follow
 from adapters.database.rows.changes import Overlay, RowChange
@@ -55,10 +55,10 @@ async def sample_first_rows(database: Database, target: Target) -> Forecast:
 class _FirstRows(Pinning):
     """Takes a statement's `rows` as a limit."""
 
-    async def predict(self, source: RowSource, screened: Screened, rows: int, index: int) -> Effect:
+    async def predict(self, source: RowSource, screened: Screened, rows: ExpectedRows, index: int) -> Effect:
         derivation = await derive(source, screened)
         own: list[RowChange] = []
-        await derivation.scan(own.append, rows)
+        await derivation.scan(own.append, rows.count)
         if not own:
             raise Unavailable(message=_SAMPLE_MOVED)
         cascade = await follow(source, own)

@@ -163,7 +163,7 @@ async def _forecast(
     catalog.nullable_keys.update(keys)
     earlier = overlay.copy()
     sql = "\n;\n".join(each.sql for each in statements)
-    timeout_s = query_timeout_s(database.settings, max(each.rows for each in statements))
+    timeout_s = query_timeout_s(database.settings, max(each.row_limit for each in statements))
     async with database.reading(timeout_s) as session:
         catalog.queries.read_ahead(database, session, hash(frozenset(_WORD.findall(sql))))
         inspected = Inspected(

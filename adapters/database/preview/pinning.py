@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from adapters.database.preview.baseline import Baseline
 from adapters.database.preview.clock import at_moment, clock_reads, count_advice, moment_note, read_moment
-from adapters.database.preview.prediction import CountDiffers, Effect, Mode, predict
+from adapters.database.preview.prediction import CountDiffers, Effect, ExpectedRows, Mode, predict
 from adapters.database.preview.screening import Screened
 from adapters.database.rows.source import RowSource
 from adapters.database.rows.timestamps import holds_times
@@ -35,7 +35,7 @@ class Pinning:
         self.kept: dict[str, str] = {}
         self._planned = planned
 
-    async def predict(self, source: RowSource, screened: Screened, rows: int, index: int) -> Effect:
+    async def predict(self, source: RowSource, screened: Screened, rows: ExpectedRows, index: int) -> Effect:
         """Predict the call's statement at `index`, with the time in its conditions fixed. Raises Rejected."""
         if not self.is_active:
             return await predict(source, screened, rows)
@@ -48,7 +48,7 @@ class Pinning:
                 more = await self._count_advice(source, screened)
             raise Rejected(error.code, f"{error.message} {more}".strip()) from None
 
-    async def _predict_at_moment(self, source: RowSource, screened: Screened, rows: int) -> Effect:
+    async def _predict_at_moment(self, source: RowSource, screened: Screened, rows: ExpectedRows) -> Effect:
         if not clock_reads(screened):
             return await predict(source, screened, rows)
         moment = await self._moment(source)

@@ -27,6 +27,7 @@ from adapters.database.rows.catalog import Table, Trigger
 from adapters.database.rows.changes import Overlay, Row, RowChange, Unknown, by_table, pick, triggers_of
 from adapters.database.rows.dialect import column_list
 from adapters.database.rows.source import RowSource, TooManyRows
+from adapters.database.statement.conditions import condition_positions
 from adapters.database.tools import Action
 from remit import ErrorCode, Rejected, plural
 
@@ -41,6 +42,14 @@ class Mode(StrEnum):
     LISTED = "listed"
     COUNTED = "counted"
     UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True)
+class ExpectedRows:
+    """How many rows a call says that a statement changes: exactly `count`, or up to that many if it is a ceiling."""
+
+    count: int
+    is_ceiling: bool = False
 
 
 class CountDiffers(Rejected):
@@ -219,8 +228,11 @@ async def check_expressions(source: RowSource, screened: Screened) -> None:
     await derivation.check()
 
 
-async def predict(source: RowSource, screened: Screened, rows: int) -> Effect:
-    """Return a statement's effect as the reader can tell it. Raises Rejected, also unless it changes `rows` rows."""
+async def predict(source: RowSource, screened: Screened, rows: ExpectedRows) -> Effect:
+    """Return a statement's effect as the reader can tell it. Raises Rejected, also for an unexpected count.
+
+    The effect has the actual count even under a ceiling, so the approval and the write cover only those rows.
+    """
     if not screened.is_checked:
         await check_expressions(source, screened)
     readable, secret_condition = without_secret_conditions(source, screened)
@@ -230,18 +242,39 @@ async def predict(source: RowSource, screened: Screened, rows: int) -> Effect:
             raise Underivable(secret_condition)
         _require_own_rows(screened)
         derivation.require_derivable()
+        if rows.is_ceiling:
+            _require_known_conditions(derivation)
         try:
-            effect = await list_rows(derivation, rows)
+            effect = await list_rows(derivation, rows.count, is_ceiling=rows.is_ceiling)
         except TooManyRows:
-            effect = await count_rows(derivation, rows)
+            effect = await count_rows(derivation, await _exact_count(derivation, rows))
     except Underivable as error:
-        effect = Effect(screened, derivation.written, rows, Mode.UNKNOWN, reason=str(error))
+        if rows.is_ceiling:  # the count would be the only check of such a statement
+            message = f"Its rows are unknown, because {error}. So it needs the exact `rows` instead of `rows_max`."
+            raise Rejected("exact_count_needed", message) from None
+        effect = Effect(screened, derivation.written, rows.count, Mode.UNKNOWN, reason=str(error))
         found, _ = await paths(source, screened.table, effect.action, effect.written)
         effect.links = list(dict.fromkeys(path[-1] for path in found))
     if conflict := screened.statement.conflict:
         names = (writable_column(source, screened.table, each.column).name for each in conflict.assignments)
         effect.updated = tuple(dict.fromkeys(names))
     return effect
+
+
+def _require_known_conditions(derivation: Derivation) -> None:
+    """Unknown values match no condition, and without an exact count nothing would show that rows are missing."""
+    statement = derivation.statement
+    tested = {derivation.dialect.name(statement.text.tokens[index].text) for index in condition_positions(statement)}
+    if tested & derivation.unknown_names:
+        raise Underivable("it tests a value that an earlier statement sets, and that is known only at the write")
+
+
+async def _exact_count(derivation: Derivation, rows: ExpectedRows) -> int:
+    if not rows.is_ceiling:
+        return rows.count
+    found = await derivation.count()
+    await _require_ceiling(derivation, found, rows.count)
+    return found
 
 
 def _require_own_rows(screened: Screened) -> None:
@@ -254,11 +287,11 @@ def _require_own_rows(screened: Screened) -> None:
             raise Underivable(f"the {trigger.kind} {trigger.name} may send them to another table")
 
 
-async def list_rows(derivation: Derivation, rows: int) -> Effect:
+async def list_rows(derivation: Derivation, rows: int, *, is_ceiling: bool = False) -> Effect:
     """Read a statement's rows and follow their cascades. Raises TooManyRows, Underivable or Rejected."""
     source = derivation.source
     budget = source.budget
-    if rows > budget.rows:
+    if rows > budget.rows and not is_ceiling:
         raise TooManyRows
     remaining = (budget.rows, budget.chars)
     direct: list[RowChange] = []
@@ -271,7 +304,10 @@ async def list_rows(derivation: Derivation, rows: int) -> Effect:
         if len({change.id for change in direct}) < len(direct):
             message = f"The join matches a row of {derivation.table.label} twice, with different new values."
             raise Rejected(ErrorCode.AMBIGUOUS_UPDATE, message)
-        await _require_count(derivation, len(direct), rows, direct)
+        if is_ceiling:
+            await _require_ceiling(derivation, len(direct), rows, direct)
+        else:
+            await _require_count(derivation, len(direct), rows, direct)
         cascade = await follow(source, direct)
     except TooManyRows, Underivable:
         budget.rows, budget.chars = remaining
@@ -279,7 +315,9 @@ async def list_rows(derivation: Derivation, rows: int) -> Effect:
     changes = list(cascade.changes.values())
     digest = 0 if source.sees_hidden else digest_of(changes)  # the writer compares the rows themselves
     notes = list(derivation.notes)
-    return Effect(derivation.screened, derivation.written, rows, Mode.LISTED, changes, cascade, digest, notes=notes)
+    return Effect(
+        derivation.screened, derivation.written, len(direct), Mode.LISTED, changes, cascade, digest, notes=notes
+    )
 
 
 async def count_rows(derivation: Derivation, rows: int) -> Effect:
@@ -316,6 +354,17 @@ async def count_rows(derivation: Derivation, rows: int) -> Effect:
     if isinstance(derivation, SearchDerivation):
         await count_cascades(derivation, effect)
     return effect
+
+
+async def _require_ceiling(derivation: Derivation, found: int, ceiling: int, listed: Sequence[RowChange] = ()) -> None:
+    if found <= ceiling:
+        return
+    found = max(found, await derivation.count())
+    raise CountDiffers(
+        f"It would {derivation.statement.action} {counted(found)} of {derivation.table.label}, "
+        f"but `rows_max` is {ceiling}.",
+        listed,
+    )
 
 
 async def _require_count(derivation: Derivation, found: int, rows: int, listed: Sequence[RowChange] = ()) -> None:

@@ -22,7 +22,7 @@ from adapters.database.preview.constraints import (
 from adapters.database.preview.cut_values import refuse_cut_values
 from adapters.database.preview.independence import ROWS_MAX, independent_groups
 from adapters.database.preview.pinning import Pinning
-from adapters.database.preview.prediction import Effect, Mode, check_expressions
+from adapters.database.preview.prediction import Effect, ExpectedRows, Mode, check_expressions
 from adapters.database.preview.reversibility import obstacles
 from adapters.database.preview.screening import Screened, require_safe_functions, screen
 from adapters.database.preview.write_checks import WriteChecks
@@ -38,7 +38,14 @@ class Requested(Protocol):
     """A statement as the agent gives it."""
 
     sql: str
-    rows: int
+
+    @property
+    def row_limit(self) -> int:
+        """The most rows that it may change."""
+
+    @property
+    def has_ceiling(self) -> bool:
+        """Whether it may also change fewer rows, or none."""
 
 
 @contextmanager
@@ -78,7 +85,7 @@ class StatementSequence:
         session = self._source.session
         screened = await together(session, [self._screen(each.sql) for each in self._statements], is_isolated=True)
         candidates = [
-            each if isinstance(each, Screened) and requested.rows <= ROWS_MAX and session.combines_all else None
+            each if isinstance(each, Screened) and requested.row_limit <= ROWS_MAX and session.combines_all else None
             for each, requested in zip(screened, self._statements, strict=True)
         ]
         for group in independent_groups(self._source.dialect, candidates):
@@ -115,9 +122,7 @@ class StatementSequence:
         if len(group) < 2:
             return {}
         source = replace(self._source, budget=copy(self._source.budget))
-        predictions = [
-            self._pinning.predict(source, each, self._statements[index].rows, index) for index, each in group.items()
-        ]
+        predictions = [self._effect_of(source, each, index) for index, each in group.items()]
         try:
             async with rolled_back(source.session):
                 effects = await together(source.session, predictions)
@@ -144,7 +149,12 @@ class StatementSequence:
                 if isinstance(screened, Rejected):
                     raise screened
                 await self._require_safe_functions(screened)
-                return await self._pinning.predict(self._source, screened, self._statements[index].rows, index)
+                return await self._effect_of(self._source, screened, index)
+
+    async def _effect_of(self, source: RowSource, screened: Screened, index: int) -> Effect:
+        requested = self._statements[index]
+        expected = ExpectedRows(requested.row_limit, is_ceiling=requested.has_ceiling)
+        return await self._pinning.predict(source, screened, expected, index)
 
     async def _require_safe_functions(self, screened: Screened) -> None:
         """The screening came before the earlier statements, whose changes a function must not read."""

@@ -269,6 +269,8 @@ class Write(ConditionalWrite):
         normal_form: Takes the arguments and the settings, and returns a JSON value that all spellings of one call
             share. It must not do I/O. Such calls stay separate commands, but a new request ID no more gets one of
             them past an approval rule than it does an identical call.
+        ceilings: Takes the arguments, and returns the highest value that they allow for each fact that is a number and
+            may differ between runs. A rule from such a call (`remit rule add --from`) allows zero up to that value.
     """
 
     name: str
@@ -285,6 +287,7 @@ class Write(ConditionalWrite):
     still_shows: _Function | None = None
     dry_run: _Function | None = None
     normal_form: Callable[[Any, Any], Any] | None = None
+    ceilings: Callable[[Any], Mapping[str, int]] | None = None
 
 
 @dataclass(frozen=True)

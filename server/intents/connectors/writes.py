@@ -82,7 +82,9 @@ class WriteTool:
             places=tuple(self._places),
             has_diff=True,
             has_undo=self.write.undo is not None,
+            labels=self.write.labels,
             similar_facts=self.write.similar,
+            ceilings=self._ceilings if self.write.ceilings else None,
             facts_schema=self.write.facts.model_json_schema() if self.write.facts else {},
             parts=self._parts if self.write.parts else None,
         )
@@ -178,6 +180,13 @@ class WriteTool:
         is_idempotent = self.write.is_idempotent
         with catch_user_errors(f"is_idempotent of {self._system}.{self.write.name}"):
             return bool(is_idempotent(args) if callable(is_idempotent) else is_idempotent)
+
+    def _ceilings(self, arguments: Mapping[str, Any]) -> Mapping[str, int]:
+        assert self.write.ceilings is not None
+        with self._refusing():
+            args = self._model.parse(arguments)
+            with catch_user_errors(f"the ceilings of {self._system}.{self.write.name}"):
+                return dict(self.write.ceilings(args))
 
     def _parts(self, place: str, arguments: Mapping[str, Any]) -> tuple[str, list[dict[str, Any]]]:
         assert self.write.parts is not None

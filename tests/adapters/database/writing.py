@@ -28,9 +28,14 @@ def numbers(count):
 
 
 def arguments(*statements):
-    """Each statement is its SQL, which expects one row, or a pair of SQL and rows."""
+    """Each statement is its SQL, which expects one row, or a pair of SQL and rows, which may be `at_most`."""
     pairs = [(each, 1) if isinstance(each, str) else each for each in statements]
-    return {"title": "A change", "statements": [{"sql": sql, "rows": rows} for sql, rows in pairs]}
+    counts = [rows if isinstance(rows, dict) else {"rows": rows} for _, rows in pairs]
+    return {"title": "A change", "statements": [{"sql": sql, **n} for (sql, _), n in zip(pairs, counts, strict=True)]}
+
+
+def at_most(rows):
+    return {"rows_max": rows}
 
 
 def call_of(client, *statements, planned=None, key=None):
