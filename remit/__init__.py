@@ -74,6 +74,7 @@ if TYPE_CHECKING:
         Undo,
         Write,
     )
+    from execution.intents.connectors.export import Export
     from execution.intents.connectors.login_backoff import LoginBackoff
     from execution.intents.model import (
         Check,
@@ -125,6 +126,7 @@ __all__ = [
     "Done",
     "Effect",
     "ErrorCode",
+    "Export",
     "Fact",
     "Failed",
     "FailureClass",
@@ -231,6 +233,7 @@ _MODULES = (
     "execution.core.stale_reads.replacements",
     "execution.core.plans.undo_notes",
     "adapters.site_settings",
+    "execution.intents.connectors.export",
 )
 
 if not TYPE_CHECKING:  # a visible __getattr__ would make type checkers accept misspelled names

@@ -33,6 +33,11 @@ class Query(BaseModel):
     sql: str = Field(
         min_length=1, max_length=_QUERY_CHARS_MAX, description="One SELECT, EXPLAIN or SHOW, with literal values."
     )
+    export: bool = Field(
+        default=False,
+        description="Save all rows (up to 100,000) as a CSV file for the user, e.g. for a spreadsheet. "
+        "You get the row count and a download link, not the rows.",
+    )
 
 
 def _without_null(schema: dict[str, Any]) -> None:

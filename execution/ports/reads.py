@@ -16,6 +16,7 @@ PARTS_SCOPE: Final = "parts"
 """Adds a site's patterns, templates, menus, widgets and terms. An edit needs a read, so it also allows editing them."""
 RESULT_BYTES_MAX: Final = 1_048_576
 BASE_VERSION: Final = "base_version"
+EXPORTED_ROWS: Final = "exported_rows"
 AS_PRINTED: Final = "as_printed"
 """A key in the read of a post. An agent gets its members in place of the stored values, which an edit starts from."""
 
@@ -29,6 +30,23 @@ class ReadFailed(Exception):
         self.detail = detail
         self.retryable = retryable
         self.retry_after_s = retry_after_s
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ExportedFile:
+    """A CSV file for the agent's person."""
+
+    content: bytes
+    rows: int
+    note: str
+
+
+class ExportResult(dict[str, Any]):
+    """What an agent learns of an export. The file is stored beside this result."""
+
+    def __init__(self, file: ExportedFile) -> None:
+        super().__init__({EXPORTED_ROWS: file.rows} | ({"note": file.note} if file.note else {}))
+        self.file = file
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

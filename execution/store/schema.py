@@ -636,6 +636,7 @@ READS: Final = Table(
     *map(_maybe, ("worker", "error_code", "result_sha256")),
     _int("size"),
     *map(_maybe, ("base_version", "arguments", "result", "session", "digests")),
+    _ms("export_until_ms"),
     Index("ix_reads_queued", "deadline_at_ms", **_where("state = 'QUEUED'")),
     Index("ix_reads_principal", "tenant", "principal", "created_at_ms"),
     Index("ix_reads_recent", "created_at_ms"),
@@ -643,6 +644,16 @@ READS: Final = Table(
     Index("ix_reads_digests", "created_at_ms", **_where("digests IS NOT NULL")),
 )
 """Reads of external systems (`execution.store.reads.reads`). They are outside the hash chains."""
+
+READ_EXPORTS: Final = Table(
+    "read_exports",
+    METADATA,
+    Column("command_id", Text, primary_key=True),
+    _int("row_count"),
+    _text("note"),
+    Column("content", LargeBinary, nullable=False),
+)
+"""The files of reads (`execution.store.reads.exports`)."""
 
 ACCESS_CHANGES: Final = Table(
     "access_changes",
@@ -769,3 +780,8 @@ SEARCH_FILTERS: Final = Table(
     sqlite_with_rowid=False,
 )
 """Tells which blocks of `search_texts` a search can skip (`execution.store.commands.search_blocks`)."""
+
+
+def holds_files(table: Table) -> bool:
+    """Whether a single row can have megabytes."""
+    return "content" in table.c and isinstance(table.c.content.type, LargeBinary)

@@ -81,6 +81,7 @@ history customer 42 --since 30d --csv
 reads
 reads --search customer
 reads --search ann@example.com --erase
+download COMMAND --out orders.csv
 preview publish proposal.json --content article.md
 preview propose refund arguments.json
 preview withdraw COMMAND

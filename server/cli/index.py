@@ -36,6 +36,7 @@ SECTIONS: Final = {
         "journal": CommandIndexEntry("history.status", "Show a command's event history."),
         "history": CommandIndexEntry("history.history", "Find who changed a row or a file, or sum up a period."),
         "reads": CommandIndexEntry("history.reads", "List what agents have read from your systems."),
+        "download": CommandIndexEntry("history.download", "Save a CSV file that an agent has exported."),
         "approvals": CommandIndexEntry("history.approvals", "List or export who approved or rejected what."),
         "acts": CommandIndexEntry("history.acts", "List people's actions and check their signatures."),
         "preview": CommandIndexEntry("previews.plan", "Preview a command's steps without running them."),

@@ -28,7 +28,7 @@ from execution.text.phrases import join_phrases
 from server.configuration.listeners import CONSOLE_NAME
 from server.configuration.loader import ConfigError, load_config
 from server.configuration.settings import OperatorSection
-from server.console import pages, pictures, rejections, signing
+from server.console import exports, pages, pictures, rejections, signing
 from server.console.access import AccessPages
 from server.console.agents import actions as agent_actions
 from server.console.agents import pages as agent_pages
@@ -151,6 +151,8 @@ def console_app(at: Installation) -> ASGIApp:
         door.page("/commands/{command_id}/changes", all_changes_page, Audience.EVERYONE),
         door.page("/commands/{command_id}/changes.csv", all_changes_csv, Audience.EVERYONE),
         door.page("/commands/{command_id}/deleted", deleted_download, Audience.EVERYONE),
+        door.page("/exports/{read_id}", exports.export_page, Audience.EVERYONE),
+        door.page("/exports/{read_id}/file", exports.export_download, Audience.EVERYONE),
         door.page("/history.csv", history_csv, Audience.EVERYONE),
         door.page("/approvals.csv", export.approvals_csv, Audience.EVERYONE),
         door.page("/approvals.json", export.approvals_json, Audience.EVERYONE),

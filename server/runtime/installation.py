@@ -198,6 +198,7 @@ class Installation:
             clock=self.clock,
             ids=self.ids,
             quotas=quotas,
+            console_link=settings.console.link,
             signals=self.signals,
             stop=stop,
         )

@@ -40,12 +40,14 @@ class Rows:
         rows: A server's values are its own text, None, or bytes for binary strings. SQLite's can also be numbers.
         count: How many rows the statement returned or changed.
         generated_key: On MySQL, the first AUTO_INCREMENT value of an INSERT, or 0.
+        type_ids: On PostgreSQL, the OID of each column's type.
     """
 
     columns: tuple[str, ...]
     rows: list[Row]
     count: int
     generated_key: int = 0
+    type_ids: tuple[int, ...] = field(default=(), compare=False)
 
 
 @dataclass(eq=False)

@@ -10,6 +10,7 @@ import re
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from asyncmy.constants import FIELD_TYPE
@@ -26,14 +27,16 @@ from adapters.database.reads.diagnostics import Explain, checked_explain, screen
 from adapters.database.reads.reader import ONLY_QUERIES, Reader
 from adapters.database.reads.results import (
     DATABASE_WARNED,
+    VALUE_CHARS_MAX,
     Result,
     binary_text,
     bounded_result,
     listed_result,
     with_notes,
 )
+from adapters.database.reads.whole_results import ROW_CHARS_MAX, ValueKind, whole_rows
 from adapters.database.statement.text import Fragment, tokenize
-from remit import ErrorCode, Rejected
+from remit import ErrorCode, Export, Rejected
 
 _QUERY_STARTS: Final = ("select", "with", "values", "table", "(")
 _LOCK: Final = re.compile(r"for (update|share)\b|lock in share mode")
@@ -56,7 +59,18 @@ _OWN_SESSIONS: Final = (
 )
 _VECTOR: Final = 242
 _NEVER_TEXT: Final = (FIELD_TYPE.BIT, FIELD_TYPE.GEOMETRY, _VECTOR)
+_NUMBERS: Final = ("DECIMAL", "NEWDECIMAL", "TINY", "SHORT", "INT24", "LONG", "LONGLONG", "FLOAT", "DOUBLE", "YEAR")
+_KINDS: Final = {
+    **{getattr(FIELD_TYPE, name): ValueKind.NUMBER for name in _NUMBERS},
+    **{getattr(FIELD_TYPE, name): ValueKind.TEMPORAL for name in ("DATE", "TIME", "DATETIME", "TIMESTAMP")},
+}
 _WARNINGS_MAX: Final = 3
+_CUT_WARNINGS: Final = (1260, 1301, 1931)
+"""A value exceeded group_concat_max_len or max_allowed_packet, or MariaDB reached LIMIT ROWS EXAMINED."""
+_CUT_BY_SERVER: Final = (
+    "Nothing was exported, because the server cut the result, as it does with a long GROUP_CONCAT(). "
+    "Select the rows or values themselves."
+)
 _DENIED_ROUTINE: Final = re.compile(r"execute command denied .* for routine '(.*)'\.")
 _TABLE_DENIED: Final = 1142
 _VIEW_NOT_EXPLAINED: Final = 1345
@@ -115,10 +129,13 @@ class MysqlReader(Reader):
             raise Rejected(ErrorCode.INVALID_SQL, "The statement is not a query.")
         if explain and explain.runs_statement and session.is_mariadb:
             explain = replace(explain, prefix=explain.prefix.removeprefix("EXPLAIN "))
+        is_whole = self.is_export and explain is None
         if explain is None:  # lets the server stop sorting and sending early
-            await session.defer(f"SET sql_select_limit = {self.settings.read_rows_max + 1}")
+            rows_max = Export.ROWS_MAX if is_whole else self.settings.read_rows_max
+            await session.defer(f"SET sql_select_limit = {rows_max + 1}")
         try:
-            result = await self._result(session, explain.of(sql) if explain else sql, is_screened=is_masked)
+            statement = explain.of(sql) if explain else sql
+            result = await self._result(session, statement, is_screened=is_masked, is_whole=is_whole)
         except Rejected as error:
             raise _reworded(error, is_masked=is_masked) from error.__cause__
         if any((schema.lower(), name.lower()) in _SESSION_LISTS for schema, name in text.qualified_names()):
@@ -126,17 +143,24 @@ class MysqlReader(Reader):
         if explain or session.is_running:
             return result
         (warned,) = await session.finish(["SHOW WARNINGS"])
+        if is_whole and any(int(number) in _CUT_WARNINGS for _, number, _ in warned.rows):
+            raise Rejected("result_too_large", _CUT_BY_SERVER)
         warnings = list(dict.fromkeys(message for *_, message in warned.rows))
         return with_notes(result, [f"{DATABASE_WARNED}{each.rstrip('.')}." for each in warnings[:_WARNINGS_MAX]])
 
-    async def _result(self, session: Session, sql: str, *, is_screened: bool = False) -> Result:
+    async def _result(self, session: Session, sql: str, *, is_screened: bool = False, is_whole: bool = False) -> Result:
         assert isinstance(session, MysqlSession)
         text = tokenize(sql, "mysql")
         _refuse_locks_and_output(text)
         require_no_effects(text)
         if not is_screened:
             await require_screened(session, sql)
-        return await bounded_result(_rows(session, sql), self.settings)
+        if not is_whole:
+            return await bounded_result(_rows(session, sql, VALUE_CHARS_MAX), self.settings)
+        source = _rows(session, sql, ROW_CHARS_MAX)
+        columns = await anext(source)
+        kinds = [_KINDS.get(each, ValueKind.TEXT) for each in session.field_types]
+        return {"columns": columns, "rows": await whole_rows(source), "kinds": kinds}
 
 
 def _reworded(error: Rejected, *, is_masked: bool) -> Rejected:
@@ -161,16 +185,17 @@ def _refuse_locks_and_output(text: Fragment) -> None:
         raise Rejected(ErrorCode.READ_ONLY, "A read cannot use INTO.")
 
 
-async def _rows(session: MysqlSession, sql: str) -> AsyncGenerator[Row, None]:
+async def _rows(session: MysqlSession, sql: str, chars_max: int) -> AsyncGenerator[Row, None]:
     """Yield the column names and then the rows."""
+    shown = partial(_shown, chars_max=chars_max)
     with session.translating(sql):
         async with aclosing(session.columns_and_rows(sql)) as rows:
             async for row in rows:
-                yield tuple(map(_shown, row, session.field_types))
+                yield tuple(map(shown, row, session.field_types))
 
 
-def _shown(value: str | bytes | None, field_type: int) -> str | None:
+def _shown(value: str | bytes | None, field_type: int, chars_max: int) -> str | None:
     if not isinstance(value, bytes):
         return value
     text = None if field_type in _NEVER_TEXT else as_text(value)
-    return binary_text(value) if text is None else text
+    return binary_text(value, chars_max) if text is None else text

@@ -65,7 +65,8 @@ class Pipeline:
         columns = tuple(_text(result.fname(index)) or "" for index in range(result.nfields))
         rows = self._decoder.rows(result)
         count = len(rows) if result.status == ExecStatus.TUPLES_OK else result.command_tuples
-        return Rows(columns, rows, -1 if count is None else count)
+        type_ids = tuple(map(result.ftype, range(result.nfields)))
+        return Rows(columns, rows, -1 if count is None else count, type_ids=type_ids)
 
     async def rows(self) -> AsyncGenerator[Row, None]:
         """Like `result`, but yield each row as it arrives."""

@@ -5,11 +5,14 @@
 from __future__ import annotations
 
 import re
+from collections.abc import AsyncGenerator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from psycopg.postgres import types
+
 from adapters.database.connection.rounds import ask_all, both
-from adapters.database.connection.session import Session
+from adapters.database.connection.session import Row, Rows, Session
 from adapters.database.postgresql.effects import require_no_effects
 from adapters.database.postgresql.hidden_statistics import RESTRICTED_VIEWS, statistics_notes
 from adapters.database.postgresql.read_policies import NARROWED, naming_failed_policies, row_security_notes
@@ -32,11 +35,18 @@ from adapters.database.reads.results import (
     listed_result,
     with_notes,
 )
+from adapters.database.reads.whole_results import ROW_CHARS_MAX, ValueKind, row_too_long, whole_rows
 from adapters.database.statement.text import tokenize, tokenize_request
-from remit import ErrorCode, Rejected
+from remit import ErrorCode, Export, Rejected
 
 _RUNNING_OPTION: Final = re.compile(r"analy[sz]e\b(?!\s+(false|off|0)$)")
 _OVERRIDDEN: Final = "SELECT name, concat(reset_val, unit) FROM pg_settings WHERE source = 'session' ORDER BY 1"
+_MONEY: Final = types["money"].oid
+_KINDS: Final = {
+    **{types[name].oid: ValueKind.NUMBER for name in ("int2", "int4", "int8", "float4", "float8", "numeric", "money")},
+    **{types[name].oid: ValueKind.TEMPORAL for name in ("date", "time", "timestamp", "timestamptz")},
+    types["bool"].oid: ValueKind.BOOLEAN,
+}
 
 
 class PostgresqlReader(Reader):
@@ -82,41 +92,77 @@ class PostgresqlReader(Reader):
                 await both(session, require_screened(session, sql), require_no_effects(session, sql))
                 found, narrowed, restricted = await session.finish([explain.of(sql), NARROWED, RESTRICTED_VIEWS])
             else:
-                columns, _ = await both(session, _screened_columns(session, sql), require_no_effects(session, sql))
-                bounded = _bounded_query(sql, len(columns), self.settings.read_rows_max + 1)
+                described, _ = await both(session, _screened_columns(session, sql), require_no_effects(session, sql))
+                if self.is_export:
+                    return await _whole_result(session, sql, described)
+                bounded = _bounded_query(sql, len(described.columns), self.settings.read_rows_max + 1)
                 await session.defer(f"DECLARE bounded NO SCROLL CURSOR FOR {bounded}")
                 found, narrowed, restricted = await session.finish(
                     ["FETCH ALL FROM bounded", NARROWED, RESTRICTED_VIEWS]
                 )
-                found = replace(found, columns=columns)
+                found = replace(found, columns=described.columns)
         notes = [*row_security_notes(narrowed), *statistics_notes(restricted)]
         return with_notes(await listed_result(found, self.settings), notes)
 
 
-async def _screened_columns(session: Session, sql: str) -> tuple[str, ...]:
-    """Return the column names of the cursor `checked`, without running its query. Raises Rejected."""
+async def _screened_columns(session: Session, sql: str) -> Rows:
+    """Return the columns of the cursor `checked`, without running its query. Raises Rejected."""
     described, *planned = await ask_all(session, ["FETCH 0 FROM checked", *planning(sql)])
     refuse_secrets(await secrets_in_plan(session, sql, planned))
     if not described.columns:
         raise Rejected(ErrorCode.INVALID_SQL, "The query returns no columns.")
-    return described.columns
+    return described
+
+
+async def _whole_result(session: Session, sql: str, described: Rows) -> Result:
+    """Stream the rows, because the server would compute all those of a FETCH before it sends the first."""
+
+    async def source() -> AsyncGenerator[Row, None]:
+        async with session.stream(_whole_query(sql, described.type_ids)) as stream:
+            async for row in stream:
+                if row[0] != "t":
+                    raise row_too_long()
+                yield row[1:]
+
+    rows = await whole_rows(source())
+    narrowed, restricted = await session.finish([NARROWED, RESTRICTED_VIEWS])
+    kinds = [_KINDS.get(each, ValueKind.TEXT) for each in described.type_ids]
+    result = {"columns": described.columns, "rows": rows, "kinds": kinds}
+    return with_notes(result, [*row_security_notes(narrowed), *statistics_notes(restricted)])
+
+
+def _whole_query(sql: str, type_ids: Sequence[int]) -> str:
+    """Return a query whose first column says whether the row is short enough. Otherwise its values are not sent."""
+    names = [f"c{position}" for position in range(len(type_ids))]
+    listed = ", ".join(names)
+    values = [f"{name}::numeric" if each == _MONEY else name for name, each in zip(names, type_ids, strict=True)]
+    texts = _texts(sql, values, ROW_CHARS_MAX + 1, Export.ROWS_MAX + 1)
+    fits = f"length(array_to_string(ARRAY[{listed}], '')) <= {ROW_CHARS_MAX}"
+    sent = ", ".join(f"CASE WHEN fits THEN {name} END" for name in names)
+    return f"SELECT fits, {sent} FROM (SELECT {listed}, {fits} AS fits FROM {texts} OFFSET 0) AS sized"
 
 
 def _bounded_query(sql: str, column_count: int, rows_max: int) -> str:
     """Return a query that cuts long values, and returns only a little more than a result can hold."""
     names = [f"c{position}" for position in range(column_count)]
     listed = ", ".join(names)
-    # format() uses each type's output function, where a cast would spell some values differently.
-    values = (
-        f"CASE num_nulls({name}) WHEN 0 THEN left(format('%s', {name}), {VALUE_CHARS_MAX + 1}) END COLLATE \"C\""
-        for name in names
-    )
-    source = f"(SELECT * FROM (\n{_without_semicolon(sql)}\n) AS query OFFSET 0) AS query ({listed})"
-    texts = f"(SELECT {', '.join(values)} FROM {source} LIMIT {rows_max}) AS texts ({listed})"
+    texts = _texts(sql, names, VALUE_CHARS_MAX + 1, rows_max)
     # A first row of any size is cut to fit, and the row that no longer fits shows that there are more.
     size = f"least(length(array_to_string(ARRAY[{listed}], '')), {RESULT_BYTES_MAX})"
     sized = f"SELECT {listed}, sum({size}) OVER (ROWS UNBOUNDED PRECEDING) AS total FROM {texts}"
     return f"SELECT {listed} FROM ({sized}) AS sized WHERE total <= {3 * RESULT_BYTES_MAX}"
+
+
+def _texts(sql: str, values: Sequence[str], chars_max: int, rows_max: int) -> str:
+    """Return a FROM item with the start of each value as text. Its columns, like the query's, are c0, c1 and so on."""
+    listed = ", ".join(f"c{position}" for position in range(len(values)))
+    # format() uses each type's output function, where a cast would spell some values differently.
+    texts = (
+        f"CASE num_nulls({value}) WHEN 0 THEN left(format('%s', {value}), {chars_max}) END COLLATE \"C\""
+        for value in values
+    )
+    source = f"(SELECT * FROM (\n{_without_semicolon(sql)}\n) AS query OFFSET 0) AS query ({listed})"
+    return f"(SELECT {', '.join(texts)} FROM {source} LIMIT {rows_max}) AS texts ({listed})"
 
 
 def _without_semicolon(sql: str) -> str:

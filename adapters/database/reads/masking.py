@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import batched
 from typing import Final
 
-from adapters.database.connection.session import Rows
+from adapters.database.connection.session import Row, Rows
 from adapters.database.privacy.column_values import SampledColumn
 from adapters.database.privacy.credentials import Masker
 from adapters.database.privacy.origins import Origins
@@ -27,6 +29,8 @@ _NOTE: Final = (
     f"{CREDENTIAL_MASK} stands for a secret, and a write cannot contain it. "
     f"To change another part of such a document, use a JSON function or replace(). {SERIALIZED_ADVICE}"
 )
+_EXPORT_NOTE: Final = f"{CREDENTIAL_MASK} stands for a secret."
+_PAGE_ROWS: Final = 250
 
 
 async def without_credentials(
@@ -35,9 +39,48 @@ async def without_credentials(
     """Return the masked result. Raises Rejected if it has the values of settings whose names are unknown."""
     columns = result["columns"]
     found = [] if is_plan else _setting_values(sql, settings, columns, masker.known.origins)
-    if "note" in result:
-        note = _WARNED_VALUE.sub(r"\1'…'.", result["note"]) if settings_tables_in(settings, sql) else result["note"]
-        result = result | {"note": masker.value(note) if DATABASE_WARNED in note else note}
+    result = _with_masked_note(result, sql, settings, masker)
+    rows = _masked_rows(result, sql, settings, masker, found, is_plan=is_plan)
+    if rows is None:
+        return result
+    bounded = await listed_result(Rows(columns=columns, rows=rows, count=len(rows)), settings)  # a mask can be longer
+    if len(bounded["rows"]) == len(rows) and "truncated" in result:
+        bounded["truncated"] = result["truncated"]
+    return with_notes(result | bounded, [_NOTE])
+
+
+async def whole_without_credentials(result: Result, sql: str, settings: Settings, masker: Masker) -> Result:
+    """Like `without_credentials` for an export. It masks a page at a time, and lets other tasks run in between."""
+    found = _setting_values(sql, settings, result["columns"], masker.known.origins)
+    rows: list[Row] = []
+    has_masks = False
+    for page in batched(result["rows"], _PAGE_ROWS, strict=False):
+        masked = _masked_rows(result | {"rows": page}, sql, settings, masker, found)
+        has_masks |= masked is not None
+        rows += masked or page
+        await asyncio.sleep(0)
+    result = _with_masked_note(result, sql, settings, masker) | {"rows": rows}
+    return with_notes(result, [_EXPORT_NOTE] if has_masks else [])
+
+
+def _with_masked_note(result: Result, sql: str, settings: Settings, masker: Masker) -> Result:
+    if "note" not in result:
+        return result
+    note = _WARNED_VALUE.sub(r"\1'…'.", result["note"]) if settings_tables_in(settings, sql) else result["note"]
+    return result | {"note": masker.value(note) if DATABASE_WARNED in note else note}
+
+
+def _masked_rows(
+    result: Result,
+    sql: str,
+    settings: Settings,
+    masker: Masker,
+    found: Sequence[SettingValues],
+    *,
+    is_plan: bool = False,
+) -> list[Row] | None:
+    """Return None if the rows have no secret."""
+    columns = result["columns"]
     included = _included_columns(settings, sql)
     original = list(zip(*result["rows"], strict=True))
     masked = []
@@ -50,13 +93,7 @@ async def without_credentials(
         if own.may_be_copy and own.known.may_be_in("\0".join(filter(None, values))):
             own = replace(own, may_be_copy=may_copy_secrets(sql, settings.kind, position, masker.known.origins))
         masked.append(_masked_column(values, names, own))
-    if masked == original:
-        return result
-    rows = list(zip(*masked, strict=True))
-    bounded = await listed_result(Rows(columns=columns, rows=rows, count=len(rows)), settings)  # a mask can be longer
-    if len(bounded["rows"]) == len(rows) and "truncated" in result:
-        bounded["truncated"] = result["truncated"]
-    return with_notes(result | bounded, [_NOTE])
+    return None if masked == original else list(zip(*masked, strict=True))
 
 
 def _masker_for(masker: Masker, column: str, *, is_named: bool) -> Masker:

@@ -15,7 +15,8 @@ from adapters.database.privacy.probes.statements import Inspected
 from adapters.database.privacy.secret_sources import finder_of
 from adapters.database.reads.denials import explain_denial, explain_effects, selects_all_columns
 from adapters.database.reads.diagnostics import Explain, shown_name
-from adapters.database.reads.masking import without_credentials
+from adapters.database.reads.export import as_export
+from adapters.database.reads.masking import whole_without_credentials, without_credentials
 from adapters.database.reads.null_tests import read_with_null_tests
 from adapters.database.reads.reader import ONLY_QUERIES, Reader
 from adapters.database.reads.replica import query_reader, with_lag_note
@@ -25,7 +26,7 @@ from adapters.database.settings import Settings
 from adapters.database.statement.administration import about_administration
 from adapters.database.statement.text import NESTING_MAX, tokenize, tokenize_request
 from adapters.database.tools import Query
-from remit import CREDENTIAL_MASK, Call, ErrorCode, Rejected
+from remit import CREDENTIAL_MASK, Call, ErrorCode, Export, Rejected
 
 _QUERY_STARTS: Final = ("select", "values", "table", "(", "with", "show")
 _NO_LEFT_OUT: Final = "Left-out columns cannot be read."
@@ -40,11 +41,13 @@ _SHADOWED: Final = (
 _AS_SUBQUERY: Final = "Remit replaced a table with a subquery to mask its secrets, so its primary key does not apply."
 
 
-async def run_query(call: Call[Query, Database]) -> dict[str, Any]:
-    """Return the statement's first rows. Say if there are more, or if masks or row security affect them."""
+async def run_query(call: Call[Query, Database]) -> dict[str, Any] | Export:
+    """Return the statement's first rows, or export all. Say if rows are missing, or if masks affect them."""
     database = call.client
     sql = Reader.of(database.settings.kind)(database).normalized(call.args.sql)
     _limit_nesting(sql, database.settings.kind)
+    if call.args.export:
+        return as_export(await result_of(database, sql, is_export=True))
     return await result_of(database, sql)
 
 
@@ -58,10 +61,12 @@ def _limit_nesting(sql: str, kind: str) -> None:
             raise
 
 
-async def result_of(database: Database, sql: str, *, on_primary: bool = False) -> Result:
+async def result_of(database: Database, sql: str, *, on_primary: bool = False, is_export: bool = False) -> Result:
     """Return what an agent gets for a normalized statement. Only Remit's own queries may avoid the replica."""
-    reader = Reader.of(database.settings.kind)(database)
+    reader = Reader.of(database.settings.kind)(database, is_export=is_export)
     explain = reader.parse_explain(sql)
+    if is_export and (explain or shown_name(sql) is not None):
+        raise Rejected(ErrorCode.INVALID_SQL, "Only a SELECT can be exported. Run EXPLAIN or SHOW without `export`.")
     try:
         if shown_name(sql) is not None:
             async with query_reader(reader) as chosen:
@@ -72,6 +77,8 @@ async def result_of(database: Database, sql: str, *, on_primary: bool = False) -
         masker = finder_of(database).masker(known)
         with without_secret_values(masker), without_setting_values(database.settings, sql):
             result = await _result(reader, sql, explain, known, on_primary)
+        if masker and is_export:
+            return await whole_without_credentials(result, sql, database.settings, masker)
         if masker:
             return await without_credentials(result, sql, database.settings, masker, is_plan=explain is not None)
         return result

@@ -15,9 +15,13 @@ ONLY_QUERIES: Final = "This tool runs one SELECT, EXPLAIN or SHOW. To change row
 
 
 class Reader(Part):
-    """Runs an agent's SELECT, EXPLAIN or SHOW. The methods raise Rejected or Unavailable."""
+    """Runs an agent's SELECT, EXPLAIN or SHOW. The methods raise Rejected or Unavailable.
 
-    def __init__(self, database: Database) -> None:
+    With `is_export`, the result of a query is whole, and has the `ValueKind` of each column under `kinds`.
+    """
+
+    def __init__(self, database: Database, *, is_export: bool = False) -> None:
+        self.is_export = is_export
         self.database = database
         self.settings = database.settings
 

@@ -33,7 +33,7 @@ async def query_reader(primary: Reader) -> AsyncIterator[Reader]:
         return
     try:
         await _require_limited_reader(replica)
-        yield type(primary)(replica)
+        yield type(primary)(replica, is_export=primary.is_export)
     except Unavailable as error:  # the agent would be told that the whole database is unavailable
         problem = f"The read replica cannot be used. {error.cause}" if error.cause else _UNAVAILABLE
         raise Rejected("replica_unavailable", f"{problem} {_STILL_WORKS}") from None

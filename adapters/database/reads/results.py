@@ -34,9 +34,9 @@ def with_notes(result: Result, notes: Sequence[str]) -> Result:
     return result | {"note": " ".join([*notes, result.get("note", "")]).strip()} if notes else result
 
 
-def binary_text(value: bytes) -> str:
+def binary_text(value: bytes, chars_max: int = VALUE_CHARS_MAX) -> str:
     """Return a binary value as a SQL literal, or enough of it to be cut."""
-    return f"X'{value[:VALUE_CHARS_MAX].hex().upper()}'"
+    return f"X'{value[:chars_max].hex().upper()}'"
 
 
 async def _rows_of(found: Rows) -> AsyncGenerator[Row, None]:

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import math
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 
 from adapters.database.connection.session import Row, Session
 from adapters.database.privacy.screening import require_screened
 from adapters.database.reads.diagnostics import Explain, checked_explain, split_explain
 from adapters.database.reads.reader import Reader
 from adapters.database.reads.results import VALUE_CHARS_MAX, Result, binary_text, bounded_result
+from adapters.database.reads.whole_results import ROW_CHARS_MAX, ValueKind, checked_length, whole_rows
 from adapters.database.sqlite.quoted_names import require_known_names
 from adapters.database.sqlite.session import SqliteSession
 from adapters.database.statement.text import tokenize
-from remit import ErrorCode, Rejected
+from remit import DecimalText, ErrorCode, Rejected
 
 
 class SqliteReader(Reader):
@@ -44,13 +45,17 @@ class SqliteReader(Reader):
         if not is_masked:  # the first attempt was screened, and screening would replace the masks' authorizer
             await require_screened(session, sql)
         await require_known_names(session, sql)
-        return await bounded_result(_rows(session, explain.of(sql) if explain else sql), self.settings)
+        if self.is_export and explain is None:
+            source = _rows(session, sql, _whole_row)
+            columns = await anext(source)
+            return {"columns": columns, "rows": await whole_rows(source), "kinds": [ValueKind.ANY] * len(columns)}
+        return await bounded_result(_rows(session, explain.of(sql) if explain else sql, _row), self.settings)
 
 
-async def _rows(session: Session, sql: str) -> AsyncGenerator[Row, None]:
+async def _rows(session: Session, sql: str, row_factory: Callable[[object, Row], Row]) -> AsyncGenerator[Row, None]:
     """Yield the column names and then the rows. Values are cut as they are read, so a batch of rows stays small."""
     assert isinstance(session, SqliteSession)
-    session.driver.row_factory = _row  # type: ignore[assignment]  # sqlite3 takes any callable
+    session.driver.row_factory = row_factory  # type: ignore[assignment]  # sqlite3 takes any callable
     with session.translating(sql):
         cursor = await session.cursor(sql)
         if not cursor.description:
@@ -64,10 +69,19 @@ def _row(cursor: object, row: Row) -> Row:
     return tuple(map(_text, row))
 
 
-def _text(value: object) -> str | None:
+def _whole_row(cursor: object, row: Row) -> Row:
+    """Raises Rejected at once, because the driver fetches many rows at a time."""
+    texts = [_text(value, ROW_CHARS_MAX) for value in row]
+    checked_length(texts)
+    return tuple(
+        DecimalText(text) if isinstance(value, int | float) else text for value, text in zip(row, texts, strict=True)
+    )
+
+
+def _text(value: object, chars_max: int = VALUE_CHARS_MAX) -> str | None:
     """Numbers are text too, because many JSON parsers round large integers."""
     if isinstance(value, bytes):
-        return binary_text(value)
+        return binary_text(value, chars_max)
     if isinstance(value, float) and math.isinf(value):
         return "9e999" if value > 0 else "-9e999"
-    return None if value is None else str(value)[: VALUE_CHARS_MAX + 1]
+    return None if value is None else str(value)[: chars_max + 1]

@@ -296,8 +296,8 @@ class Read:
 
     Args:
         name: A lower-case identifier.
-        run: Takes a `Call` and returns JSON or text. Raises `Rejected` or `Unavailable` with a message for the agent.
-            Remit completes `remit wrap NAME` in that message, and in a result's text under `unreadable`.
+        run: Takes a `Call` and returns JSON, text or an `Export`. Raises `Rejected` or `Unavailable` with a message for
+            the agent. Remit completes `remit wrap NAME` in that message, and in a result's text under `unreadable`.
         summary: What it returns, for agents.
         arguments: The pydantic model of the tool's arguments.
     """

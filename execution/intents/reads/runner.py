@@ -32,12 +32,12 @@ from execution.intents.reads.recheck import run_recheck
 from execution.intents.redaction import REDACTED, contains_secret, without_credentials
 from execution.intents.user_code import UserCodeError, catch_user_errors
 from execution.ports import Ports
-from execution.ports.reads import BASE_VERSION, RESULT_BYTES_MAX, ReadFailed, ReadOperation, ReadRequest
+from execution.ports.reads import BASE_VERSION, RESULT_BYTES_MAX, ExportResult, ReadFailed, ReadOperation, ReadRequest
 from execution.store.batches.idle_poll import IdlePoll
 from execution.store.batches.jobs import PrefetchingWork
 from execution.store.connection import Connection
 from execution.store.errors import StoreError
-from execution.store.reads import digests, reads
+from execution.store.reads import digests, exports, reads
 from execution.store.reads.reads import ReadRecord
 
 RUNNING_MAX: Final = 64
@@ -47,6 +47,8 @@ PURGE_S: Final = 60.0
 DEPTH_MAX: Final = 64
 _INLINE_CHARS_MAX: Final = 65_536
 """A larger result is searched for secrets in a thread, so that it holds up no other read."""
+_FILE: Final = "file"
+"""The key of an export's file among the columns of an outcome."""
 _ERROR_CODE: Final = re.compile(r"[a-z0-9_.-]{1,64}")
 
 
@@ -97,7 +99,8 @@ class ReadRunner:
             partial(reads.expired_summary_ids, since_ms=self._purged_until_ms, before_ms=kept_since_ms)
         )
         expired = await store.read(partial(digests.expired_digest_ids, now_ms=now_ms))
-        if not (contents or rows or expired):
+        files = await store.read(partial(exports.expired_ids, now_ms=now_ms))
+        if not (contents or rows or expired or files):
             self._purged_until_ms = kept_since_ms
             await self._env.opened_digests.drop_deleted(store)
             return False
@@ -106,6 +109,7 @@ class ReadRunner:
 
         def replace_contents(conn: Connection) -> None:
             digests.replace_digests(conn, new, expired)
+            exports.erase(conn, files)
             reads.purge(conn, contents, rows, summaries)
 
         await store.transact(replace_contents, locks=reads.LOCKS)
@@ -153,12 +157,17 @@ class ReadRunner:
             async with read_deadline(env, read):
                 operation = env.catalog.reads.get((read.intent, read.operation))
                 outcome = await (self._run_throttled(read, operation) if operation else run_recheck(env, read))
-            await env.store.transact(
-                lambda conn: reads.finish(conn, read.command_id, env.clock.now_ms(), **outcome), locks=reads.LOCKS
-            )
+            await env.store.transact(partial(self._record_outcome, read.command_id, outcome), locks=reads.LOCKS)
             env.signals.send(read.command_id)
 
-    async def _run_throttled(self, read: ReadRecord, operation: ReadOperation) -> dict[str, str]:
+    def _record_outcome(self, command_id: str, outcome: Mapping[str, Any], conn: Connection) -> None:
+        now_ms = self._env.clock.now_ms()
+        columns = dict(outcome)
+        if file := columns.pop(_FILE, None):
+            exports.add(conn, command_id, file, now_ms)
+        reads.finish(conn, command_id, now_ms, **columns)
+
+    async def _run_throttled(self, read: ReadRecord, operation: ReadOperation) -> dict[str, Any]:
         env, throttle = self._env, operation.throttle(read.place)
         try:
             async with self._turns[throttle]:
@@ -185,13 +194,15 @@ class ReadRunner:
         except (ReadFailed, Unprepared) as error:
             return _failure_columns(error)
 
-    async def _execute_read(self, read: ReadRecord, operation: ReadOperation) -> dict[str, str]:
+    async def _execute_read(self, read: ReadRecord, operation: ReadOperation) -> dict[str, Any]:
         arguments, scopes = json.loads(read.arguments or "{}"), frozenset(read.scopes.split())
         secrets = operation.secrets(read.place) if operation.secrets else ()
         try:
             result = await operation.run(self._ports, ReadRequest(place=read.place, arguments=arguments, scopes=scopes))
             self._env.pace.on_result(operation.throttle(read.place), "", True)
             columns = partial(_success_columns, result, _with_current(secrets, operation, read.place))
+            if isinstance(result, ExportResult):
+                return columns() | {_FILE: result.file}
             return await asyncio.to_thread(columns) if len(_encode_json(result)) > _INLINE_CHARS_MAX else columns()
         except (ReadFailed, Unprepared) as error:
             self._env.pace.on_result(operation.throttle(read.place), error.code, True)

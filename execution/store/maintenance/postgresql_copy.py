@@ -109,6 +109,6 @@ def _copy_table(source: Connection, copy: sqlite3.Connection, table: Table, afte
     copy.execute(f'DELETE FROM "{table.name}"')  # the rows that a new journal starts with
     with driver.cursor(name="backup") as cursor:
         cursor.execute(f'SELECT {columns} FROM "{table.name}"')
-        while page := cursor.fetchmany(PAGE_ARTIFACTS if table is schema.ARTIFACTS else PAGE_ROWS):
+        while page := cursor.fetchmany(PAGE_ARTIFACTS if schema.holds_files(table) else PAGE_ROWS):
             copy.executemany(insert, page)
             after_page()

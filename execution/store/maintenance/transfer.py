@@ -155,7 +155,7 @@ class JournalTransfer:
 
     def _copy_table(self, table: Table) -> Iterator[int]:
         """Copy a table, read it back and compare. Yield the number of rows in each page."""
-        size = PAGE_ARTIFACTS if table is schema.ARTIFACTS else PAGE_ROWS
+        size = PAGE_ARTIFACTS if schema.holds_files(table) else PAGE_ROWS
         driver, difference = self.target.connection.driver_connection, 0
         assert driver is not None
         self.target.execute(table.delete())  # the initial rows, and those that triggers added during the copy

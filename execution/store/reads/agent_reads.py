@@ -15,7 +15,9 @@ _IDS_AT_ONCE: Final = 500
 _R: Final = READS.c
 _SESSION: Final = func.coalesce(_R.session, literal_column("''"))
 _OWN: Final = (_R.tenant == bindparam("tenant_"), _R.principal == bindparam("principal_"))
-_HAS_CONTENT: Final = _R.arguments.is_not(None) & _R.result.is_not(None) & _R.error_code.is_(None)
+IS_SEEN: Final = _R.error_code.is_(None) & _R.export_until_ms.is_(None)
+"""An agent sees neither the result of a failed read nor the rows of an export."""
+_HAS_CONTENT: Final = _R.arguments.is_not(None) & _R.result.is_not(None) & IS_SEEN
 _KEPT: Final = select(
     *(_R.command_id, _R.operation, _R.arguments, _R.result, _R.created_at_ms, _R.intent, _R.place, _R.scopes),
     _R.digests,
@@ -113,7 +115,7 @@ def reads_without_digests(conn: Connection, command_ids: Sequence[str]) -> set[s
 def has_read(conn: Connection, reader: Reader, system: str | None) -> bool:
     """Whether the agent got a result in the period from this system, or from any."""
     found = select(_R.command_id).where(*_OWN, _R.created_at_ms.between(reader.since_ms, reader.until_ms))
-    found = found.where(_R.error_code.is_(None), _R.completed_at_ms.is_not(None))
+    found = found.where(IS_SEEN, _R.completed_at_ms.is_not(None))
     if system is not None:
         found = found.where(_R.intent == system)
     return conn.scalar(found.limit(1), _parameters(reader)) is not None

@@ -8,6 +8,7 @@ from typing import Final
 from sqlalchemy import ColumnElement, Connection, select, update
 
 from execution.core.stale_reads.sessions import INHERITED_MS, SESSION_MS
+from execution.store.reads.agent_reads import IS_SEEN
 from execution.store.reads.reads import PURGE_BATCH
 from execution.store.schema import READS
 
@@ -28,7 +29,7 @@ def contents_to_digest(
         _R.intent.in_(systems),
         _R.arguments.is_not(None),
         _R.result.is_not(None),
-        _R.error_code.is_(None),
+        IS_SEEN,
         ~_has_expired(now_ms),
     )
     return [(command_id, arguments, result) for command_id, arguments, result in conn.execute(found)]

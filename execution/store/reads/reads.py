@@ -18,6 +18,7 @@ from sqlalchemy import Connection, and_, bindparam, delete, func, insert, litera
 
 from capabilities.reads import read_resource
 from execution.core.states import State
+from execution.ports.reads import EXPORTED_ROWS
 from execution.store.commands import artifacts
 from execution.store.schema import READS
 from execution.store.sql.statements import CompiledQuery
@@ -52,6 +53,7 @@ class ReadRecord:
 
     scopes: the scopes that it ran with, separated by spaces. size: the bytes of its arguments and result.
     session, digests: what `core.stale_reads` needs. The digests replace the arguments and the result after an hour.
+    export_until_ms: when its file expires, 0 once that is deleted, and None if it has exported none.
     """
 
     command_id: str
@@ -79,6 +81,7 @@ class ReadRecord:
     result: str | None = None
     session: str | None = None
     digests: str | None = None
+    export_until_ms: int | None = None
 
     @property
     def is_open(self) -> bool:
@@ -90,6 +93,10 @@ class ReadRecord:
         """Why the system refused the read, if it did."""
         state, _, code = self.state.partition(":")
         return code if state == REFUSED else None
+
+    def has_export(self, now_ms: int) -> bool:
+        """Whether a person can still get its file."""
+        return now_ms < (self.export_until_ms or 0)
 
     def is_covered_by(self, resources: Collection[str]) -> bool:
         """Whether a token with these read resources could have made this read."""
@@ -113,6 +120,8 @@ class ReadRecord:
         result = json.loads(self.result or "{}")
         if self._has_summary:
             return ReadSummary(result["kept_arguments"], result["rows"])
+        if self.export_until_ms is not None:
+            return ReadSummary(self.arguments, result.get(EXPORTED_ROWS))
         rows = result.get("rows") if isinstance(result, dict) else None
         return ReadSummary(self.arguments, len(rows) if isinstance(rows, list) else None)
 

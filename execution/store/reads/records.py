@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from sqlalchemy import Connection, case, func, or_, select, update
 
 from execution.store.commands import artifacts
-from execution.store.reads import reads
+from execution.store.reads import exports, reads
 from execution.store.reads.reads import ReadRecord
 from execution.store.schema import READS
 
@@ -73,7 +73,8 @@ def argument_values(value: object) -> Iterator[str]:
 
 
 def erase(conn: Connection, command_ids: Collection[str]) -> None:
-    """Delete the arguments, results, digests and row counts of these reads. Who read what, and when, remains."""
+    """Delete the arguments, results, files, digests and row counts of these reads. Who read what, and when, remains."""
     artifacts._enable_secure_delete(conn)
     erased = update(READS).where(_R.command_id.in_(command_ids))
     conn.execute(erased.values(arguments=None, result=None, base_version=None, digests=None))
+    exports.erase(conn, command_ids)

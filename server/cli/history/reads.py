@@ -29,7 +29,9 @@ def list_reads(
     search: Annotated[
         str, typer.Option("--search", help="List only the read with this ID, or reads with this text in an argument.")
     ] = "",
-    erase: Annotated[bool, typer.Option("--erase", help="Erase the arguments and results of all matches.")] = False,
+    erase: Annotated[
+        bool, typer.Option("--erase", help="Erase the arguments, results and files of all matches.")
+    ] = False,
     reason: ReasonOption = "erased by an operator",
     yes: Annotated[bool, typer.Option("--yes", help="Skip the confirmation prompt.")] = False,
     operator: OperatorOption = None,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from functools import partial
@@ -12,12 +13,13 @@ from execution.catalog import Place
 from execution.core.decisions.outage import BUSY
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.intents.connectors.definition import Call, Read, with_setup_name
+from execution.intents.connectors.export import Export, as_file
 from execution.intents.excerpts import excerpt
 from execution.intents.model import Unavailable
 from execution.intents.redaction import secrets_of
 from execution.intents.user_code import UserCodeError, call_user_code
 from execution.ports import Ports
-from execution.ports.reads import ReadFailed, ReadOperation, ReadRequest
+from execution.ports.reads import ExportResult, ReadFailed, ReadOperation, ReadRequest
 from execution.views.waits.conditions import Condition
 from server.intents.connectors.arguments import ToolModel
 from server.runtime.conditions.findings import with_system_name
@@ -67,6 +69,9 @@ async def _run_read(
     )
     try:
         value = await call_user_code(f"the read {read.name} of {system}", partial(read.run, call), threads=True)
+        if isinstance(value, Export):
+            write = partial(as_file, value, secrets_of(settings))
+            return ExportResult(await asyncio.to_thread(write))
     except Unprepared as error:
         if error.failure is FailureClass.TRANSIENT:
             raise _unavailable(system, error, secrets_of(settings)) from None

@@ -6,20 +6,14 @@ import csv
 import io
 import json
 import math
-import re
-import unicodedata
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from execution.core.calls.changes import Change, DecimalText
 from execution.text.invisible_chars import escape_invisible
+from execution.text.spreadsheet import inert_text, is_rounded
 
-_EXACT_DIGITS_MAX: Final = 15
-"""A spreadsheet rounds a longer number, so it is written as text."""
 _NULL: Final = "NULL"
-_ERROR_VALUE: Final = r"#(n/[abd]|nv|getting_data|[\w/¡¿]+[!?])"
-"""Such as `#N/A` and `#DIV/0!`, which a spreadsheet reads as its own errors."""
-_FORMULA_OR_NUMBER: Final = re.compile(rf"[=+\-@']|{_ERROR_VALUE}\Z|[\d.,:/%$() e+-]+\Z|(true|false)\Z", re.IGNORECASE)
 
 
 def as_spreadsheet(rows: Iterable[Iterable[object]]) -> bytes:
@@ -30,12 +24,8 @@ def as_spreadsheet(rows: Iterable[Iterable[object]]) -> bytes:
 
 
 def text_cell(value: str) -> str:
-    """Put an apostrophe before text that a spreadsheet would evaluate or convert.
-
-    A spreadsheet that splits at semicolons ignores the quotes, so a formula after one, or on a new line, counts too.
-    """
-    text = re.sub(r'([;\n][ "]*)(?=[=+\-@])', r"\1'", escape_invisible(value, keep="\n"))
-    return f"'{text}" if _FORMULA_OR_NUMBER.match(unicodedata.normalize("NFKC", text).strip()) else text
+    """Return text that a spreadsheet shows as it is, with its invisible characters spelled out."""
+    return inert_text(escape_invisible(value, keep="\n"))
 
 
 def value_cell(value: object) -> str:
@@ -44,8 +34,7 @@ def value_cell(value: object) -> str:
         return _NULL
     text = value if isinstance(value, str) else json.dumps(value)
     if isinstance(value, int | DecimalText):
-        digits = text.partition("e")[0].replace(".", "").strip("-0")
-        return text if len(digits) <= _EXACT_DIGITS_MAX else f"'{text}"
+        return f"'{text}" if is_rounded(text) else text
     if isinstance(value, float) and math.isfinite(value):
         return text
     escaped = text_cell(text)

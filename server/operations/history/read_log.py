@@ -15,7 +15,7 @@ from execution.store.reads.records import ReadFilter
 from execution.text.plurals import count_of
 from execution.text.timestamps import format_timestamp
 from server.permissions.agent_owners import AgentOwners
-from server.permissions.viewer import ADMINISTRATOR, Viewer
+from server.permissions.viewer import ADMINISTRATOR, COMMAND_ID, Viewer
 
 if TYPE_CHECKING:
     from server.runtime.installation import Installation
@@ -65,25 +65,25 @@ async def reads_between(
 async def erasable_read_ids(at: Installation, text: str, *, agent: str | None, place: str | None) -> list[str]:
     """Return the ended reads that still store matching arguments, even if those have expired and await deletion.
 
-    Arguments that are left only among a read's encrypted digests cannot be searched, so any text but an ID matches.
+    A read that has left only encrypted digests or a file cannot be searched, so any text but an ID matches it.
     """
     principal = agent and f"agent:{agent.removeprefix('agent:')}"
     wanted = ReadFilter(tenant=at.tenant, principal=principal, place=place, text=text)
 
     def searched(read: _reads.ReadRecord) -> _reads.ReadSummary:
         summary = read.summary()
-        if read.digests and not summary.arguments and not text.startswith("cmd_"):
+        if (read.digests or read.export_until_ms) and not summary.arguments and not text.startswith("cmd_"):
             return _reads.ReadSummary(json.dumps(text))
         return summary
 
     found = await _matching(at, wanted, sys.maxsize, searched)
     now_ms = at.clock.now_ms()
-    stored = (read for read in found if read.summary().arguments or read.digests)
+    stored = (read for read in found if read.summary().arguments or read.digests or read.export_until_ms)
     return [read.command_id for read in stored if not read.as_of(now_ms).is_open]
 
 
 async def erase_reads(at: Installation, command_ids: Sequence[str]) -> None:
-    """Delete the arguments, results and digests of these reads."""
+    """Delete the arguments, results, files and digests of these reads."""
     for first in range(0, len(command_ids), _reads.PURGE_BATCH):
         batch = command_ids[first : first + _reads.PURGE_BATCH]
         await at.store.transact(partial(read_records.erase, command_ids=batch), locks=_reads.LOCKS)
@@ -96,6 +96,20 @@ async def find_read(at: Installation, command_id: str) -> dict[str, Any] | None:
         return None
     (described,) = await at.store.read(partial(_reads_json, at, [read]))
     return described | {"result": json.loads(read.as_of(at.clock.now_ms()).result or "null")}
+
+
+async def visible_read(
+    at: Installation, command_id: str, viewer: Viewer
+) -> tuple[_reads.ReadRecord, dict[str, Any]] | None:
+    """Return the read with this ID and its description, if the viewer may see it."""
+
+    def find(conn: Connection) -> tuple[_reads.ReadRecord, dict[str, Any]] | None:
+        read = read_records.load_stored(conn, command_id) if COMMAND_ID.fullmatch(command_id) else None
+        if read is None or read.tenant != at.tenant or not _visible_reads(at, viewer, [read], conn):
+            return None
+        return read, _reads_json(at, [read], conn)[0]
+
+    return await at.store.read(find)
 
 
 def describe_retention(at: Installation, *, names_setting: bool = True) -> str:
@@ -164,7 +178,7 @@ def _kept_summary(at: Installation, read: _reads.ReadRecord) -> _reads.ReadSumma
 def _outcome(read: _reads.ReadRecord) -> str:
     if read.refusal_code:
         return f"refused: {read.refusal_code}"
-    return read.error_code or read.state
+    return read.error_code or (read.state if read.export_until_ms is None else "exported")
 
 
 def _read_json(at: Installation, stored: _reads.ReadRecord) -> dict[str, Any]:
@@ -189,6 +203,7 @@ def _read_json(at: Installation, stored: _reads.ReadRecord) -> dict[str, Any]:
         "summary": summary if len(summary) <= SUMMARY_CHARS_MAX else f"{summary[: SUMMARY_CHARS_MAX - 1]}…",
         "arguments": arguments,
         "rows": kept.rows,
+        "has_file": read.has_export(at.clock.now_ms()),
         "worker": read.worker,
         "bytes": read.size,
         "result_sha256": read.result_sha256,

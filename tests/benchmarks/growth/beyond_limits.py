@@ -50,6 +50,10 @@ def _query(sql):
     return "query_shop_sql", {"arguments": {"sql": sql}}
 
 
+def _export(sql):
+    return "query_shop_sql", {"arguments": {"sql": sql, "export": True}}
+
+
 def _beyond_limits(upstream):
     """Yield each input's name, and its tool and arguments."""
     yield "request of 34 MB", _article(excerpt="word " * (34 * MB // 5))
@@ -64,6 +68,9 @@ def _beyond_limits(upstream):
     yield "statement of 1.9 MB", _write(f"DELETE FROM customer WHERE id IN ({'1,' * 950_000}1)")
     yield "query 49,000 deep", _query(f"SELECT {'(' * 49_000}1{')' * 49_000}")
     yield "statement 125,000 deep", _write(f"DELETE FROM customer WHERE {'(' * 125_000}id = 1{')' * 125_000}")
+    yield "export of 400 million rows", _export("SELECT one.id, one.a FROM long one, long other")
+    yield "export of 10 million wide rows", _export("SELECT wide.* FROM wide, long")
+    yield "export of 10 GB", _export("SELECT printf('%.500000c', 'x') FROM long")
     responses = {
         "response of 9 MB": {"content": [{"type": "text", "text": "word " * (9 * MB // 5)}]},
         "response of 2.5 million values": {"content": [], "structuredContent": {"a": [0] * 2_500_000}},
@@ -81,6 +88,7 @@ def _within_limits():
     yield "3 computed columns, 20,000 rows", _write("UPDATE long SET a = a + 1, b = b + 1, c = c + 1", 20_000)
     values = ", ".join(f"({number}, 1, 2, 3)" for number in range(30_000, 42_000))
     yield "INSERT of 12,000 rows", _write(f"INSERT INTO long VALUES {values}", 12_000)
+    yield "export of 2 million values", _export("SELECT wide.* FROM wide, long LIMIT 15000")
     yield "article of 250 KB", _article(content="\n\n".join(inputs.paragraphs(850))[:250_000], wait_seconds=20)
 
 

@@ -50,6 +50,20 @@ async def delete_with_children(watch, rows, columns):
     await watch.write(propose(watch, f"DELETE FROM {table} WHERE id > 0", rows))
 
 
+async def export_orders(watch, rows):
+    table = watch.new_name()
+    watch.database.sql(
+        f"CREATE TABLE {table} (id integer PRIMARY KEY, buyer text, email text, total real, placed_at text);"
+        f"WITH RECURSIVE numbers(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < {rows}) "
+        f"INSERT INTO {table} SELECT n, 'Buyer ' || n, n || '@example.com', n / 4.0, datetime(n * 999, 'unixepoch') "
+        "FROM numbers"
+    )
+    result = await watch.read("shop_sql", sql=f"SELECT * FROM {table}", export=True)
+    assert result["untrusted"]["exported_rows"] == rows
+    await watch.open_pages(f"/exports/{result['command_id']}", f"/exports/{result['command_id']}/file")
+    await watch.run_command("download", result["command_id"], "--out", str(watch.folder / f"{table}.csv"))
+
+
 async def replace_value(watch, before, after, rows=20):
     table, _ = new_table(watch, rows, 1, f"'{before}'")
     await watch.read("shop_sql", sql=f"SELECT * FROM {table}")
@@ -152,6 +166,7 @@ JOBS = {
     "plan of SQL, calls": (5, plan),
     "stale read, rows": (40, lambda watch, n: refused_as_stale(watch, n, 3)),
     "stale read, columns": (12, lambda watch, n: refused_as_stale(watch, 20, n)),
+    "export, rows": (5000, export_orders),
     "masked query, rows": (300, lambda watch, n: query_beside_secrets(watch, rows=n)),
     "masked query, columns": (20, lambda watch, n: query_beside_secrets(watch, expressions=n)),
     "masked query, depth": (1, lambda watch, n: query_beside_secrets(watch, subqueries=n)),
