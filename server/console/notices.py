@@ -22,6 +22,7 @@ from server.jobs.alerts.reminders import (
     EXPIRED,
     PERSON_ENDING,
     RECONFIGURED,
+    RULE_ENDING,
     command_headline,
     load_reminders,
     visible_reminders,
@@ -150,6 +151,11 @@ async def _reminders(visit: OperatorRequest) -> list[Notice]:
         Notice(headline=each.headline, detail=each.fix)
         for each in reminders
         if each.kind in (ACCESS_ENDING, PERSON_ENDING) and not each.page
+    ]
+    notices += [
+        Notice(headline=each.headline, detail=each.fix, link="/rules", link_text="See the rules")
+        for each in reminders
+        if each.kind == RULE_ENDING
     ]
     expired = [each for each in reminders if each.kind == EXPIRED]
     blocked = [each for each in reminders if each.kind == RECONFIGURED]

@@ -38,6 +38,19 @@ _RULES: Final = CompiledQuery(
     "first_",
     "last_",
 )
+_RULES_ENDING: Final = CompiledQuery(
+    select(schema.ACTS)
+    .where(
+        _A.act_id.between(bindparam("first_"), bindparam("last_")),
+        or_(_A.what.like(bindparam("early_")), _A.what.like(bindparam("late_"))),
+    )
+    .limit(HISTORY_MAX),
+    "first_",
+    "last_",
+    "early_",
+    "late_",
+)
+_END_STEP_MS: Final = 10**9
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -102,6 +115,17 @@ def _recent_rule_acts(conn: Connection) -> tuple[OperatorAct, ...]:
     """Return the most recent acts that added a rule, in chronological order. Their IDs are those of the rules."""
     found = _RULES.rows(conn, "rul_", "rul_zz")
     return tuple(OperatorAct(**dict(zip(_COLUMNS, row, strict=True))) for row in reversed(found))
+
+
+def rules_ending_soon(conn: Connection, now_ms: int) -> list[OperatorAct]:
+    """Return the acts that added a rule which ends in the next 11 days, and some that end a little earlier or later.
+
+    Workers ask every few seconds, and the end is only in the signed JSON. So the database compares its first digits.
+    """
+    step = now_ms // _END_STEP_MS
+    patterns = [f'%"until_ms":{each}%' for each in (step, step + 1)]
+    found = _RULES_ENDING.rows(conn, "rul_", "rul_zz", *patterns)
+    return [OperatorAct(**dict(zip(_COLUMNS, row, strict=True))) for row in found]
 
 
 @lru_cache(maxsize=16)

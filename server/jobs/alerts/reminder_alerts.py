@@ -18,6 +18,7 @@ from server.jobs.alerts.reminders import (
     EXPIRED,
     PERSON_ENDING,
     RECONFIGURED,
+    RULE_ENDING,
     UNAUTHORIZED,
     Reminder,
     load_reminders,
@@ -32,6 +33,7 @@ from server.runtime.installation import Installation
 _SUMMARIES: Final = {
     ACCESS_ENDING: ("an agent's access needs a renewal", "the access of {} agents needs a renewal"),
     PERSON_ENDING: ("a person's access ends within a week", "the access of {} people ends within a week"),
+    RULE_ENDING: ("an approval rule expires within a week", "{} approval rules expire within a week"),
     UNAUTHORIZED: ("a change waits for a new authorization", "{} changes wait for a new authorization"),
     RECONFIGURED: ("a scheduled change will not run", "{} scheduled changes will not run"),
     TIME_AT_STAKE: ("a scheduled article needs a new approval", "{} scheduled articles need a new approval"),
@@ -104,6 +106,8 @@ def _alert(conn: Connection, reminders: list[Reminder], *, with_titles: bool) ->
     is_about_commands = first.kind in (EXPIRED, UNAUTHORIZED, RECONFIGURED, TIME_AT_STAKE)
     titled = reminders[:_TITLES_MAX] if with_titles and is_about_commands else []
     label = "See the change" if is_about_commands else "Renew it"
+    if first.kind == RULE_ENDING:
+        label = "See the rules"
     return Alert(
         kind=first.kind,
         summary=one if is_single else several.format(len(reminders)),

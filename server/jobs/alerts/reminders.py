@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from execution.core.principals import BOT_INFIX, person_in_name
+from execution.core.principals import BOT_INFIX, PERSON, person_in_name
 from execution.store.access import authority
 from execution.store.approvals import pending
-from execution.store.commands import registry
+from execution.store.commands import acts, registry
 from execution.store.connection import Connection
 from execution.text.phrases import phrase
 from execution.text.timestamps import format_timestamp
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 ACCESS_ENDING: Final = "access.ending"
 BOT_ENDING: Final = "bot.ending"
 PERSON_ENDING: Final = "person.ending"
+RULE_ENDING: Final = "rule.ending"
 EXPIRED: Final = "proposals.expired"
 UNAUTHORIZED: Final = "commands.unauthorized"
 RECONFIGURED: Final = "commands.reconfigured"
@@ -35,7 +36,7 @@ class Reminder:
     """One reminder, without any text of an agent.
 
     Attributes:
-        subject: The agent, person or command that it is about.
+        subject: The agent, person or command that it is about. For a rule, that is its signer.
         stage: Changes when it should be announced again.
         page: The path of its page in the console.
     """
@@ -54,10 +55,11 @@ class Reminder:
 
 
 def load_reminders(settings: Settings, catalog: Catalog, now_ms: int, conn: Connection) -> list[Reminder]:
-    """Return the reminders about access, followed by those about commands."""
+    """Return the reminders about access and rules, followed by those about commands."""
     tenant = settings.gateway.tenant
     return [
         *access_reminders(settings, now_ms, conn),
+        *_ending_rules(settings, now_ms, conn),
         *_reconfigured_changes(conn, tenant, catalog),
         *_lapsed_commands(conn, tenant, now_ms),
     ]
@@ -108,6 +110,37 @@ def _ending_people(settings: Settings, now_ms: int) -> Iterator[Reminder]:
                 fix=f"To extend it, an administrator runs `remit people set {name} --until WHEN`.",
                 stage=str(until_ms),
             )
+
+
+def _ending_rules(settings: Settings, now_ms: int, conn: Connection) -> Iterator[Reminder]:
+    """A rule for a week or less is meant to end."""
+    stored = acts.rules_ending_soon(conn, now_ms)
+    if not stored:
+        return
+    from execution.policy.approval_rules import RuleState, parse_rules
+    from execution.policy.signed_acts import signature_problem
+    from server.permissions.operators import approvers_of
+
+    for rule in sorted(parse_rules(*stored), key=lambda each: each.terms.until_ms):
+        terms = rule.terms
+        # A rule's end is computed just before it is signed, so one for exactly a week lasts a moment less.
+        is_due = rule.act.at_ms < terms.until_ms - _WEEK_MS <= now_ms < terms.until_ms
+        if not is_due or terms.tenant != settings.gateway.tenant:
+            continue
+        if rule.state(conn, now_ms) is not RuleState.ACTIVE or signature_problem(rule.act, approvers_of(settings)):
+            continue
+        signer = rule.act.by.removeprefix(PERSON)
+        yield Reminder(
+            kind=RULE_ENDING,
+            subject=signer,
+            headline=f'The rule "{terms.name}", which {signer} signed, expires at {format_timestamp(terms.until_ms)}.',
+            fix=(
+                "Its calls will then wait for a person. "
+                f"To renew it, run `remit rule revoke {terms.name}`, and add it again."
+            ),
+            stage=f"{rule.act.act_id} {terms.until_ms - now_ms < _DAY_MS}",
+            page=("rules",),
+        )
 
 
 def _reconfigured_changes(conn: Connection, tenant: str, catalog: Catalog) -> Iterator[Reminder]:

@@ -7,12 +7,15 @@ from unittest.mock import AsyncMock
 
 from mcp import Client
 
+from execution.policy.people import Approver
 from server.app import open_installation
 from server.cli.run import up_notices
 from server.configuration.loader import load_config
 from server.endpoints.mcp_server import build_mcp_server
 from server.endpoints.token_wait import TokenWait
+from server.jobs.alert_readers import part_for
 from server.jobs.alerts.digest import claim_due_alerts
+from server.permissions.viewer import Viewer
 from tests.system.integration.expiry.conftest import RAISE_PRICE
 
 
@@ -83,3 +86,29 @@ async def test_a_call_after_sleep_waits_for_the_new_token_and_a_full_disk_is_nam
             refusal = (await client.call_tool("query_command_status", {})).structured_content
     assert refusal["retryable"]
     assert "disk" in refusal["fix"]
+
+
+async def test_the_signer_hears_before_a_rule_of_over_a_week_expires(laptop):
+    for name, lifetime in (("long", "30d"), ("revoked", "30d"), ("short", "7d")):
+        await laptop.remit("rule", "add", name, "--system", "shop.sql", "--count", "1", "--for", lifetime)
+    await laptop.remit("rule", "revoke", "revoked")
+    for days in (1, 21.9):
+        laptop.pass_days(days)
+        assert await alerts(laptop, "rule.ending") == []
+    laptop.pass_days(0.2)
+    (alert,) = await alerts(laptop, "rule.ending")
+    (line,) = alert.lines
+    assert 'rule "long"' in line
+    assert 'rule "long"' in await laptop.remit("ls")
+
+    (signer,) = load_config(laptop.desk.home).settings.operator
+    assert await alerts(laptop, "rule.ending") == []
+    laptop.pass_days(6)
+    async with laptop.opened() as at:
+        (last,) = [each for each in await claim_due_alerts(at, at.clock.now_ms()) if each.kind == "rule.ending"]
+        limits = Approver(key=None, may=frozenset({"approve"}), systems=("shop",))
+        assert (await part_for(Viewer(signer, limits), last)).lines == alert.lines
+        assert await part_for(Viewer("other", limits), last) is None
+    laptop.pass_days(1)
+    assert await alerts(laptop, "rule.ending") == []
+    assert 'rule "long"' not in await laptop.remit("ls")
