@@ -48,6 +48,7 @@ call
 call query_shop_sql '{"arguments": {"sql": "SELECT count(*) FROM customer"}}'
 call propose_files_create_directory '{"arguments": {"path": "/srv/notes/2030"}}'
 call query_command_status --token-file ~/anna.token
+call propose_shop_sql @carts.json --bot carts --key-file ~/carts.key --cron 03:00
 service install
 service install --isolated
 service restart
@@ -128,6 +129,7 @@ rule add contact --intent shop.sql --count 100 --fact statements=update --fact t
 --fact columns=customer.email,customer.phone --fact rows=1..5
 rule add scale --intent prod.patch --count 20 --fact action=change --fact kind=Deployment --fact namespace=shop \
 --any name --fact fields=spec.replicas --fact replicas=1..10
+rule add old-carts --from COMMAND --agent carts --for 90d
 rule ls
 rule revoke small --reason "the campaign has ended"
 reauthorize COMMAND --for 12h --reason "the site was down all night"

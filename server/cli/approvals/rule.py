@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import re
-from typing import TYPE_CHECKING, Annotated, Final
+import shlex
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
@@ -24,6 +28,8 @@ from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
+    from server.operations.rules.recurring_calls import RecurringCall
+    from server.operations.rules.rules import RuleView
     from server.runtime.installation import Installation
 
 DAYS_MAX: Final = 366
@@ -55,7 +61,7 @@ _AnyOption = Annotated[
 rules = new_command_group("Manage rules that approve within limits.")
 _ADD_SECTIONS: Final = {
     "Which proposals it approves": (
-        "--system --place --agent --where --under --fact --any --drafts --pictures --new-tags "
+        "--system --from --place --agent --where --under --fact --any --drafts --pictures --new-tags "
         "--repeats --request-ids --plans"
     ),
     "Its budget": "--count --amount --each --total --per --for",
@@ -71,11 +77,11 @@ def register(app: typer.Typer) -> None:
 def add(
     name: Annotated[str, typer.Argument(help="Name shown in the journal and in status.")],
     intent: Annotated[
-        str,
+        str | None,
         typer.Option(
             "--system", "--intent", help="What the rule covers: SYSTEM, SYSTEM.TOOL, SYSTEM.PATTERN or an intent."
         ),
-    ],
+    ] = None,
     amount: Annotated[
         str | None,
         typer.Option(
@@ -134,6 +140,15 @@ def add(
     new_tags: Annotated[
         bool, typer.Option("--new-tags", help="With --drafts: a draft may create tags, whose names are public.")
     ] = False,
+    example_id: Annotated[
+        str | None,
+        typer.Option(
+            "--from",
+            metavar="COMMAND",
+            help="Instead of --system: approve only this approved call again, under new request IDs. By default, the "
+            "rule covers the same agent and facts, twice per period.",
+        ),
+    ] = None,
 ) -> None:
     """Sign a rule that approves matching proposals within a budget.
 
@@ -147,22 +162,24 @@ def add(
     from server.operations.access.agent_names import resolve_agent
     from server.operations.people.table_check import find_tables
     from server.operations.rules.facts import limits_from_options
+    from server.operations.rules.recurring_calls import DAILY_COUNT, load_recurring_call
     from server.operations.rules.rules import add_rule
+
+    if bool(intent) == bool(example_id) or (example_id and (place or under or drafts or pictures or new_tags)):
+        fix = "Pass either --system, or --from without --place, --under and the options for drafts."
+        raise CommandFailed(ErrorCode.USAGE, "It is not clear what the rule covers.", fix, ExitCode.USAGE)
 
     async def run_add(at: Installation) -> None:
         for one in agent or ():
             parse_agent_name(one)  # it refuses an invalid name
         who = acting_operator(at, operator, OperatorVerb.RULE_ADD)
-        view = await add_rule(
-            who,
-            intent,
-            place or (),
-            partial(find_tables, at, PERSON + who.key.name),
+        fact_limits = limits_from_options(facts or (), free_facts or ())
+        terms: dict[str, Any] = dict(  # noqa: C408 (the keys are the fields of `RuleTerms`)
             name=name,
             agents=[await resolve_agent(at, one) for one in agent or ()],
             where=_parse_conditions(where or []),
             under=_parse_folders(under or []),
-            preview=[limit.signed() for limit in limits_from_options(facts or (), free_facts or ())],
+            preview=[limit.signed() for limit in fact_limits],
             amount=amount,
             sums=EACH_ITEM in (amount or ""),
             each=each,
@@ -178,13 +195,46 @@ def add(
             new_tags=new_tags,
             plans=plans,
         )
-        is_short = any(map(view.rule.is_short_for, view.rule.terms.agents))
-        hint = text_line(_SHORT_RULE_HINT if is_short else _LONG_RULE_HINT)
-        if at.config.settings.team.is_shared:
-            hint = text_line(_TEAM_RULE_HINT)
-        Output(as_json).show(view.document(), render_fields(view.rows()), hint)
+        find = partial(find_tables, at, PERSON + who.key.name)
+        if intent:
+            view = await add_rule(who, intent, place or (), find, **terms)
+            Output(as_json).show(view.document(), render_fields(view.rows()), text_line(_hint_on_agents(at, view)))
+            return
+        example = await load_recurring_call(at, example_id or "")
+        terms |= example.terms(name, fact_limits, reason)
+        terms["agents"] = terms["agents"] or [example.root.principal]
+        terms["count"] = count or DAILY_COUNT
+        view = await add_rule(who, example.intent, [example.root.site], find, **terms)
+        _show_recurring_rule(at, view, example, Output(as_json), home)
 
     with_installation(home, run_add)
+
+
+def _hint_on_agents(at: Installation, view: RuleView) -> str:
+    if at.config.settings.team.is_shared:
+        return _TEAM_RULE_HINT
+    is_short = any(map(view.rule.is_short_for, view.rule.terms.agents))
+    return _SHORT_RULE_HINT if is_short else _LONG_RULE_HINT
+
+
+def _show_recurring_rule(
+    at: Installation, view: RuleView, example: RecurringCall, output: Output, home: Path | None
+) -> None:
+    """For a bot that can run it, end with the command that prints the job's line for cron."""
+    from server.operations.rules.recurring_calls import bot_for_cron
+
+    view = replace(view, warnings=(*view.warnings, *example.warnings))
+    bot = bot_for_cron(at, view.rule.terms.agents)
+    hint = "\nFor the job's crontab line, run this with the file that has the bot's key:"
+    if bot is None:
+        hint = "\nFor cron, the rule's --agent must be a bot that was added with --allow-rules and without --secret."
+    document = view.document() | {"tool": example.tool.name, "input": example.tool_input}
+    output.show(document, render_fields(view.rows()), text_line(hint))
+    if bot and not output.as_json:
+        words = ["remit", "call", example.tool.name, json.dumps(example.tool_input), "--bot", bot]
+        words += ["--home", str(home)] if home else []
+        # Unlike `show`, this does not break a long line.
+        print(shlex.join([*words, "--request-id", view.rule.terms.name, "--cron", "03:00", "--key-file", "KEY_FILE"]))
 
 
 @rules.command("ls")

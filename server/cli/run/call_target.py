@@ -13,7 +13,7 @@ from server.cli.version import installed_version
 from server.configuration.loader import HOME_VARIABLE, environment_variable, existing_home, load_config, state_folder
 from server.configuration.sign_in_files import saved_urls
 from server.configuration.urls import is_safe_url
-from server.endpoints.connect.stdio_proxy import RemoteGateway, RenewingTokens, open_remote_gateway
+from server.endpoints.connect.stdio_proxy import NO_TOKEN_FILE, RemoteGateway, RenewingTokens, open_remote_gateway
 from server.exits import CommandFailed, ExitCode
 
 
@@ -31,22 +31,42 @@ class CallTarget:
         return open_remote_gateway(self.url, self.file, installed_version(), self.ca, self.proxy, sign_in=self.sign_in)
 
 
+def bot_target(home: Path | None, url: str | None, bot: str, key_file: Path | None, ca: Path | None) -> CallTarget:
+    """Raises CommandFailed or ConfigError."""
+    from server.endpoints.connect.bot_sign_in import BotSignIn, load_bot_key
+
+    if url is not None:
+        url = _mcp_url(url)
+    elif POSIX and _has_home(home):
+        url = load_config(home).settings.http.url()
+    url = _safe_url(url)
+    return CallTarget(url, NO_TOKEN_FILE, ca, sign_in=BotSignIn(url, bot, load_bot_key(key_file), ca, None))
+
+
 def choose_target(home: Path | None, url: str | None, token_file: Path | None, ca: Path | None) -> CallTarget:
     """Raises CommandFailed or ConfigError."""
     sign_ins = {file: server for file, server in saved_urls(state_folder()).items() if server}
     if url is None and POSIX and (not sign_ins or _has_home(home)):
         return _home_target(home, token_file, ca)
     if url is not None:
-        url = f"{url.rstrip('/').removesuffix('/mcp')}/mcp"
+        url = _mcp_url(url)
         sign_ins = {file: server for file, server in sign_ins.items() if server == url}
     if token_file is None:
         return _joined_target(sign_ins, ca)
+    return CallTarget(_safe_url(url), _existing_token_file(token_file), ca)
+
+
+def _mcp_url(url: str) -> str:
+    return f"{url.rstrip('/').removesuffix('/mcp')}/mcp"
+
+
+def _safe_url(url: str | None) -> str:
     if url is None or not is_safe_url(url):
         fix = "Pass --url with an https:// URL. http:// is allowed only for 127.0.0.1 and localhost."
         raise CommandFailed(
             ErrorCode.USAGE, "The gateway's URL is missing, or not safe for a token.", fix, ExitCode.USAGE
         )
-    return CallTarget(url, _existing_token_file(token_file), ca)
+    return url
 
 
 def _has_home(option: Path | None) -> bool:

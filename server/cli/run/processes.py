@@ -10,7 +10,7 @@ import socket
 import sys
 from logging import getLogger
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Final
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from server.endpoints.connect.stdio_proxy import RenewingTokens
     from server.endpoints.mcp_stdio import ProtocolStreams
 
-_NO_FILE: Final = Path(os.devnull, "none")
 """A bot has no token file, and no tool list can be saved next to this path."""
 TokenFile = Annotated[
     Path | None,
@@ -161,6 +160,7 @@ def connect(
     from adapters.http.network import Proxy
     from server.configuration.urls import is_safe_url
     from server.endpoints.connect.process import run_connect
+    from server.endpoints.connect.stdio_proxy import NO_TOKEN_FILE
     from server.endpoints.mcp_stdio import take_protocol_streams
     from server.observability.logs import start_logging
 
@@ -170,7 +170,7 @@ def connect(
     if sum(map(bool, (token_file, sign_in, bot))) != 1 or (key_file and not bot):
         fix = "For a team's server, `remit join` sets up the client."
         raise CommandFailed(ErrorCode.USAGE, "Pass either --token-file, --sign-in or --bot.", fix, ExitCode.USAGE)
-    file = (token_file or sign_in or _NO_FILE).expanduser().absolute()
+    file = (token_file or sign_in or NO_TOKEN_FILE).expanduser().absolute()
     try:
         via = Proxy.parse(proxy) if proxy else None
     except ValueError:
@@ -289,7 +289,6 @@ def login(operator: OperatorOption = None, home: HomeOption = None, as_json: Jso
 
 def sandbox(home: HomeOption = None, as_json: JsonOption = False) -> None:
     """Run fake WordPress, mail and other services for testing."""
-    import os
 
     from server.configuration.loader import child_environment, load_config
     from server.runtime.children.sandbox_process import is_listening, sandbox_command

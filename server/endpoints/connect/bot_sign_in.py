@@ -111,5 +111,8 @@ def load_bot_key(file: Path | None) -> ClientKey:
     try:
         return parse_client_key(text)
     except ValueError:
-        fix = "Use all the lines that `remit bot add` printed, from BEGIN PRIVATE KEY to END PRIVATE KEY."
+        fix = (
+            "Use all the lines that `remit bot add` printed, from BEGIN PRIVATE KEY to END PRIVATE KEY. "
+            "A bot that was added with --secret has no key."
+        )
         raise CommandFailed(ErrorCode.USAGE, "The bot's key is not a private key.", fix, ExitCode.USAGE) from None

@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
+import os
 import re
 import ssl
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -61,6 +62,8 @@ ANSWER_BYTES_MAX: Final = 16 * 1_048_576
 """Room for a result's images, or for the largest article, which is sent as text and as structured content."""
 IDLE_S_MAX: Final = 5.0
 """Drop idle connections before the gateway closes them."""
+NO_TOKEN_FILE: Final = Path(os.devnull, "none")
+"""Stands for the token file of a bot, which has none."""
 READS: Final = frozenset({QUERY_TOOL})
 _RELIST_S: Final = 5.0
 _COMPARE_S: Final = 30.0
