@@ -89,3 +89,17 @@ async def test_no_link_leads_a_call_out_of_the_folder(desk, work):
             assert "symbolic link" in status["approval"]["why_manual"]
         assert (await agent.propose(*write(drafts / "alias.md", "new")))["state"] == DONE
     assert {each.name: each.read_text() for each in prices.parent.iterdir()} == {"prices.md": "old"}
+
+
+async def test_a_rule_from_a_call_covers_no_other_arguments(desk, work):
+    async with desk.serving("--allow-rules", "--repeat") as agent:
+        first = await agent.propose(*write(work / "a", "text"))
+        await desk.approve(first)
+        await agent.settled(first)
+        assert (await add(desk, "--from", first["command_id"])).code == 0
+        for name, state in (("a", DONE), ("b", WAITS)):
+            (work / "a").write_text("other")
+            tool, arguments = write(work / name, "text")
+            status = await agent.send(f"propose_{tool}", {"arguments": arguments, "request_id": name})
+            assert (await agent.settled(status))["state"] == state
+    assert not (work / "b").exists()
