@@ -312,6 +312,7 @@ class ApprovalView:
     rejection: str | None = None
     rule: str | None = None
     """The approval rule that approved it."""
+    rule_signers: tuple[str, ...] = ()
     why_manual: str | None = None
     """Why no approval rule approved a pending request."""
 
@@ -319,6 +320,16 @@ class ApprovalView:
     def is_complete(self) -> bool:
         """Whether all required approvals were given."""
         return len(self.given) >= self.needed
+
+    @property
+    def approvers(self) -> list[str]:
+        """The names of the people who have approved. A rule is not among them."""
+        return [] if self.rule else [name.rpartition(":")[2] for name in self.given]
+
+    @property
+    def rule_signed_by(self) -> str | None:
+        """The name of the person who signed the rule. A plan can start under the rules of several people."""
+        return ", ".join(name.rpartition(":")[2] for name in self.rule_signers) or None
 
     @property
     def progress(self) -> str | None:

@@ -25,5 +25,6 @@ connector = Connector(
     follow=deferred("follow_database"),
     decide=deferred("decide_held"),
     is_recorded=deferred("is_recorded"),
+    readable_changes=deferred("readable_changes"),
     instructions="Read the schema first. Find the rows with a SELECT, then propose all statements of one job together.",
 )

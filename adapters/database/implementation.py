@@ -7,7 +7,7 @@ from adapters.database.connection.client import Database
 from adapters.database.connection.sweep import sweep
 from adapters.database.following.follower import decide_held, follow, load_decisions, with_current_schema
 from adapters.database.marker_loss import is_recorded
-from adapters.database.reads import query, schema
+from adapters.database.reads import past_changes, query, schema
 from adapters.database.setup.doctor import check
 from adapters.database.setup.privacy_check import sample_warnings
 from adapters.database.setup.replica import replica_warnings
@@ -28,9 +28,11 @@ __all__ = [
     "is_recorded",
     "normal_form",
     "read_schema",
+    "readable_changes",
     "run_query",
 ]
 
+readable_changes = with_current_schema(past_changes.readable_changes)
 read_schema = with_current_schema(schema.read_schema)
 run_query = with_current_schema(query.run_query)
 

@@ -120,6 +120,7 @@ class StatusReader:
         self._clock = clock
         self._checks_workers = checks_workers
         self._still_approves = still_approves
+        self._known_signers: dict[str, str] = {}
 
     def assume_worker(self) -> None:
         """Stop looking for heartbeats, because this process runs a worker, whose first one may be yet to come."""
@@ -321,6 +322,11 @@ class StatusReader:
 
             deadline_ms = approve_by_ms(conn, saga, saga.approvals[-1])
             view = replace(view, approval=replace(view.approval, expires_at_ms=deadline_ms))
+        if view.approval.rule:
+            from execution.views.rule_signers import rule_signers
+
+            signers = rule_signers(conn, saga.approvals[-1], self._known_signers)
+            view = replace(view, approval=replace(view.approval, rule_signers=signers))
         return view
 
     def _with_plan_details(

@@ -31,7 +31,8 @@ _BOOKKEEPING: Final = frozenset(
 )
 """The fields that `state` and `say_to_user` make unnecessary for a model."""
 _ONLY_FOR_ARTICLES: Final = frozenset({"live", "external_version"})
-_DISPENSABLE: Final = ("done", "error_code", "deduplicated", "url", "fix")
+_APPROVER: Final = ("approved_by", "rule", "rule_signed_by")
+_DISPENSABLE: Final = (*_APPROVER, "done", "error_code", "deduplicated", "url", "fix")
 
 
 def brief_tools(tools: Sequence[Tool]) -> list[Tool]:
@@ -71,6 +72,7 @@ def _status_line(document: Mapping[str, Any]) -> dict[str, Any]:
         line.setdefault("note", _HOW_TO_WAIT)  # some clients do not show a model the server's instructions
     if not line.get("deduplicated"):
         line.pop("deduplicated", None)
+    line |= {name: value for name, value in document.get("approval", {}).items() if name in _APPROVER}
     if why := document.get("approval", {}).get("why_manual"):
         line["why_manual"] = why
     if rejection := document.get("approval", {}).get("rejection"):

@@ -457,6 +457,9 @@ class ProposeProvisioning(StrictArguments):
     wait_seconds: WaitSeconds = 3
 
 
+ALL_CHANGES: Final = "*"
+
+
 class QueryCommandStatus(StrictArguments):
     """Arguments of query_command_status."""
 
@@ -473,7 +476,7 @@ class QueryCommandStatus(StrictArguments):
             "`detailed` adds every step to a status. Without an ID, it adds the names and limits that you may use."
         ),
     )
-    cursor: Annotated[str, Field(max_length=35, pattern=r"^([0-9]+|cmd_[0-9a-z]{26}(\.[0-9]+)?)$")] | None = Field(
+    cursor: Annotated[str, Field(max_length=36, pattern=r"^([0-9]+|cmd_[0-9a-z]{26}(\.[0-9]+)?)$")] | None = Field(
         default=None, description="The `cursor` of a result, to get its next page. Repeat the other arguments."
     )
     wait_seconds: int = Field(
@@ -503,6 +506,12 @@ class QueryCommandStatus(StrictArguments):
     search: Link | None = Field(
         default=None,
         description="Words or a URL to find on the whole site and in your proposals. It also narrows a `read`.",
+    )
+    changes: Annotated[Link, BeforeValidator(lambda given: ALL_CHANGES if given is True else given)] | None = Field(
+        default=None,
+        description=(
+            "Who changed a row, from what to what, and who approved. A table, `item 41`, a SKU, or `*` with an ID."
+        ),
     )
     post: Annotated[Link, BeforeValidator(lambda given: str(given) if type(given) is int else given)] | None = Field(
         default=None,

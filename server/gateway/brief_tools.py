@@ -13,7 +13,7 @@ from server.gateway.offers import ProposeTool
 from server.gateway.proposals import undo
 from server.gateway.proposals.plans import PlanTool
 from server.gateway.proposals.reason import with_reason
-from server.gateway.texts.tool_texts import QUERY, ToolText
+from server.gateway.texts.tool_texts import QUERY, ToolText, with_changes
 from server.gateway.wrapped import PROPOSES, WrappedProposeTool, WrappedQueryTool
 
 _PLAN: Final = (
@@ -46,6 +46,8 @@ def brief_texts(
     others = [text for text in texts if text.name not in short]
     if len(others) == 1 and "post" not in others[0].input_schema["properties"]:
         short[QUERY.name] = _own_tool(others[0], _STATUS, _STATUS_OPTIONS)
+        if "changes" in others[0].input_schema["properties"]:  # its name alone does not say what it takes
+            short[QUERY.name] = with_changes(short[QUERY.name])
     return [short.get(text.name, text) for text in texts]
 
 

@@ -57,6 +57,9 @@ class Approval(ResultModel):
     expires_at: str | None = None
     rejection: str | None = None
     rule: str | None = None
+    # Their names explain these, so they take no room in `tools/list`.
+    approved_by: SkipJsonSchema[list[str] | None] = None
+    rule_signed_by: SkipJsonSchema[str | None] = None
     why_manual: str | None = None
 
 
@@ -156,6 +159,14 @@ class CommandLine(ResultModel):
     undone_by: str | None = None
     waiting_for: str | None = None
     console_url: str | None = None
+    # Only a query for `changes` has these.
+    written_at: SkipJsonSchema[str | None] = None
+    proposed_by: SkipJsonSchema[str | None] = None
+    approved_by: SkipJsonSchema[list[str] | None] = None
+    rule: SkipJsonSchema[str | None] = None
+    rule_signed_by: SkipJsonSchema[str | None] = None
+    undoes: SkipJsonSchema[str | None] = None
+    caveat: SkipJsonSchema[str | None] = None
 
 
 class CommandStatus(ResultWithMedia):
@@ -206,7 +217,7 @@ class CommandStatus(ResultWithMedia):
     # These repeat the caller's own arguments, so a model needs no description of them.
     request_id: SkipJsonSchema[str | None] = None
     reason: SkipJsonSchema[str | None] = None
-    # Only a query by request ID has this, and its `note` explains it.
+    # Only a query by request ID or for `changes` has this, and its `note` explains it.
     commands: SkipJsonSchema[list[CommandLine] | None] = None
     approval: Approval
     waiting_for: WaitingFor | None = None
@@ -624,6 +635,8 @@ def _approval_result(view: CommandView) -> Approval:
         expires_at=format_time(approval.expires_at_ms),
         rejection=approval.rejection[:SENTENCE_CHARS_MAX] if approval.rejection else None,
         rule=approval.rule,
+        approved_by=approval.approvers or None,
+        rule_signed_by=approval.rule_signed_by,
         why_manual=approval.why_manual and shorten(approval.why_manual, SENTENCE_CHARS_MAX),
     )
 

@@ -24,6 +24,7 @@ from capabilities.token import Capability
 from execution.bus.signals import Signals
 from execution.core.calls.refusals import BASED_ON
 from execution.core.calls.requests import NamedRequest
+from execution.core.calls.tools import PAST_CHANGES
 from execution.core.command import Command
 from execution.core.principals import BOT_INFIX
 from execution.core.states import ApprovalState, Blocker
@@ -79,7 +80,7 @@ from server.gateway.results import (
 from server.gateway.sessions import session_in
 from server.gateway.texts.instructions import GENERAL_INSTRUCTIONS, INSTRUCTIONS, SERVICES_TOO, WRAPPED_TOO
 from server.gateway.texts.server_instructions import instructions_left_out, joined_instructions
-from server.gateway.texts.tool_texts import PROPOSE, PROVISION, QUERY, QUERY_WITHOUT_SITES, ToolText
+from server.gateway.texts.tool_texts import PROPOSE, PROVISION, QUERY, QUERY_WITHOUT_SITES, ToolText, with_changes
 from server.gateway.texts.waiting import (
     UNATTENDED_WAIT_S,
     ContinueAsTask,
@@ -212,6 +213,7 @@ class GatewayTools:
             offers = [BUILT_IN[action] for action in built_in_actions]
         self._offers: Sequence[ProposeTool] = offers
         self._queries = queries or ()
+        self._has_past_changes = reads is not None and any(name == PAST_CHANGES for _, name in reads.catalog.reads)
         self._links = DeliveredLinks()
         self._discovery = CommandDiscovery(gateway, self._offers, settings)
         self._handlers: dict[str, Callable[[IncomingToolCall], Awaitable[ResultModel]]] = {
@@ -223,10 +225,13 @@ class GatewayTools:
     @property
     def texts(self) -> tuple[ToolText, ...]:
         """The tools that are offered."""
+        status_tool = QUERY if self.gateway.offers(GrantAction.PUBLISH) else QUERY_WITHOUT_SITES
+        if self._has_past_changes:
+            status_tool = with_changes(status_tool)
         return (
             *(with_request_id(with_reason(with_based_on(offer))) for offer in self._offers),
             *(query.text for query in self._queries),
-            QUERY if self.gateway.offers(GrantAction.PUBLISH) else QUERY_WITHOUT_SITES,
+            status_tool,
         )
 
     def texts_for(self, caller: Caller) -> tuple[ToolText, ...]:
@@ -559,6 +564,8 @@ class GatewayTools:
             raise GatewayRefused(standard_refusal("invalid_argument", field=field, fix=fix))
         capability = await self.gateway.authorize_query(call.caller)
 
+        if arguments.changes is not None:
+            return await self._query_changes(arguments, capability, call, has_id=bool(id_fields))
         page = await later_page(self.gateway, arguments.cursor or "", capability)
         if page:
             return page
@@ -576,6 +583,25 @@ class GatewayTools:
             # As for a new command, a status from before the worker's next signal would only be thrown away.
             await self._wait_for_signal_or_poll(row.command_id, mark, waited_s=0.0, left_s=arguments.wait_seconds)
         return await self._query_one_command(arguments, capability, call, began_s)
+
+    async def _query_changes(
+        self, arguments: QueryCommandStatus, capability: Capability, call: IncomingToolCall, *, has_id: bool
+    ) -> CommandStatus | CommandList:
+        """Return the old and new values of one command, or those of all commands that changed a row."""
+        from server.gateway.queries.past_changes import PastChanges  # most gateways never need it
+
+        if self.reads is None or not self._has_past_changes:
+            fix = "No system of this installation has old and new values. Remove `changes`."
+            raise GatewayRefused(standard_refusal("invalid_argument", field="changes", fix=fix))
+        changes = PastChanges(self.reads, self._discovery, capability, arguments)
+        if not has_id:
+            return await changes.of_object()
+        plain = arguments.model_copy(update={"cursor": None})
+        status = await self._query_one_command(plain, capability, call, self._clock.awake_s())
+        view = await self.gateway.statuses.view(status.command_id) if isinstance(status, CommandStatus) else None
+        if view is None or not isinstance(status, CommandStatus):
+            return status
+        return await changes.added_to(status, view)
 
     async def _query_one_command(
         self, arguments: QueryCommandStatus, capability: Capability, call: IncomingToolCall, began_s: float

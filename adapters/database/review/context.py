@@ -14,7 +14,7 @@ from functools import cached_property, partial
 from typing import Any, Final
 
 from adapters.database.review.labels import has_masked_label, page_label_columns
-from adapters.database.review.naming import PROBABLY, Naming, records_author
+from adapters.database.review.naming import PROBABLY, Naming, identifiers, records_author
 from adapters.database.review.relatives import Relatives, estimate_key
 from adapters.database.review.telling_columns import (
     Kind,
@@ -93,6 +93,7 @@ class Contexts:
 
     def added_to(self, entry: Change, change: RowChange) -> Change:
         """Return a row's entry with its context. A row that only a cascade reaches has none."""
+        entry = replace(entry, identifiers=self.identifiers([change])[0])
         group = None if change.cause else self._groups.get(_event(change))
         if group is None:
             nulls = () if change.action == "update" else _null_fields(_fields(entry), change)
@@ -112,6 +113,10 @@ class Contexts:
     def _has_several_units(self) -> bool:
         """A cascade's rows can have their unit from any of the rows that lead to them."""
         return any(group.has_several_units for group in (*self._groups.values(), *self._cascades.values()))
+
+    def identifiers(self, changes: Sequence[RowChange]) -> list[dict[str, str]]:
+        """Return the values by which History finds each of one table's rows."""
+        return identifiers(self._relatives.labels.dialect, changes[0].table, list(map(self._relatives.row, changes)))
 
     def searched_texts(self, change: RowChange) -> dict[str, str]:
         """Return the unchanged values by which the page names and describes a row."""

@@ -63,13 +63,14 @@ class Entries:
         """
         rows = [change.before or change.row for change in changes]
         keys = row_keys(self.labels.dialect, changes[0].table, rows)
+        identifiers = self.contexts.identifiers(changes) if self.contexts else [{} for _ in changes]
         entries: list[Change] = []
         for (table, _), run in groupby(map(_for_approver, changes), attrgetter("table", "written")):
             alike = list(run)
             positions = slice(len(entries), len(entries) + len(alike))
             names = self.labels.names(table, rows[positions])
             contexts = [self.contexts.searched_texts(each) if self.contexts else {} for each in changes[positions]]
-            entries += self._entries(alike, names, keys[positions], contexts)
+            entries += self._entries(alike, names, keys[positions], contexts, identifiers[positions])
         return entries
 
     def _entries(
@@ -78,6 +79,7 @@ class Entries:
         names: Sequence[str],
         keys: Sequence[str],
         contexts: Sequence[dict[str, str]],
+        identifiers: Sequence[dict[str, str]],
     ) -> list[Change]:
         first = changes[0]
         if _is_plain_update(first) and not self.alters_nothing:
@@ -93,12 +95,15 @@ class Entries:
                         before=before,
                         after=after,
                         context=context,
+                        identifiers=own,
                     )
-                    for name, key, before, after, context in zip(names, keys, old, new, contexts, strict=True)
+                    for name, key, before, after, context, own in zip(
+                        names, keys, old, new, contexts, identifiers, strict=True
+                    )
                 ]
         return [
-            self._entry(change, name, key, context=context | self._reference_labels(change))
-            for change, name, key, context in zip(changes, names, keys, contexts, strict=True)
+            self._entry(change, name, key, context=context | self._reference_labels(change), identifiers=own)
+            for change, name, key, context, own in zip(changes, names, keys, contexts, identifiers, strict=True)
         ]
 
     def _reference_labels(self, change: RowChange) -> dict[str, str]:
@@ -122,7 +127,13 @@ class Entries:
         return sides
 
     def _entry(
-        self, change: RowChange, name: str, key: str, irreversible: str = "", context: dict[str, str] | None = None
+        self,
+        change: RowChange,
+        name: str,
+        key: str,
+        irreversible: str = "",
+        context: dict[str, str] | None = None,
+        identifiers: dict[str, str] | None = None,
     ) -> Change:
         """Without a `context`, foreign keys have their labels in their values."""
         cautions = []
@@ -163,6 +174,7 @@ class Entries:
             whole=whole,
             context=context or {},
             plain_values=plain_values,
+            identifiers=identifiers or {},
         )
 
     def _plain_values(self, change: RowChange, old: dict[str, Any], new: dict[str, Any]) -> dict[str, tuple[Any, Any]]:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 from typing import Final
 
-from adapters.database.review.labels import is_person, personal_name_columns
+from adapters.database.review.labels import is_person, page_label_columns, personal_name_columns
 from adapters.database.review.relatives import Relative, Relatives
 from adapters.database.review.telling_columns import (
     Kind,
@@ -20,13 +20,16 @@ from adapters.database.review.telling_columns import (
 )
 from adapters.database.rows.catalog import ForeignKey, Table
 from adapters.database.rows.changes import Row
-from adapters.database.rows.display import joined, row_name
+from adapters.database.rows.dialect import Dialect
+from adapters.database.rows.display import joined, row_name, shown_column_safely
 from adapters.database.rows.timestamps import words
 
 PROBABLY: Final = " (probably)"
 _OWNERS_MAX: Final = 2
 _DISTINCTIONS_MAX: Final = 2
 _DISTINCTION_CHARS_MAX: Final = 30
+_IDENTIFIERS_MAX: Final = 3
+_IDENTIFIER_CHARS_MAX: Final = 80
 _AUTHORSHIP: Final = re.compile(r".* by( id)?|(creat|updat|modif|edit)\w+( user)?( id)?")
 
 
@@ -42,6 +45,26 @@ def _importance(table: Table, key: ForeignKey) -> tuple[bool, ...]:
     is_side = any(set(key.columns) <= set(columns) for columns in uniques)
     is_required = all(table.columns[name].is_required for name in key.columns)
     return not is_side, records_author(key), not is_required
+
+
+def identifiers(dialect: Dialect, table: Table, rows: Sequence[Row]) -> list[dict[str, str]]:
+    """Return the values by which people know each row, such as its name and its SKU, without secrets."""
+    found: list[dict[str, str]] = [{} for _ in rows]
+    for name in identifying_columns(table):
+        positions = [position for position, row in enumerate(rows) if isinstance(row.get(name), str)]
+        values = [rows[position][name] for position in positions]
+        texts = shown_column_safely(dialect, table, name, values, _IDENTIFIER_CHARS_MAX)
+        for position, text in zip(positions, texts, strict=True):
+            if text != "":
+                found[position][name] = str(text)
+    return found
+
+
+@lru_cache(maxsize=256)
+def identifying_columns(table: Table) -> list[str]:
+    """Return the readable columns that have a row's name or its codes."""
+    labels = personal_name_columns(table) or page_label_columns(table)[:1]
+    return list(dict.fromkeys([*labels, *identifier_columns(table)]))[:_IDENTIFIERS_MAX]
 
 
 class Naming:

@@ -94,6 +94,10 @@ class Dialect(Part):
         """Like `read`, for the value that an expression gives a column."""
         return self.read(self.assigned(sql, column), column)
 
+    def from_shown(self, text: str) -> str:
+        """Return a stored value that a lookup takes for the one that `show` gave as this text."""
+        return text
+
     def fitted(self, value: str, column: Column) -> str:
         """Complete the conversion of a new value where SQL cannot. Raises Misfit."""
         return value

@@ -77,6 +77,9 @@ class SqliteDialect(Dialect):
             case _:
                 return text
 
+    def from_shown(self, text: str) -> str:
+        return f"t{text}"  # the column's affinity converts it
+
     def content(self, value: str, column: Column) -> bytes | None:
         if value[0] == "t":
             return value[1:].encode()

@@ -24,7 +24,10 @@ def pack(changes: Sequence[Change], mask: Callable[[str], str]) -> str:
     """Return the compressed list, or an empty string if it is too large. `mask` removes secrets from a text."""
     packed = _pack(changes, mask)
     if not packed and any(change.context for change in changes):
-        return _pack([replace(change, context={}) for change in changes], mask)
+        changes = [replace(change, context={}) for change in changes]
+        packed = _pack(changes, mask)
+    if not packed and any(change.identifiers for change in changes):
+        return _pack([replace(change, identifiers={}) for change in changes], mask)
     return packed
 
 
@@ -49,7 +52,7 @@ def _pack(changes: Sequence[Change], mask: Callable[[str], str]) -> str:
 
 
 def _longest_value(rows: Iterable[list[Any]]) -> int:
-    sides = [side for row in rows for side in row[4:]]
+    sides = [side for row in rows for side in row[4:7]]
     fields = [value for side in sides if isinstance(side, dict) for value in side.values()]
     return max((len(value) for value in sides + fields if isinstance(value, str)), default=0)
 
@@ -58,7 +61,11 @@ def _row(change: Change, mask: Callable[[str], str], chars_max: int) -> list[Any
     before = _cut(change.before, mask, chars_max)
     after = _cut(change.after, mask, chars_max)
     row = [change.action, mask(change.kind), mask(change.name), mask(change.key), before, after]
-    return [*row, _cut(change.context, mask, chars_max)] if change.context else row
+    if change.context or change.identifiers:
+        row.append(_cut(change.context, mask, chars_max))
+    if change.identifiers:  # a part of one would find nothing
+        row.append(_cut(change.identifiers, mask, sys.maxsize))
+    return row
 
 
 def _cut(value: ChangeValue, mask: Callable[[str], str], chars_max: int) -> Any:
@@ -88,9 +95,10 @@ def unpack(results: Iterable[Mapping[str, Any]]) -> list[Change]:
             key=key,
             before=_side(before),
             after=_side(after),
-            context=context[0] if context else {},
+            context=optional[0] if optional else {},
+            identifiers=optional[1] if len(optional) > 1 else {},
         )
-        for action, kind, name, key, before, after, *context in _packed_rows(results)
+        for action, kind, name, key, before, after, *optional in _packed_rows(results)
     ]
 
 

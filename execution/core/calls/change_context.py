@@ -51,6 +51,8 @@ def context_json(changes: ChangeList, listed_max: int, mask: Callable[[str], str
             }
         if plain_values := _plain_values(change, mask):
             entry["plain_values"] = plain_values
+        if change.identifiers:
+            entry["identifiers"] = _masked(change.identifiers, mask)
         entries.append(entry)
     if not (highlights or any(entries)):
         return None

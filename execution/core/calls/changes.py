@@ -20,6 +20,7 @@ CONTEXT_ATTRIBUTES: Final = (
     "opaque_fields",
     "headline",
     "plain_values",
+    "identifiers",
 )
 """The attributes of a `Change` that only approvers get. They are stored apart from the list, and never compared."""
 _NUMBER: Final = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?(e[+-]?[0-9]+)?")
@@ -104,6 +105,7 @@ class Change:
         opaque_fields: The fields that are never totalled or quoted above a list, such as references to other objects.
         headline: Remit's own connectors give it to one of the objects to which the same thing happens.
         plain_values: For exports, the old and the new value of each field that a row shows with a label.
+        identifiers: The fields by which people know the object, such as `{"sku": "MUG-1"}`. History finds it by them.
     """
 
     kind: str
@@ -124,6 +126,7 @@ class Change:
     opaque_fields: tuple[str, ...] = field(default=(), compare=False, repr=False)
     headline: Headline | None = field(default=None, compare=False, repr=False)
     plain_values: Mapping[str, Sequence[Any]] = field(default_factory=dict, compare=False, repr=False)
+    identifiers: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

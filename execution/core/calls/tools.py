@@ -25,6 +25,7 @@ REFUSED_REQUESTS: Final = {
 SETS_STATE: Final = "sets_state"
 """In the frozen plan of a connector's call, whether making it twice has the same result as making it once."""
 TABLE_LOOKUP: Final = "find-tables"
+PAST_CHANGES: Final = "past-changes"
 PLAN_DRY_RUN: Final = "preview-plan"
 """The read that previews a plan's calls on one connector. No tool of a connector has a hyphen."""
 BASE_PREFIX: Final = "read-"

@@ -358,6 +358,9 @@ class Connector:
         is_recorded: Lets the audit notice a write or an undo that a restore of the system has lost. It takes the
             client, the `Result` and the time in milliseconds at which the command finished, and returns whether the
             system still has its record of that write. It raises `Conflict` if the system can no longer tell.
+        readable_changes: Lets agents ask for the old and new values of earlier commands. It runs as a read, whose
+            `call.args` is a list of `Change` as approvers saw them. For each it returns None, or a `Change` with only
+            what the connector's reads would show now. Agents get its `name`, `identifiers`, `before` and `after`.
 
     Raises:
         DefinitionError: The connector is invalid.
@@ -377,6 +380,7 @@ class Connector:
     follow: Callable[[Any], object] | None = None
     decide: Callable[[Any, str, bool], object] | None = None
     is_recorded: Callable[[Any, Result, int], object] | None = None
+    readable_changes: _Function | None = None
 
     def __post_init__(self) -> None:
         if not self.tools or len(self.reads) + len(self.writes) != len(self.tools):

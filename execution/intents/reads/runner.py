@@ -13,6 +13,7 @@ from collections import defaultdict
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from copy import copy
+from dataclasses import replace
 from functools import cached_property, partial
 from typing import Any, Final
 
@@ -60,7 +61,7 @@ class ReadRunner:
         self._purged_until_ms = 0
         self._env = env
         self._idle = idle or IdlePoll((), env.clock.now_ms)
-        self._ports = ports
+        self._ports = replace(ports, journal=env.store)
         self._known = {*env.catalog.reads, reads.RECHECK}  # any saga can have a review to look up
         self._running: set[asyncio.Task[None]] = set()
         self._turns = defaultdict[str, asyncio.Semaphore](lambda: asyncio.Semaphore(PER_SYSTEM_MAX))

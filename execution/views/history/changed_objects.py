@@ -15,6 +15,7 @@ from execution.core.calls.all_changes import unpack
 from execution.core.calls.attachments import full_receipt
 from execution.core.calls.changes import Change, ChangeAction, ChangeValue, field_json
 from execution.core.calls.check_fields import PreviewData
+from execution.core.calls.page_names import identifiers_of, labels_of
 from execution.core.calls.read_back import NEW_KEYS, expand_keys
 from execution.core.calls.signed_changes import signed_changes
 from execution.core.command import SagaState, parse_receipt
@@ -35,6 +36,8 @@ _UUID_DIGITS: Final = re.compile(r"\b[0-9a-f]{32}\b")
 _COUNT: Final = re.compile(r": [\d,]+ (more )?rows?( that cannot be shown| not shown)?$")
 """Follows the table's name in an entry that only counts rows."""
 _SECTION: Final = re.compile(rf"^@@ (?:{'|'.join(ChangeAction)}) .* @@$", re.MULTILINE)
+_LONG_NUMBER_DIGITS: Final = 8
+_BARE_NUMBER_DIGITS: Final = 4
 _UNLISTED: Final = "(unlisted) "
 """Starts the name of a table or kind of which a command only counted some objects. No search text has parentheses."""
 
@@ -58,7 +61,7 @@ class ChangedObject:
 
     def contains(self, text: str) -> bool:
         """Whether the name or a changed value has these normalized words."""
-        values = normalize(" ".join([self.change.name, *self.lines()]))
+        values = normalize(" ".join([self.change.name, self.change.full_name, *self.lines()]))
         return has_words(with_plain_i(values), with_plain_i(text))
 
 
@@ -87,7 +90,12 @@ def _add_new_keys(objects: list[ChangedObject], table: str, assigned: Mapping[st
     listed = [index for index, each in enumerate(objects) if each.change.name.startswith(unnamed)]
     if len(names) == len(listed) == 1 and not assigned["more"]:
         row = objects[listed[0]]
-        change = replace(row.change, key=names[0], name=names[0] + row.change.name.removeprefix(unnamed))
+        change = replace(
+            row.change,
+            key=names[0],
+            name=row.change.name.replace(unnamed, names[0], 1),
+            full_name=row.change.full_name.replace(unnamed, names[0], 1),
+        )
         objects[listed[0]] = replace(row, change=change)
         return
     changes = [Change(kind=_ROW, name=name, key=name, action=ChangeAction.CREATE) for name in names]
@@ -97,9 +105,15 @@ def _add_new_keys(objects: list[ChangedObject], table: str, assigned: Mapping[st
 
 
 def _objects_of_result(data: Mapping[str, Any]) -> list[ChangedObject]:
-    if every := unpack([data]):
-        return [ChangedObject(change) for change in every]
     changes = signed_changes([data]).changes
+    if every := unpack([data]):
+        full_names = {change.name: change.full_name for change in changes if change.full_name}
+        return [
+            ChangedObject(
+                replace(change, full_name=full_names[change.name]) if _has_own(change, full_names) else change
+            )
+            for change in every
+        ]
     diff = PreviewData.of(data).diff or ""
     sections = _SECTION.split(diff)[1:]
     if not sections and len(changes) == 1:
@@ -107,6 +121,11 @@ def _objects_of_result(data: Mapping[str, Any]) -> list[ChangedObject]:
     sections += [""] * len(changes)
     paired = zip(changes, sections, strict=False)
     return [ChangedObject(change, section) for change, section in paired if change.action is not ChangeAction.UNKNOWN]
+
+
+def _has_own(change: Change, full_names: Mapping[str, str]) -> bool:
+    """New rows can all have one name, so a full name may be that of another."""
+    return change.action is not ChangeAction.CREATE and change.name in full_names
 
 
 def _value_lines(sign: str, value: ChangeValue) -> list[str]:
@@ -124,7 +143,7 @@ def names_of(change: Change) -> set[str]:
 def _spelled_names(change: Change) -> set[str]:
     if change.kind == _ROW:
         names = {*_row_names(change.key or _COUNT.sub("", change.name)), _without_column_names(change.key)} - {""}
-        return names | set(map(_with_uuid_hyphens, names))
+        return names | set(map(_with_uuid_hyphens, names)) | _names_on_page(change)
     paths = [path for name in (change.key or change.name, change.destination) for path in _path_endings(name)]
     return {normalize(f"{kind} {path}") for kind in ("", change.kind) for path in ("", *paths)} - {""}
 
@@ -136,6 +155,23 @@ def _row_names(name: str) -> Iterator[str]:
     yield normalize(head)
     yield normalize(" ".join([head, *parenthesized[:1]]))
     yield normalize(name)
+
+
+def _names_on_page(change: Change) -> set[str]:
+    """Return the row's labels and identifiers, by themselves and after its table's name."""
+    labels = labels_of(change)
+    identifiers = identifiers_of(change)
+    texts = {*labels, *identifiers.values()}
+    if isinstance(change.after, Mapping):  # the change may give it another one
+        texts.update(str(change.after[name]) for name in identifiers if isinstance(change.after.get(name), str | int))
+    table = change.key.partition(" ")[0]
+    names = {normalize(f"{change.key} {label}") for label in labels}
+    for text in filter(None, map(normalize, texts)):
+        if not text.isdecimal() or len(text) >= _BARE_NUMBER_DIGITS:
+            names.add(text)
+        if not text.isdecimal() or len(text) >= _LONG_NUMBER_DIGITS:  # a shorter number would pass for a key
+            names.add(f"{normalize(table)} {text}")
+    return names
 
 
 def _without_column_names(key: str) -> str:

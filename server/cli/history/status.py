@@ -559,7 +559,9 @@ def _headline_fields(view: CommandView) -> list[tuple[str, object]]:
         ("waiting for", f"{describe_wait(waiting)} since {format_timestamp(waiting.since_ms)}" if waiting else None),
         ("approval", f"{view.approval.state} {view.approval.content_hash or ''}".strip()),
         ("approvals", view.approval.progress),
+        ("approved by", None if view.approval.progress else ", ".join(view.approval.approvers) or None),
         ("approval rule", view.approval.rule or view.approval.why_manual),
+        ("rule signed by", view.approval.rule_signed_by),
         ("key", view.idempotency_key),
     ]
     if wrapped_tool_name(view.intent):  # its key is a digest, which --json has

@@ -12,10 +12,12 @@ from execution.catalog import Place, ServerTool, ToolServer
 from execution.intents.connectors.definition import Connector, Read, Write
 from execution.intents.model import DefinitionError
 from execution.intents.user_code import UserCodeError, catch_user_errors
+from execution.ports.reads import ReadOperation
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError
 from server.intents.connectors.arguments import ToolModel
 from server.intents.connectors.clients import ConnectorClients
 from server.intents.connectors.dry_runs import dry_run_reads
+from server.intents.connectors.past_changes import past_change_operations
 from server.intents.connectors.reads import read_operation
 from server.intents.connectors.table_lookup import table_lookup_reads
 from server.intents.connectors.writes import WriteTool
@@ -52,11 +54,15 @@ def _compile(config: Config, name: str, connector: Connector, places: Mapping[st
     with catch_user_errors(f"naming the target of {name}"):
         targets = {place: str(connector.target(each.settings)) for place, each in places.items()}
     reads = [*connector.reads, *dry_run_reads(offered), *table_lookup_reads(connector)]
+
+    def operation_of(read: Read) -> ReadOperation:
+        return read_operation(name, _read_key(read, connector), read, places)
+
     return ToolServer(
         grant=name,
         systems=(name,),
         intents=tuple(each.catalog_entry(limits) for each in writes),
-        reads=tuple(read_operation(name, _read_key(read, connector), read, places) for read in reads),
+        reads=(*map(operation_of, reads), *past_change_operations(name, connector, operation_of)),
         tools=tools,
         ports=partial(ConnectorClients, name, connector, places),
         instructions=_READ_ONLY if is_read_only else connector.instructions,

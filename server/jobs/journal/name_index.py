@@ -3,35 +3,24 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
 from execution.core.calls.attachments import sealed_digest
 from execution.store.commands import registry
-from execution.store.commands.registry import PageCursor
-from execution.store.connection import Connection
 from execution.store.objects import name_index
 from execution.store.objects.name_index import RootRow, Write
 from execution.views.history.changed_objects import changed_objects, indexed_names
+from execution.views.history.named_writes import JOB, load_progress
 from server.jobs import schedule
 from server.jobs.journal.search_blocks import build_search_blocks
 from server.runtime.installation import Installation
 
-JOB: Final = "name index"
 EVERY_S: Final = 300.0
 SETTLED_MS: Final = 300_000
 """Proposals can commit out of order, so the index stays this far behind. A search reads newer commands directly."""
 COMMANDS_PER_BATCH: Final = 200
 NAMES_PER_TRANSACTION: Final = 2_000
-
-
-@dataclass(frozen=True, slots=True)
-class IndexProgress:
-    """All commands up to `last` are indexed. `unfinished` has the indexed version of those that can still change."""
-
-    last: PageCursor = field(default_factory=lambda: PageCursor(created_at_ms=0, command_id=""))
-    unfinished: dict[str, int] = field(default_factory=dict)
 
 
 async def index_periodically(at: Installation) -> None:
@@ -41,15 +30,6 @@ async def index_periodically(at: Installation) -> None:
         await build_search_blocks(at.store)
         while await index_next_batch(at):
             pass
-
-
-def load_progress(conn: Connection, tenant: str, now_ms: int) -> IndexProgress:
-    """Return how far the index is. If the clock has been set back, it starts again."""
-    state = schedule.load_state(conn, f"{JOB} {tenant}")
-    if not state or state["created_at_ms"] > now_ms:
-        return IndexProgress()
-    last = PageCursor(created_at_ms=state["created_at_ms"], command_id=state["command_id"])
-    return IndexProgress(last, state["unfinished"])
 
 
 async def index_next_batch(at: Installation) -> bool:

@@ -8,6 +8,7 @@ from typing import Any
 
 from execution.core.calls.all_changes import count_cut_values
 from execution.core.calls.changes import Change, field_json
+from execution.core.calls.page_names import page_name
 from execution.plans.preview import Preview
 from execution.store.commands.groups import load_document
 from execution.store.connection import Connection
@@ -54,6 +55,7 @@ def matching(changes: Iterable[Change], text: str) -> list[Change]:
 def _texts(change: Change) -> Iterator[str]:
     yield change.name
     yield from change.context.values()
+    yield from change.identifiers.values()
     for side in (change.before, change.after):
         for name, value in as_fields(side).items():
             yield from (name, _plain(value))
@@ -67,6 +69,7 @@ def as_csv(changes: Iterable[Change]) -> bytes:
     """Return one line for each field of each object, as UTF-8 with the byte order mark that Excel needs."""
     rows = [["action", "object", "field", "before", "after"]]
     for change in changes:
+        shown_name = page_name(change)
         for name, before, after in list(csv_fields(change)) or [("", "", "")]:
-            rows.append([*map(text_cell, [change.action.value, change.name, name]), before, after])
+            rows.append([*map(text_cell, [change.action.value, shown_name, name]), before, after])
     return as_spreadsheet(rows)

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Final
 
 from execution.core.calls.attachments import is_erased
+from execution.core.calls.page_names import page_name
 from execution.core.calls.requests import reason_of
 from execution.core.calls.undo import undoes
 from execution.core.command import Command, SagaState
@@ -24,15 +25,21 @@ from execution.store.objects.search import with_plain_i
 from execution.text.plurals import plural
 from execution.views.history.changed_objects import (
     ChangedObject,
-    changed_objects,
     indexed_names,
     is_counted,
     names_of,
     names_to_look_up,
     normalize,
 )
+from execution.views.history.named_writes import (
+    UNINDEXED_MAX,
+    load_objects,
+    unindexed_roots,
+    writes_before,
+    writes_by_name,
+)
 from execution.views.results.change_lists import PAST
-from server.jobs.journal.name_index import index_next_batch, load_progress
+from server.jobs.journal.name_index import index_next_batch
 from server.operations.history.lookup import find_status
 from server.permissions.viewer import ADMINISTRATOR, Viewer
 from server.runtime.installation import Installation
@@ -40,15 +47,14 @@ from server.runtime.installation import Installation
 RECENT_MAX: Final = 100
 """How many of the newest commands are also searched by label and by value."""
 SCOPE: Final = (
-    "Remit finds the objects that a write listed for its approver: a table, a row such as customer 41, a kind and name "
-    "such as Deployment shop/web, or a file's path. It also finds a request ID. If nothing matches, it searches the "
-    f"labels, changed values and reasons of the last {RECENT_MAX} commands. "
+    "Remit finds the objects that a write listed for its approver: a table, a row such as customer 41, a row's name or "
+    "SKU, a kind and name such as Deployment shop/web, or a file's path. It also finds a request ID. If nothing "
+    f"matches, it searches the labels, changed values and reasons of the last {RECENT_MAX} commands. "
     "It does not search arguments, SQL, erased commands, proposals that never ran, "
     "rows that only a trigger changed, or changes made outside Remit."
 )
 INCOMPLETE: Final = "Remit is still indexing the history, so changes may be missing. Search again to continue."
 _BATCHES_MAX: Final = 10
-_UNINDEXED_MAX: Final = 2_000
 _FILTERED_MAX: Final = 2_000
 """How many writes of an object are checked for someone who may see only some of them."""
 _OBJECTS_SHOWN_MAX: Final = 3
@@ -108,7 +114,9 @@ async def search_changes(
         return ChangeSearch()
     unindexed = await _update_index(at)
     names = names_to_look_up(wanted)
-    named = await _writes_by_name(at, names, unindexed, before, limit + 1 if viewer.sees_all else _FILTERED_MAX)
+    named = await writes_by_name(
+        at.store, at.tenant, names, unindexed, before, limit + 1 if viewer.sees_all else _FILTERED_MAX
+    )
     named.update(await at.store.read(partial(_writes_of_request, at.tenant, text, before)))
     writes = await _visible_writes(at, viewer, named)
     if not writes:
@@ -120,7 +128,7 @@ async def search_changes(
     return ChangeSearch(
         changes=[await _describe(at, write, wanted, viewer) for write in page],
         older=page[-1].position if len(writes) > limit else "",
-        is_complete=len(unindexed) < _UNINDEXED_MAX,
+        is_complete=len(unindexed) < UNINDEXED_MAX,
     )
 
 
@@ -128,7 +136,7 @@ async def recent_writers(at: Installation, names: Collection[str], *, limit: int
     """Return the IDs of the commands that last wrote the objects with these normalized names."""
     if not names:
         return set()
-    writes = await _writes_by_name(at, names, await _update_index(at), NEWEST, limit)
+    writes = await writes_by_name(at.store, at.tenant, names, await _update_index(at), NEWEST, limit)
     return {write.command_id for write in writes}
 
 
@@ -137,7 +145,7 @@ async def _update_index(at: Installation) -> list[RootRow]:
     for _ in range(_BATCHES_MAX):
         if not await index_next_batch(at):
             break
-    return await at.store.read(partial(_unindexed_roots, at))
+    return await at.store.read(partial(unindexed_roots, tenant=at.tenant, now_ms=at.clock.now_ms()))
 
 
 async def _visible_writes(at: Installation, viewer: Viewer, writes: set[Write]) -> set[Write]:
@@ -148,28 +156,9 @@ async def _visible_writes(at: Installation, viewer: Viewer, writes: set[Write]) 
     )
 
 
-def _unindexed_roots(at: Installation, conn: Connection) -> list[RootRow]:
-    last = load_progress(conn, at.tenant, at.clock.now_ms()).last
-    return name_index.roots_after(conn, at.tenant, last, _UNINDEXED_MAX)
-
-
-async def _writes_by_name(
-    at: Installation, names: Collection[str], unindexed: Sequence[RootRow], before: str, limit: int
-) -> set[Write]:
-    found: set[Write] = set()
-    for name in names:
-        find = partial(name_index.find, tenant=at.tenant, name=name, before=before, limit=limit)
-        found.update(await at.store.read(find))
-    for write in _writes_before(unindexed, before):
-        _, objects = await _load(at, write)
-        if not (await asyncio.to_thread(indexed_names, objects)).isdisjoint(names):
-            found.add(write)
-    return found
-
-
 def _writes_of_request(tenant: str, request_id: str, before: str, conn: Connection) -> list[Write]:
     command_ids = [root.command_id for root in requests.search(conn, tenant, request_id)]
-    return _writes_before(name_index.roots_by_id(conn, command_ids), before) if command_ids else []
+    return writes_before(name_index.roots_by_id(conn, command_ids), before) if command_ids else []
 
 
 async def _reason_contains(at: Installation, saga: SagaState, wanted: str) -> bool:
@@ -181,21 +170,11 @@ async def _reason_contains(at: Installation, saga: SagaState, wanted: str) -> bo
 async def _writes_by_value(at: Installation, wanted: str, before: str) -> set[Write]:
     recent = await at.store.read(partial(name_index.newest_roots, tenant=at.tenant, limit=RECENT_MAX))
     found = set()
-    for write in _writes_before(recent, before):
-        saga, objects = await _load(at, write)
+    for write in writes_before(recent, before):
+        saga, objects = await load_objects(at.store, write.command_id)
         if await asyncio.to_thread(_containing, objects, wanted) or await _reason_contains(at, saga, wanted):
             found.add(write)
     return found
-
-
-def _writes_before(rows: Sequence[RootRow], before: str) -> list[Write]:
-    writes = [Write(row.written_at_ms, row.command_id) for row in rows if row.written_at_ms is not None]
-    return [write for write in writes if write.position < before]
-
-
-async def _load(at: Installation, write: Write) -> tuple[SagaState, list[ChangedObject]]:
-    saga = await at.store.read(lambda conn: registry.load_saga(conn, write.command_id))
-    return saga, await asyncio.to_thread(changed_objects, saga)
 
 
 def _containing(objects: Sequence[ChangedObject], wanted: str) -> list[ChangedObject]:
@@ -203,7 +182,7 @@ def _containing(objects: Sequence[ChangedObject], wanted: str) -> list[ChangedOb
 
 
 async def _describe(at: Installation, write: Write, wanted: str, viewer: Viewer) -> FoundChange:
-    saga, objects = await _load(at, write)
+    saga, objects = await load_objects(at.store, write.command_id)
     shown, note = await asyncio.to_thread(_matching_objects, objects, wanted)
     if not objects and not is_erased(saga):
         note = ""  # it was found by its request ID or reason, and its tool lists no objects
@@ -250,7 +229,7 @@ def _summarize(found: ChangedObject) -> ObjectSummary:
     shown = [line if len(line) <= _LINE_CHARS_MAX else f"{line[:_LINE_CHARS_MAX]}…" for line in lines]
     if len(shown) > _LINES_SHOWN_MAX:
         shown[_LINES_SHOWN_MAX:] = ["…"]
-    name = f"{change.kind} {change.name}"
+    name = f"{change.kind} {page_name(change)}"
     if change.destination:
         name += f" to {change.destination}"
     return ObjectSummary(action=PAST[change.action], name=name, lines=tuple(shown))

@@ -21,6 +21,7 @@ async def test_a_plan_starts_only_if_every_statement_is_within_the_rules_facts(d
         await agent.read("shop_sql", sql="SELECT * FROM product WHERE id < 3")
         covered = await agent.plan(*updates((1, "stock = stock + 1"), (1, "stock = 20"), (2, "stock = 7")))
         assert covered["state"] == "SUCCESS", covered
+        assert covered["approval"]["rule_signed_by"] == "olivia"
         other = await agent.plan(*updates((3, "stock = 1"), (3, "price = 1")))
     assert other["state"] == "AWAITING_APPROVAL"
     assert "this value of columns" in other["approval"]["why_manual"]

@@ -10,7 +10,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from execution.core.calls.attachments import AGENT_REASON, full_params
-from execution.core.calls.batches import runs_in_batches, shortfall_of
+from execution.core.calls.batches import runs_in_batches
 from execution.core.calls.requests import request_id_of
 from execution.core.command import SagaState
 from execution.core.events import EventType, FactType, JournalEvent
@@ -29,6 +29,7 @@ from execution.store.objects import name_index
 from execution.store.objects.name_index import RootRow
 from execution.store.objects.search import with_plain_i
 from execution.text.timestamps import format_timestamp
+from execution.views.history.caveats import caveat_of
 from execution.views.history.changed_objects import (
     ChangedObject,
     changed_objects,
@@ -37,8 +38,8 @@ from execution.views.history.changed_objects import (
     names_to_look_up,
     normalize,
 )
+from execution.views.history.stored_values import written_rows
 from execution.views.results.batches import describe_count
-from execution.views.results.read_back import is_only_accepted, notices_of, was_merged, was_stored_differently
 from server.jobs.journal.archive import load_saga_events
 from server.operations.history.audit.entry import Entry, Match, system_name
 from server.operations.history.audit.query import AuditQuery
@@ -189,9 +190,11 @@ class CommandEntries:
             written = replace(written, approved_by=", ".join(approvers))
             if any(root.created_at_ms < at_ms <= row.written_at_ms for at_ms in self.restores_ms):
                 written = replace(written, remark=f"{_RESTORED} {written.remark}".strip())
-            if reservation := _reservation(saga, view):
-                written = replace(written, match=Match.POSSIBLE, remark=f"{reservation} {written.remark}".strip())
-            entries += await asyncio.to_thread(lambda: list(value_entries(written, relevance.objects)) or [written])
+            if caveat := caveat_of(saga, view):
+                written = replace(written, match=Match.POSSIBLE, remark=f"{caveat} {written.remark}".strip())
+            rows = await self.at.store.read(partial(written_rows, saga=saga)) if relevance.objects else ()
+            lines = value_entries(written, relevance.objects, rows)
+            entries += await asyncio.to_thread(list, lines) or [written]
         return entries
 
 
@@ -224,24 +227,6 @@ def _marking_emergencies(saga: SagaState, approvers: Sequence[str]) -> list[str]
     signatures = {name.removeprefix(PERSON): signature for each in saga.approvals for name, signature in each.given}
     names = (name.removeprefix(PERSON) for name in approvers)
     return [f"{name} (emergency)" if emergency_note(signatures.get(name, "")) else name for name in names]
-
-
-def _reservation(saga: SagaState, view: CommandView) -> str:
-    """Say why the approved values, which the export lists, may not be what was written."""
-    if view.progress:
-        extent = "It stopped after" if saga.root.is_terminal else "It has not finished, and so far has changed"
-        return f"{extent} {describe_count(view.progress)}. The rows and counts here are those that were approved."
-    if not saga.root.is_terminal:
-        return "It has sent a write and has not finished, so the outcome is not known yet."
-    if not view.has_succeeded:
-        return "It sent a write and did not succeed, so the change may not have been made."
-    if shortfall := shortfall_of(saga):
-        return " ".join([f"It {shortfall.outcome}.", *notices_of(saga)])
-    if was_stored_differently(saga):
-        return " ".join(["After the write, the system did not show all that was approved.", *notices_of(saga)])
-    if is_only_accepted(saga) or was_merged(saga):
-        return " ".join(notices_of(saga))
-    return ""
 
 
 def _relevance_of_objects(objects: Sequence[ChangedObject], name: str) -> _Relevance | None:
