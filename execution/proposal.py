@@ -17,6 +17,7 @@ from execution.core.kinds import kind_of
 from execution.core.plans.references import Reference
 from execution.core.plans.selection import Selected
 from execution.text.phrases import join_phrases, phrase
+from execution.text.plurals import and_more, count_of
 
 if TYPE_CHECKING:
     from execution.core.calls.choices import Choice
@@ -527,6 +528,22 @@ class StatusMessage:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class UndonePart:
+    """An undo that has put back the `count` rows that it named. `rows` has the first names, unless they were erased."""
+
+    command_id: str
+    count: int
+    rows: tuple[str, ...]
+
+    @property
+    def listed(self) -> str:
+        """Text such as `orders 7, orders 9 and 43 more`."""
+        if not self.rows:
+            return count_of(self.count, "row")
+        return ", ".join(self.rows) + and_more(self.count - len(self.rows))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CommandView:
     """The status of a command. It claims only what the journal proves.
 
@@ -630,6 +647,10 @@ class CommandView:
     undone_by: str | None = None
     is_partly_undone: bool = False
     """That undo has ended without some of its steps."""
+    undone_parts: tuple[UndonePart, ...] = ()
+    """The undos that have put back some of its rows, until it has `undone_by`."""
+    leaves_rest: bool = False
+    """It is an undo of some rows, after which its command is not wholly undone."""
     readiness: str | None = None
     """How a stored write is doing: pending, ready, stuck or reverted. None if there is nothing to report."""
     progress: ProgressView | None = None
@@ -687,8 +708,18 @@ class CommandView:
 
     @property
     def undone_label(self) -> str:
-        """How lists describe a command that has `undone_by`."""
-        return "partly undone" if self.is_partly_undone else "undone"
+        """How lists describe a command that has `undo_ids`."""
+        return "partly undone" if self.is_partly_undone or self.undone_parts else "undone"
+
+    @property
+    def listed_parts(self) -> str:
+        """Text such as `cmd_… (orders 7, orders 9)` for each of `undone_parts`."""
+        return "; ".join(f"{part.command_id} ({part.listed})" for part in self.undone_parts)
+
+    @property
+    def undo_ids(self) -> str:
+        """Lists the commands that have undone it or parts of it, or is empty."""
+        return self.undone_by or ", ".join(part.command_id for part in self.undone_parts)
 
     @property
     def scheduled_ms(self) -> int | None:

@@ -151,6 +151,7 @@ SQL_UNDO: Final = Undo(
     apply=deferred("SQL_TOOL.undo.apply"),
     lookup=deferred("SQL_TOOL.undo.lookup"),
     written_values=deferred("SQL_TOOL.undo.written_values"),
+    in_parts=True,
     timeout_s=ATTEMPT_S,
     max_run_s=0,
 )

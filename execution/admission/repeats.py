@@ -24,7 +24,7 @@ from execution.store.commands import deliveries, outcome_queue, registry
 from execution.store.connection import Connection
 from execution.store.objects.same_object import overwritten_among
 from execution.store.objects.targets import replaced_by
-from execution.store.objects.undone import undone_by, undos_of
+from execution.store.objects.undone import undone_by, undos_in_effect, undos_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -102,15 +102,15 @@ def earlier_command(
     )
 
 
-def undone_recorded_calls(conn: Connection, catalog: Catalog, root_id: str) -> list[str]:
-    """Return the command, or a plan's calls, if they count as undone and their system keeps a record of that."""
+def undone_recorded_calls(conn: Connection, catalog: Catalog, root_id: str) -> dict[str, list[str]]:
+    """Return the undos in effect of the command, or of a plan's calls, if their system keeps a record of them."""
     command_ids = call_ids(registry.load_saga(conn, root_id))
-    found = []
+    found = {}
     for call in filter(None, (registry.find(conn, each) for each in command_ids)):
         definition = catalog.find_or_newest(call.command_type, call.definition_version)
-        if definition and catalog.intents[definition.intent].is_recorded_by_system and undone_by(conn, call):
-            found.append(call.command_id)
-    return found
+        if definition and catalog.intents[definition.intent].is_recorded_by_system:
+            found[call.command_id] = undos_in_effect(conn, call)
+    return {call_id: undo_ids for call_id, undo_ids in found.items() if undo_ids}
 
 
 def has_lost_write(conn: Connection, command_ids: Iterable[str]) -> bool:

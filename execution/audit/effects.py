@@ -38,7 +38,7 @@ from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.store.maintenance import archives
 from execution.store.objects.targets import replaced_by
-from execution.store.objects.undone import undone_by, undos_of
+from execution.store.objects.undone import standing_parts, undone_by, undos_of
 from execution.store.writer import Store
 
 SILENT_MAX: Final = 3
@@ -83,9 +83,13 @@ def describe_object(saga: SagaState) -> str:
 
 
 def _was_made_again(lost: SagaState, conn: Connection) -> bool:
-    """All undos of one command have the same key, so the record of a later one would pass for this one's."""
+    """All whole undos of a command have the same key, so the record of a later one would pass for this one's."""
     original = registry.find(conn, undoes(lost.root) or "")
-    return original is not None and undone_by(conn, original) not in (None, lost.root.command_id)
+    if original is None:
+        return False
+    parts = standing_parts(conn, undos_of(conn, original))
+    has_same_rows = any(each.request_fingerprint == lost.root.request_fingerprint for each in parts)
+    return has_same_rows or undone_by(conn, original) not in (None, lost.root.command_id)
 
 
 def _is_lasting(definition: SagaDefinition[Ports], subject: AuditSubject) -> bool:

@@ -15,7 +15,7 @@ from execution.audit.report import COMMANDS_MAX
 from execution.audit.results import CommandResult, Standing
 from execution.audit.reverts import Reverts, Transitions, transitions_of
 from execution.core.calls.attachments import is_erased
-from execution.core.calls.undo import undoes
+from execution.core.calls.undo import part_size, undoes
 from execution.core.calls.written_values import ValueState, WrittenValue, cannot_compare
 from execution.core.command import Command, SagaState
 from execution.core.decisions.apply import throttle_name
@@ -23,7 +23,7 @@ from execution.core.outcomes import CannotTell
 from execution.core.root_kinds import Kind
 from execution.core.states import CommandKind, CompensationState, State
 from execution.store.commands import registry
-from execution.store.objects.undone import undone_by
+from execution.store.objects.undone import standing_parts, undone_by, undos_of
 from execution.views.titles import command_title
 
 _LABELS_MAX: Final = 3
@@ -137,12 +137,24 @@ class ValueAudit:
         """The undo of a call saves no values. It is still there while the call's objects are as before the call."""
         original_id = undoes(saga.root)
         if not original_id or saga.kind.writes_article:
-            return await self._read_values(saga, is_undone=False)
+            return await self._without_undone_parts(saga.root, await self._read_values(saga, is_undone=False))
         original = await self._store.read(partial(registry.load_saga, root_id=original_id))
         values = await self._read_values(original, is_undone=True)
         if values is None or isinstance(values, CannotTell):
             return values
-        return [replace(each, state=_FOR_AN_UNDO.get(each.state, each.state)) for each in values]
+        part_id = saga.root.command_id if part_size(saga.root) else ""
+        own = [each for each in values if each.undone_by == part_id]
+        if not own and saga.root.command_id in self._effects.standings:  # the system has lost this part
+            return None
+        return [replace(each, state=_FOR_AN_UNDO.get(each.state, each.state)) for each in own]
+
+    async def _without_undone_parts(self, root: Command, values: _Read) -> _Read:
+        """What a part of an undo has put back is compared for that part, if the journal has it."""
+        if values is None or isinstance(values, CannotTell) or not any(each.undone_by for each in values):
+            return values
+        parts = await self._store.read(lambda conn: standing_parts(conn, undos_of(conn, root)))
+        part_ids = {each.command_id for each in parts}
+        return [replace(each, state="ignored") if each.undone_by in part_ids else each for each in values]
 
     async def _read_values(self, saga: SagaState, *, is_undone: bool) -> _Read:
         root = saga.root

@@ -99,7 +99,7 @@ def outcome_of(view: CommandView) -> Outcome | None:
 
 def _final_outcome(view: CommandView) -> Outcome:
     if view.extent == Extent.WHOLE:
-        return Outcome.SUCCEEDED
+        return Outcome.PARTLY_DONE if view.leaves_rest else Outcome.SUCCEEDED
     # A command whose rollback has left something behind is partial too, but is reported by why it ended.
     if view.ending == WITH_GAPS:
         return Outcome.PARTLY_DONE

@@ -115,6 +115,7 @@ resume COMMAND
 cancel COMMAND --reason "no longer needed"
 withdraw COMMAND --reason "the figures are wrong"
 undo COMMAND
+undo COMMAND --row 'orders 17' --row 'orders 23'
 undo --agent writer --since 12h
 repeat COMMAND --reason "the image is there now"
 access open --agent writer --site blog --days 30 --evidence "ticket OPS-142"

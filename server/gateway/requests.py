@@ -46,6 +46,7 @@ class UndoCall:
     command_id: str
     wait_s: int
     preview: bool = False
+    rows: tuple[str, ...] = ()
 
 
 ToolRequest: TypeAlias = ProposalCall | PlanCall | UndoCall

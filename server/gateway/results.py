@@ -157,6 +157,7 @@ class CommandLine(ResultModel):
     request_id: SkipJsonSchema[str | None] = None
     plan: str | None = None
     undone_by: str | None = None
+    partly_undone_by: SkipJsonSchema[list[str] | None] = None
     waiting_for: str | None = None
     console_url: str | None = None
     # Only a query for `changes` has these.
@@ -214,6 +215,7 @@ class CommandStatus(ResultWithMedia):
     # Only connectors' calls have these, so they stay out of the pinned schemas of the WordPress tools.
     readiness: SkipJsonSchema[str | None] = None
     progress: SkipJsonSchema[dict[str, Any] | None] = None
+    undone_parts: SkipJsonSchema[list[dict[str, Any]] | None] = None
     # These repeat the caller's own arguments, so a model needs no description of them.
     request_id: SkipJsonSchema[str | None] = None
     reason: SkipJsonSchema[str | None] = None
@@ -540,6 +542,7 @@ def command_list_entry(view: CommandView) -> CommandLine:
         created_at=format_time(view.created_at_ms) or "",
         plan=view.group_id,
         undone_by=view.undone_by,
+        partly_undone_by=[part.command_id for part in view.undone_parts] or None,
     )
 
 

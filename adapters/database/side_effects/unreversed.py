@@ -149,12 +149,15 @@ class TriggerComparison:
     def _is_unreversed(self, write: RowChange | None, undo: RowChange, name: str) -> bool:
         if write is not None and write.action != "update":
             return False  # the write's triggers made the row, so it has no earlier value
-        if write is None or name not in write.written:
-            return True
-        is_untouched = (undo.before or {})[name] == write.row[name]
-        if is_untouched and undo.row[name] == (write.before or {})[name]:
-            return False
-        return not _are_opposite(difference(self.dialect, [write], name), difference(self.dialect, [undo], name))
+        return write is None or name not in write.written or not is_reversed(self.dialect, write, undo, name)
+
+
+def is_reversed(dialect: Dialect, write: RowChange, undo: RowChange, name: str) -> bool:
+    """Whether the second update of a cell has put back its value, or has changed it by the opposite amount."""
+    is_untouched = (undo.before or {})[name] == write.row[name]
+    if is_untouched and undo.row[name] == (write.before or {})[name]:
+        return True
+    return _are_opposite(difference(dialect, [write], name), difference(dialect, [undo], name))
 
 
 def _cell(change: RowChange, name: str) -> RowChange:

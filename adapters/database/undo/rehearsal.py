@@ -17,6 +17,7 @@ from adapters.database.side_effects.attribution import Attribution
 from adapters.database.side_effects.model import Counts, TableEffect
 from adapters.database.side_effects.observer import Observer
 from adapters.database.undo import saved_rows
+from adapters.database.undo.extent import find_extent
 from adapters.database.undo.restoring import restore
 from adapters.database.undo.reversal import plan_reversal
 from remit import ErrorCode, Rejected
@@ -52,7 +53,8 @@ async def require_undoable(
     try:
         async with rolled_back(session):
             source = RowSource(session, catalog, sees_hidden=True)
-            reversal = await plan_reversal(source, await saved_rows.load(source, document), Attribution(marker))
+            extent = await find_extent(source, await saved_rows.load(source, document))
+            reversal = await plan_reversal(source, extent, Attribution(marker))
             if reason := await _reason_not_to_try(source, reversal.changes, named):
                 raise NotUndoable(_untested(effects, reason))
             await restore(RowSource(session, catalog, sees_hidden=True), reversal.steps)

@@ -28,6 +28,7 @@ from adapters.database.rows.hidden_errors import without_hidden_values
 from adapters.database.rows.source import RowSource, StoredRows, TooManyRows
 from adapters.database.side_effects.attribution import Attribution
 from adapters.database.undo.edited_values import ROWS_MAX, EditedRow, edited_row
+from adapters.database.undo.extent import Extent
 from adapters.database.undo.newer_times import NewerTimes
 from adapters.database.undo.restorer import Restorer
 from adapters.database.undo.saved_rows import Saved, automatic_stamps, dependent_digest
@@ -55,15 +56,16 @@ class Reversal:
 
 
 async def plan_reversal(
-    source: RowSource, saved: Saved, attribution: Attribution, edits: list[EditedRow] | None = None
+    source: RowSource, extent: Extent, attribution: Attribution, edits: list[EditedRow] | None = None
 ) -> Reversal:
     """Check the whole undo before any of it runs, and add it to the source's overlay.
 
     If edited rows stop it, the first of them are added to `edits`.
     """
+    saved = extent.saved
+    stored = extent.stored
     reversal = Reversal(NewerTimes(source.dialect, saved.bookkeeping))
     with without_hidden_values({change.table for change in saved.left}, source.session.settings.kind):
-        stored = await source.current(saved.left)
         for table, left in by_table(saved.left).items():
             is_as_left = await _is_as_left(source, saved, left, stored[table], attribution, reversal.newer, edits)
             reversal.is_provisional |= not is_as_left
@@ -76,10 +78,10 @@ async def plan_reversal(
             validations.append((replace(source, overlay=source.overlay.copy()), changes))
             reversal.steps.append(changes)
             reversal.cascades.append(cascade)
-        with _as_unrestorable():
+        with _as_unrestorable(extent):
             await together(source.session, [require_valid_rows(*each) for each in validations])
         if not saved.blocked_by:  # those rows were written by triggers, so the overlay does not have their reversal
-            with _as_unrestorable():
+            with _as_unrestorable(extent):
                 await judge_deferred_keys(source, reversal.changes, advice="")
     return reversal
 
@@ -94,13 +96,17 @@ def _forget(stored: StoredRows, changes: Iterable[RowChange]) -> None:
 
 
 @contextmanager
-def _as_unrestorable() -> Iterator[None]:
+def _as_unrestorable(extent: Extent) -> Iterator[None]:
     try:
         yield
     except Rejected as error:
         if error.code != ErrorCode.CONSTRAINT_VIOLATED:
             raise
-        raise Rejected(CHANGED_SINCE, f"The rows cannot be restored any more. {error.message}") from None
+        message = f"The rows cannot be restored any more. {error.message}"
+        if extent.rest:
+            advice = "If the command changed that other row too, add it to the rows."
+            message = f"These rows cannot be restored by themselves. {error.message} {advice}"
+        raise Rejected(CHANGED_SINCE, message) from None
 
 
 def _changed(source: RowSource, table: Table, row: Row, what: str) -> Rejected:

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import count
 from typing import Any
 
 from adapters.database.connection.rounds import both
@@ -23,6 +24,7 @@ class Saved:
 
     Attributes:
         steps: The changes of each statement. An update has only the key, the changed columns and automatic stamps.
+        numbers: A number for each of those changes, which no migration alters.
         left: The values that an undo requires, as changes to them. A deletion stands for a key that must be free.
         dependents: Digests of the rows that triggers attached to the inserted rows.
         blocked_by: The tables in which such rows keep an inserted row from being deleted.
@@ -34,6 +36,7 @@ class Saved:
     """
 
     steps: Sequence[Sequence[RowChange]]
+    numbers: Sequence[Sequence[int]]
     left: Sequence[RowChange]
     dependents: frozenset[str]
     blocked_by: frozenset[str]
@@ -42,6 +45,15 @@ class Saved:
     bookkeeping: Mapping[str, Sequence[str]]
     has_checked_new_rows: bool
     has_first_values: bool
+
+    def with_changes(self, is_kept: Callable[[RowChange, int], bool]) -> Saved:
+        """Return a copy with some of the changes in `steps`. The function gets each with its number."""
+        kept = [
+            [pair for pair in zip(step, numbers, strict=True) if is_kept(*pair)]
+            for step, numbers in zip(self.steps, self.numbers, strict=True)
+        ]
+        steps = [[change for change, _ in step] for step in kept]
+        return replace(self, steps=steps, numbers=[[number for _, number in step] for step in kept])
 
 
 def dependent_digest(change: RowChange, former_names: Mapping[str, str]) -> str:
@@ -146,15 +158,14 @@ async def load(source: RowSource, document: Mapping[str, Any]) -> Saved:
     steps = [await decode_changes(source, step) for step in document["steps"]]
     for index, rowids in enumerate(document.get("rowids", ())):
         steps[index] = [replace(change, rowid=rowid) for change, rowid in zip(steps[index], rowids, strict=True)]
-    steps = [[change for change in step if change.written or change.action != "update"] for step in steps]
-    if migration.lost and not any(steps):
-        raise Rejected(SCHEMA_CHANGED, f"{migration.loss} The command changed nothing else.")
+    numbers = count()
     left = await decode_changes(source, document["left"])
     dependents = frozenset(document.get("dependents", ()))
     effects = await decode(source, document["side_effects"]) if "side_effects" in document else None
     blocked_by = frozenset(document.get("blocked_by", ()))
-    return Saved(
+    saved = Saved(
         steps,
+        [[next(numbers) for _ in step] for step in steps],
         left,
         dependents,
         blocked_by,
@@ -163,7 +174,10 @@ async def load(source: RowSource, document: Mapping[str, Any]) -> Saved:
         document.get("bookkeeping", {}),
         has_checked_new_rows=document.get("has_checked_new_rows", False),
         has_first_values=document.get("has_first_values", False),
-    )
+    ).with_changes(lambda change, _: bool(change.written) or change.action != "update")
+    if migration.lost and not any(saved.steps):
+        raise Rejected(SCHEMA_CHANGED, f"{migration.loss} The command changed nothing else.")
+    return saved
 
 
 async def decode_changes(source: RowSource, groups: Sequence[Any]) -> list[RowChange]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -32,20 +32,23 @@ from adapters.database.rows.source import RowSource, open_catalog
 from adapters.database.side_effects import attribution, leftovers, report
 from adapters.database.side_effects.attribution import Attribution
 from adapters.database.side_effects.counters import RowCounter
-from adapters.database.side_effects.model import Counts
+from adapters.database.side_effects.model import Counts, TableEffect, decode
 from adapters.database.side_effects.observer import Observer
 from adapters.database.side_effects.unreversed import TriggerComparison
 from adapters.database.undo.edited_values import EditedRow, report_edited_row
+from adapters.database.undo.extent import Extent, find_extent
 from adapters.database.undo.restoring import restore
 from adapters.database.undo.reversal import Reversal, plan_reversal
-from adapters.database.undo.saved_rows import Saved, load
+from adapters.database.undo.saved_rows import load
 from adapters.database.undo.trigger_choices import ChoicePage, SignedChoice, choice_note, remembering_cells
 from adapters.database.undo.trigger_results import Settled, settle
 from adapters.database.undo.unchecked_upserts import STATE_SUFFIX, existing_rows_warning
+from adapters.database.undo.undone_parts import parts_marker
 from adapters.database.undo.unseen_rows import unseen_rows_warning
 from remit import Call, ChangeList, Preview, Rejected, Result, RiskKind
 
 _ALREADY_UNDONE: Final = "The database shows that the change has already been undone, so there is nothing to write."
+_REST_NOT_COMPARED: Final = "The last undo of the command will say what its triggers have left different."
 _MAY_HAVE_EXISTED: Final = (
     "The undo may delete rows that existed before the command, which an earlier release did not check. "
     "Ask for the undo again, so that an approver sees this warning."
@@ -79,32 +82,29 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
     async with call.client.writing() as session:
         original = original_marker(session, call)
         catalog.queries.read_ahead(call.client, session, original.key)
-        record, document = await both(session, require_record(original), original.document())
+        record, (document, parts) = await both(session, require_record(original), read_documents(original))
         if record.is_undone:
             return Preview(ChangeList(notes=(_ALREADY_UNDONE,)), state=original.key, facts=display.facts((), (), 0))
         source = RowSource(session, catalog, overlay, sees_hidden=True)
-        saved = await _load(source, document)
-        reversal = await plan_reversal(source, saved, Attribution(original, planned_effects), edits)
+        extent = await _load(source, call, document, parts)
+        saved = extent.saved
+        if extent.reverted and _is_rollback(call):
+            raise Rejected(CHANGED_SINCE, "Someone has changed rows back after this command.")
+        reversal = await plan_reversal(source, extent, Attribution(original, planned_effects), edits)
         salt = await page_salt(session, reversal.changes)
         scope = await undo_scope(source, events_of(reversal.changes))
         UNDO_GUARD.require_approved(scope, call.memo)
         unseen_warning = await unseen_rows_warning(source, reversal.changes)
         choice = await _choice_page(source, call, scope, reversal.changes)
-    effects = saved.side_effects or ()
     call.planned["undone"] = overlay
     call.planned["side_effects"] = [*planned_effects, saved.side_effects]
     changes = reversal.changes
     _remember_secrets(source.dialect, changes)
     relatives = await page_relatives(call.client, catalog, changes)
-    parts = [Part(as_stored(source.dialect, each.changes.values())) for each in reversal.cascades]
-    listed = await asyncio.to_thread(list_changes, parts, relatives, is_proposal=False)
+    steps = [Part(as_stored(source.dialect, each.changes.values())) for each in reversal.cascades]
+    listed = await asyncio.to_thread(list_changes, steps, relatives, is_proposal=False)
     unrestored = scope.unrestored_note(source.dialect, ((each.table, REVERSE[each.action]) for each in changes))
-    notes = tuple(display.trigger_notes(scope.others, is_undo=True))
-    notes += tuple(report.undo_notes(source.dialect, report.in_other_rows(effects, changes)))
-    if saved.side_effects is not None:
-        notes += tuple(filter(None, [choice_note(None if scope.unknown else scope.tables)]))
-    notes += tuple(overwrite_notes(source.dialect, (change.table for change in changes if change.before is None)))
-    notes += tuple(filter(None, (*saved.migration.renamed, reversal.newer.notice)))
+    notes = _notes(source.dialect, extent, reversal, scope)
     findings = Findings()
     may_have_existed = existing_rows_warning(source.dialect, call.args.statements, saved)
     if may_have_existed and _is_rollback(call):
@@ -112,13 +112,14 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
     findings.add(RiskKind.POSSIBLE_LOSS, may_have_existed)
     warned = STATE_SUFFIX if may_have_existed else ""
     findings.add(RiskKind.WARNING, saved.migration.warning)
+    findings.add(RiskKind.WARNING, extent.warning(source.dialect))
     findings.add(RiskKind.WARNING, choice.warning)
     findings.add(RiskKind.MAY_FAIL, unseen_warning)
     findings.add(RiskKind.DETAIL, *listed.notes)
     return Preview(
         scope.applied_to(replace(listed, notes=(*notes, *listed.notes)), unrestored),
         # The marker fixes the rows and their values.
-        state=original.key + salt + warned + choice.state_suffix + saved.migration.state_suffix,
+        state=original.key + salt + warned + choice.state_suffix + extent.state_suffix + saved.migration.state_suffix,
         findings=tuple(findings),
         facts=display.facts(
             {(change.table.label, change.action) for change in changes},
@@ -127,9 +128,21 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
         ),
         is_provisional=reversal.is_provisional,
         memo=UNDO_GUARD.memo(scope) | choice.memo,
-        choices=choice.choices(effects),
+        choices=choice.choices(saved.side_effects or ()),
         footprint=await asyncio.to_thread(undo_footprint, changes),
     )
+
+
+def _notes(dialect: Dialect, extent: Extent, reversal: Reversal, scope: TriggerScope) -> tuple[str, ...]:
+    saved = extent.saved
+    changes = reversal.changes
+    notes = (*extent.notes, *display.trigger_notes(scope.others, is_undo=True))
+    notes += tuple(report.undo_notes(dialect, report.in_other_rows(saved.side_effects or (), changes)))
+    if saved.side_effects is not None:
+        notes += tuple(filter(None, [choice_note(None if scope.unknown else scope.tables)]))
+    notes += tuple(overwrite_notes(dialect, (change.table for change in changes if change.before is None)))
+    notes += tuple(filter(None, (*saved.migration.renamed, reversal.newer.notice)))
+    return notes
 
 
 async def _choice_page(
@@ -171,23 +184,33 @@ async def apply(call: Call[Any, Database]) -> Result:
         original = original_marker(marker.session, call)
         record = await require_record(original, locks=True)
         if record.is_undone:
+            if call.part:  # an audit looks for its marker
+                return await marker.commit(
+                    Record({"rows": 0, "remaining": 0}, call.command_id), {"notice": _ALREADY_UNDONE}
+                )
             return Result(call.key, data={"rows": 0}, notice=_ALREADY_UNDONE)
         document = await _restore(RowSource(marker.session, catalog, sees_hidden=True, locks=True), call, marker)
-        await original.mark_undone(record)
-        return await _with_secret(marker, call).commit(Record(document.pop("counts"), call.command_id), document)
+        counts = document.pop("counts")
+        if not counts.get("remaining"):
+            await original.mark_undone(record)
+        return await _with_secret(marker, call).commit(Record(counts, call.command_id), document)
 
 
 async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker) -> dict[str, Any]:
     """Write the rows without committing, and return the document for the undo's marker."""
     original = original_marker(source.session, call)
     source.catalog.queries.read_ahead(call.client, source.session, original.key)
-    saved = await _load(source, await original.document())
+    of_write, parts = await read_documents(original)
+    extent = await _load(source, call, of_write, parts)
+    saved = extent.saved
+    if not extent.is_covered_by(str(call.approved)):
+        raise Rejected(CHANGED_SINCE, "Rows were changed or put back after the approval. Ask for the undo again.")
     if not saved.migration.is_covered_by(str(call.approved)):
         raise Rejected(SCHEMA_CHANGED, "Columns were changed or dropped after the approval. Ask for the undo again.")
     if existing_rows_warning(source.dialect, call.args.statements, saved) and STATE_SUFFIX not in str(call.approved):
         raise Rejected(CHANGED_SINCE, _MAY_HAVE_EXISTED)
     known_steps = Attribution(original)
-    reversal = await plan_reversal(source, saved, known_steps)
+    reversal = await plan_reversal(source, extent, known_steps)
     scope = await undo_scope(source, events_of(reversal.changes))
     UNDO_GUARD.require_approved(scope, call.memo)
     _remember_secrets(source.dialect, reversal.changes)
@@ -200,20 +223,26 @@ async def _restore(source: RowSource, call: Call[Any, Database], marker: Marker)
         await restore(source, reversal.steps)
     if reached := await counter.unexplained(reversal.cascades, only=_counted_tables(reversal)):
         raise Rejected(CHANGED_SINCE, f"The undo would also change rows in {reached[0]} that Remit cannot see.")
-    return await _settle_triggers(observer, marker, saved, reversal, scope, known_steps, SignedChoice.of(call))
+    choice = SignedChoice.of(call)
+    effects, document = await _settle_triggers(observer, marker, extent, reversal, scope, known_steps, choice)
+    if call.part:
+        await parts_marker(original).store_document(extent.recorded(parts, call.command_id, source.dialect, effects))
+        document["counts"]["remaining"] = extent.rest_count
+    return document | {"notice": f"{extent.notice} {document['notice']}".strip()}
 
 
 async def _settle_triggers(
     observer: Observer,
     marker: Marker,
-    saved: Saved,
+    extent: Extent,
     reversal: Reversal,
     scope: TriggerScope,
     known_steps: Attribution,
     choice: SignedChoice,
-) -> dict[str, Any]:
-    """Check what the undo's triggers have done, and return the document for its marker. Raises Rejected."""
+) -> tuple[list[TableEffect], dict[str, Any]]:
+    """Check what the undo's triggers have done, and return that and the document for its marker. Raises Rejected."""
     source = observer.writer
+    saved = extent.saved
     document: dict[str, Any] = {"counts": {"rows": len(reversal.changes)}}
     if saved.side_effects is None:
         settled = Settled(await observer.side_effects(reversal.own_changes, Counts()))
@@ -226,20 +255,26 @@ async def _settle_triggers(
     effects = settled.effects
     if effects:
         document["output"] = {"by_triggers": report.output(source.dialect, effects)}
-    if saved.side_effects is None:
-        if fields := (await leftovers.compare(source, (), effects)).unrestored_fields(reversal.own_changes):
+    notices = [saved.migration.loss, reversal.newer.notice, settled.notice]
+    if saved.side_effects is not None:
+        await leftovers.require_only_own_deletions(saved.side_effects, effects, known_steps)
+    if extent.rest:
+        await attribution.record(marker, attribution.steps_of(extent.changes_by_triggers(effects)))
+    # Remit cannot tell which row of the write a trigger's change belongs to, so only the last part compares those.
+    if saved.side_effects is None or extent.rest:
+        unrestored = (await leftovers.compare(source, (), effects)).unrestored_fields(reversal.own_changes)
+        if fields := [name for name in unrestored if name not in settled.kept]:
             document["data"] = {"stored_differently": fields[: display.PARTS_MAX]}
-        notice = f"Triggers also {report.summary(effects)}." if effects else ""
-        return document | {"notice": f"{saved.migration.loss} {notice}".strip()}
-    await leftovers.require_only_own_deletions(saved.side_effects, effects, known_steps)
+        notices.append(f"Triggers also {report.summary(effects)}." if effects else "")
+        notices.append(_REST_NOT_COMPARED if saved.side_effects else "")
+        return effects, document | {"notice": " ".join(filter(None, notices))}
     left = await leftovers.compare(source, saved.side_effects, effects)
     await attribution.record(marker, attribution.steps_of(left.causes))
     if left.rows:
         document.setdefault("output", {})["still_different"] = report.first_rows(source.dialect, left.rows)
     if fields := [name for name in left.wrong_fields(source.dialect, reversal.own_changes) if name not in settled.kept]:
         document["data"] = {"stored_differently": fields[: display.PARTS_MAX]}
-    notices = [saved.migration.loss, reversal.newer.notice, settled.notice, left.notice]
-    return document | {"notice": " ".join(filter(None, notices))}
+    return effects, document | {"notice": " ".join(filter(None, [*notices, left.notice]))}
 
 
 def _counted_tables(reversal: Reversal) -> set[str] | None:
@@ -267,7 +302,7 @@ async def _earlier_result(call: Call[Any, Database], marker: Marker, earlier: Re
     if earlier is None or not earlier.belongs_to(call):
         return None
     original = await original_marker(marker.session, call).record()
-    if original is not None and not original.is_undone:
+    if original is not None and not original.is_undone and not call.part:
         return None
     return await _with_secret(marker, call).result(earlier)
 
@@ -286,7 +321,17 @@ async def require_record(original: Marker, *, locks: bool = False) -> Record:
     return record
 
 
-async def _load(source: RowSource, document: dict[str, Any] | None) -> Saved:
+async def read_documents(original: Marker) -> tuple[dict[str, Any] | None, dict[str, Any] | None]:
+    """Return the write's document, and that of `parts_marker`."""
+    return await both(original.session, original.document(), parts_marker(original).document())
+
+
+async def _load(
+    source: RowSource, call: Call[Any, Database], document: Mapping[str, Any] | None, parts: Mapping[str, Any] | None
+) -> Extent:
     if document is None or "steps" not in document:
         raise Rejected("rows_not_kept", "The database no longer has a readable copy of the earlier rows.")
-    return await load(source, document)
+    saved = await load(source, document)
+    if parts and "side_effects" in parts:
+        saved = replace(saved, side_effects=await decode(source, parts["side_effects"]))
+    return await find_extent(source, saved, parts, call.part)

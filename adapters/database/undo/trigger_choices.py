@@ -244,4 +244,4 @@ async def remembering_cells(call: Call[Any, Database]) -> AsyncIterator[None]:
 
 def _marker(session: Session, call: Call[Any, Database]) -> Marker:
     assert call.original is not None
-    return Marker(session, learned.key_of(("undo", call.original.key)), call.original.saved)
+    return Marker(session, learned.key_of(("undo", call.original.key, *call.part)), call.original.saved)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Literal
 
 from adapters.database.connection.client import Database
@@ -14,7 +15,8 @@ from adapters.database.rows.source import RowSource, open_catalog
 from adapters.database.side_effects.attribution import Attribution
 from adapters.database.undo.newer_times import NewerTimes
 from adapters.database.undo.saved_rows import Saved, load
-from adapters.database.undo.transaction import original_marker
+from adapters.database.undo.transaction import original_marker, read_documents
+from adapters.database.undo.undone_parts import undone_by_number
 from remit import Call, Rejected, WrittenValue
 
 _State = Literal["same", "earlier", "gone", "changed", "ignored"]
@@ -27,13 +29,25 @@ async def written_values(call: Call[Any, Database]) -> list[WrittenValue]:
     catalog = await open_catalog(call.client)
     async with call.client.reading_hidden() as session:
         marker = original_marker(session, call)
-        document = await marker.document()
+        document, parts = await read_documents(marker)
         if document is None or "steps" not in document:
             raise Rejected("rows_not_kept", "The database has no copy of the rows that it wrote.")
         source = RowSource(session, catalog, sees_hidden=True)
         saved = await load(source, document)
         compared = await compare_rows(source, marker, saved.steps, saved.left, saved.bookkeeping)
+    if undone := _undone_rows(saved, undone_by_number(parts)):
+        compared = [replace(each, undone_by=undone.get(each.object, "")) for each in compared]
     return [*_written_by_triggers(saved), *compared]
+
+
+def _undone_rows(saved: Saved, commands: Mapping[int, str]) -> dict[str, str]:
+    """Return the command that has put back each row, if that was a part of an undo."""
+    found = {}
+    for step, numbers in zip(saved.steps, saved.numbers, strict=True):
+        for change, number in zip(step, numbers, strict=True):
+            if number in commands:
+                found |= {_row_id(change, row): commands[number] for row in (change.before, change.after) if row}
+    return found
 
 
 async def compare_rows(

@@ -18,6 +18,7 @@ from adapters.database.preview.prediction import Mode, SetDigest
 from adapters.database.preview.sequence import Requested
 from adapters.database.rows.changes import Overlay, Unknown, pick
 from adapters.database.rows.dialect import Dialect
+from adapters.database.undo.transaction import read_documents
 from remit import Call, Rejected
 
 
@@ -55,8 +56,8 @@ def digest(found: Forecast) -> str:
 async def still_shows(call: Call[Any, Database]) -> bool | None:
     """Return whether the rows of a finished call still have its values, or None if it would now reach other rows."""
     async with call.client.reading_markers() as session:
-        document = await Marker(session, call.key, call.saved).document()
-    if not (document and document.get("sets")):
+        document, parts = await read_documents(Marker(session, call.key, call.saved))
+    if parts or not (document and document.get("sets")):  # a retry must not repeat the part that was undone
         return None
     found = await forecast(call.client, call.args.statements, Overlay())
     if digest(found) != document["sets"]:

@@ -10,6 +10,14 @@ from execution.core.root_kinds import UNDOES
 
 ORIGINAL_DIGEST: Final = "original_sha256"
 """In the frozen plan of an undo, the digest of the arguments and results of the command that it reverses."""
+PART: Final = "part"
+"""In the frozen plan of an undo that names rows, their number."""
+ROWS: Final = "rows"
+"""The argument that has those names. It is erased with the undo."""
+ROWS_MAX: Final = 5_000
+ROW_CHARS_MAX: Final = 1_000
+NOTHING_REMAINS: Final = "whole"
+"""The version in the receipt of a part after which the whole command is undone. An erasure keeps the version."""
 HIDES_POST: Final = "hides_post"
 """An argument of an undo that makes a public post hidden again, which needs the right to unpublish."""
 CHANGED_SINCE: Final = ErrorCode.CHANGED_SINCE
@@ -33,6 +41,11 @@ UNGUARDED: Final = "Remit cannot tell whether the object was changed since."
 def undoes(root: Command) -> str | None:
     """Return the ID of the command that this one reverses, if it is an undo."""
     return parse_params(root.params)["plan"].get(UNDOES) if UNDOES in root.params else None
+
+
+def part_size(root: Command) -> int:
+    """Return how many rows an undo names, or 0 for any other command."""
+    return int(parse_params(root.params)["plan"].get(PART, 0)) if root.is_undo else 0
 
 
 def undo_object_id(command_id: str) -> str:

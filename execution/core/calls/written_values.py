@@ -23,12 +23,14 @@ class WrittenValue:
             "changed". Use "ignored" for a value that the write changed but that is not compared, such as a counter.
         fields: The names of the fields. Empty for the whole object.
         label: What the audit calls it, such as `customer 41 (email)`. It must not contain a secret.
+        undone_by: The `command_id` of the part of an undo that has put it back.
     """
 
     object: str
     state: ValueState
     fields: tuple[str, ...] = ()
     label: str = ""
+    undone_by: str = ""
 
 
 def state_of_digest(now: str, *, before: str | None, after: str) -> ValueState:

@@ -71,6 +71,7 @@ class Call(Context[ArgsT, ClientT]):
             its "write", which is also the stage of every other function. That last preview must miss no change.
         put_back: In an undo's preview, the names of the `choices` that the approver wants put back. It is None unless
             the approver has asked for this preview, so keep them in the `memo`.
+        part: In an undo, the names of the only rows that it is asked to put back. See `Undo.in_parts`.
     """
 
     approved: Any = None
@@ -86,6 +87,7 @@ class Call(Context[ArgsT, ClientT]):
     plan_id: str = ""
     stage: Literal["proposal", "review", "start", "turn", "write"] = "write"
     put_back: frozenset[str] | None = None
+    part: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -238,9 +240,13 @@ class Undo(ConditionalWrite):
         written_values: Only an undo takes this. It tells `remit audit` what has become of the original write, as a
             list of `WrittenValue`, and must neither write nor lock. It raises `Rejected` if it cannot tell. Without
             it, the audit runs `preview`, and learns only whether something has changed.
+        in_parts: Only an undo takes this. It can be asked for some rows, which it gets as `call.part`. The system must
+            record them with their effect, and later undos must leave them out. The result's data says under
+            `remaining` how many rows are left, and the write counts as undone once that is 0.
     """
 
     written_values: _Function | None = None
+    in_parts: bool = False
 
 
 @dataclass(frozen=True)

@@ -9,9 +9,10 @@ from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.catalog import CatalogEntry, UndoOutlook
+from execution.core.calls.batches import runs_in_batches
 from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.choices import choices_to_json, chosen_names
-from execution.core.calls.undo import CHANGED_SINCE, NOTHING_TO_UNDO, SAVED_DAYS
+from execution.core.calls.undo import CHANGED_SINCE, NOTHING_REMAINS, NOTHING_TO_UNDO, PART, ROWS, SAVED_DAYS
 from execution.core.calls.written_values import NOT_KEPT, WrittenValue, cannot_compare
 from execution.core.command import Command, SagaState, StepContext
 from execution.core.decisions.outage import is_outage
@@ -19,6 +20,7 @@ from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, FailureClass, Receipt, Unprepared, require_value
 from execution.core.root_kinds import UNDOES
 from execution.intents import planning
+from execution.intents.calls import AnyContext
 from execution.intents.connectors.calls import (
     CHANGED,
     STEP,
@@ -92,7 +94,10 @@ class _UndoBinding(ConnectorBinding):
         return f"UNDO_{name}".upper() if name == "approval" else super().gate_name(name)
 
     async def context(self, name: str, ports: Ports, context: StepContext) -> Call[Any, Any]:
-        """The key derives from the original command, so two undos of it cannot both take effect."""
+        """The key derives from the original command, so two undos of it cannot both take effect.
+
+        A part has a key of its own, and the system must record what it has put back.
+        """
         from execution.intents.undo.original import require_same_original  # only workers need it
 
         journal = require_value(ports.journal, ErrorCode.ARTIFACT_MISSING)
@@ -105,18 +110,25 @@ class _UndoBinding(ConnectorBinding):
         done = Done(
             key=call.key, approved=approved_state(call.results.get(CHANGED)), saved=saved, result=call.results[STEP]
         )
+        part = tuple(context.params["arguments"][ROWS]) if PART in context.params else ()
         own = replace(
             call,
             step=name,
-            key=call.key_of(UNDO_STEP),
+            key=call.key_of(f"{UNDO_STEP}_{context.root_id}" if part else UNDO_STEP),
             results=self.results(context),
             command_id=context.root_id,
             attempt=context.attempt_number,
             is_resend=context.unproven > 0,
             original=done,
             put_back=chosen_names(),
+            part=part,
         )
         return await self._with_own_values(own, ports, context)
+
+    def _with_read_back(self, result: Result, ctx: AnyContext) -> Result:
+        if isinstance(ctx, Call) and ctx.part:
+            result = replace(result, version=NOTHING_REMAINS if result.data.get("remaining") == 0 else "")
+        return super()._with_read_back(result, ctx)
 
     def _preview_result(self, call: Call[Any, Any], preview: Preview) -> Result:
         result = super()._preview_result(call, preview)
@@ -192,10 +204,17 @@ class _UndoSupport:
     async def was_reversed(self, ports: Ports, call: SagaState, installation: str) -> bool | CannotTell:
         return await was_reversed(self.original, ports, call, installation)
 
-    def proposal(self, conn: Connection, original: SagaState) -> Proposal:
+    @property
+    def takes_rows(self) -> bool:
+        undo = self.original.write.undo
+        return undo is not None and undo.in_parts
+
+    def proposal(self, conn: Connection, original: SagaState, rows: Sequence[str] = ()) -> Proposal:
+        if rows and runs_in_batches(original):
+            raise undo_refusal("It is a change in batches, which can be undone only as a whole, so name no rows.")
         if original.root.definition_version != self.version:
             raise undo_refusal("The command ran on another version of the connector, which can no longer undo it.")
-        return undo_proposal(conn, original, self.intent, partial(self._freeze, conn, original))
+        return undo_proposal(conn, original, self.intent, partial(self._freeze, conn, original), rows)
 
     def _freeze(self, conn: Connection, saga: SagaState) -> FrozenUndo:
         """An attempt that is still open does not delay the undo, because the system applies the write only once."""

@@ -18,7 +18,7 @@ from execution.policy.fence import restriction_scopes
 from execution.store.access import authority
 from execution.store.commands import registry
 from execution.store.connection import Connection
-from execution.store.objects.undone import undone_by
+from execution.store.objects.undone import undos_in_effect
 from execution.store.reads.reads import ReadRecord
 from execution.store.reads.write_checks import asks_only_for_losses, commands_to_check, write_check_result
 
@@ -63,9 +63,8 @@ def _write_step(saga: SagaState) -> Command:
 
 
 async def _is_lost(env: WorkerContext, saga: SagaState) -> bool:
-    """Look up the system's own records of the write and its undo, and journal a loss as an audit does."""
-    undo_id = await env.store.read(partial(undone_by, root=saga.root))
-    if undo_id is not None:
+    """Look up the system's own records of the write and its undos, and journal a loss as an audit does."""
+    for undo_id in await env.store.read(partial(undos_in_effect, root=saga.root)):
         await _look_up_record(env, await env.store.read(partial(registry.load_saga, root_id=undo_id)))
     return await _look_up_record(env, saga)
 

@@ -29,13 +29,17 @@ from execution.core.calls.undo import (
     NOT_YET,
     NOTHING_TO_UNDO,
     ORIGINAL_DIGEST,
+    PART,
+    ROWS,
     SAVED_DAYS,
     STILL_PENDING,
     UNGUARDED,
+    part_size,
     undo_object_id,
 )
 from execution.core.command import Command, SagaState, StepContext, parse_receipt
 from execution.core.events import canonical
+from execution.core.identity import fingerprint
 from execution.core.outcomes import CannotTell, Receipt
 from execution.core.request import Prepared
 from execution.core.root_kinds import UNDOES
@@ -57,7 +61,8 @@ from execution.proposal import IntakeRefused, Proposal
 from execution.store.commands.registry import load_saga
 from execution.store.commands.saved_values import load_saved_values
 from execution.store.connection import Connection
-from execution.store.objects.undone import is_lost_undo, is_whole_undo, undone_by, undos_of
+from execution.store.objects.undone import is_last_part, is_lost_undo, is_whole_undo, undone_by, undos_of
+from execution.text.plurals import count_of
 from execution.views.results.read_back import is_only_accepted
 from execution.views.titles import command_title
 
@@ -266,6 +271,8 @@ def _plan_undo(
         CALLS: given["calls"],
         UNDOES: proposed.arguments["command_id"],
     }
+    if ROWS in proposed.arguments:
+        params[PART] = len(proposed.arguments[ROWS])
     if ORIGINAL_DIGEST in given:
         params[ORIGINAL_DIGEST] = given[ORIGINAL_DIGEST]
     return Plan(params=params, resources=(planning.locked_resource(params),), erasable=is_erasable)
@@ -346,31 +353,69 @@ class _UndoSupport:
         return proposal
 
 
-def undo_proposal(conn: Connection, original: SagaState, intent: str, freeze: Callable[[], FrozenUndo]) -> Proposal:
-    """Return the proposal of a command's undo. `freeze` chooses its steps, or raises IntakeRefused."""
+def undo_proposal(
+    conn: Connection, original: SagaState, intent: str, freeze: Callable[[], FrozenUndo], rows: Sequence[str] = ()
+) -> Proposal:
+    """Return the proposal of a command's undo, or of some rows. `freeze` chooses its steps, or raises IntakeRefused."""
     root = original.root
+    arguments: dict[str, Any] = {"command_id": root.command_id}
+    title = f"Undo: {command_title(original)}"
+    if rows:
+        arguments[ROWS] = sorted(set(rows), key=lambda name: (len(name), name))
+        title = f"Undo {count_of(len(arguments[ROWS]), 'row')} of: {command_title(original)}"
     earlier = undos_of(conn, root)
     continued = [each.command_id for each in earlier if _can_be_continued(conn, original, each)]
-    others = (each for each in earlier if each.command_id not in continued)
-    standing = next((each for each in others if not each.is_terminal or is_whole_undo(each)), None)
+    standing = _duplicated_undo(conn, earlier, continued, arguments)
     proposal = Proposal(
         intent=intent,
         site=root.site,
         object_id=undo_object_id(root.command_id),
         version=standing.object_version if standing else max((0, *(each.object_version for each in earlier))) + 1,
-        arguments={"command_id": root.command_id},
+        arguments=arguments,
         content=b"{}",
         content_media_type="application/json",
     )
     if standing is not None and standing.is_terminal:  # a duplicate, even after the saved values have expired
         return proposal
-    frozen = {"title": f"Undo: {command_title(original)}", **freeze()._asdict()}
+    frozen = {"title": title, **freeze()._asdict()}
     if continued:
         frozen["continues"] = continued
     return replace(proposal, content=canonical(frozen).encode())
 
 
+def _duplicated_undo(
+    conn: Connection, earlier: Sequence[Command], continued: Sequence[str], arguments: Mapping[str, Any]
+) -> Command | None:
+    """Return the undo that the request repeats. Raises IntakeRefused if an undo of other rows is in its way."""
+    in_the_way = None
+    for undo in earlier:
+        if undo.is_terminal and (undo.state is not State.SUCCESS or is_lost_undo(conn, undo)):
+            continue
+        is_continued = undo.command_id in continued
+        if ROWS in arguments or part_size(undo):
+            if undo.request_fingerprint == fingerprint(arguments):
+                return undo
+        elif not is_continued:
+            return undo
+        if not is_continued:
+            in_the_way = undo
+    if in_the_way is None:
+        return None
+    if not in_the_way.is_terminal:
+        raise other_undo_refusal(in_the_way)
+    detail = f"It has already been undone by {in_the_way.command_id}."
+    raise IntakeRefused(ALREADY_UNDONE, command_id=in_the_way.command_id, detail=detail)
+
+
+def other_undo_refusal(unfinished: Command) -> IntakeRefused:
+    """Return the error for an undo that must wait for one of other rows."""
+    detail = f"Another undo of it, {unfinished.command_id}, is unfinished. Ask again once that has run or was rejected."
+    return IntakeRefused(NOT_YET, field="command_id", detail=detail, command_id=unfinished.command_id)
+
+
 def _can_be_continued(conn: Connection, original: SagaState, undo: Command) -> bool:
+    if part_size(undo) and undo.state is State.SUCCESS:
+        return is_lost_undo(conn, undo) or not is_last_part(conn, undo)
     if is_whole_undo(undo) and is_lost_undo(conn, undo):
         return True
     if is_whole_undo(undo) and runs_in_batches(original):

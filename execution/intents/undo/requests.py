@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from typing import Protocol, runtime_checkable
 
 from execution.admission.groups import group_proposal
 from execution.catalog import Catalog
@@ -18,6 +19,7 @@ from execution.core.calls.undo import (
     SAVED_DAYS,
     SAVED_MS,
     UNDER_WAY,
+    part_size,
 )
 from execution.core.command import Command, SagaState
 from execution.core.identity import workflow_id
@@ -26,6 +28,7 @@ from execution.core.plans.selection import Selected
 from execution.core.plans.undo_order import undo_order
 from execution.core.root_kinds import Kind
 from execution.core.states import State
+from execution.intents.undo.compiler import other_undo_refusal
 from execution.intents.undo.obstacles import StandingCall, find_obstacle
 from execution.intents.undo.original import bound_to_original
 from execution.plans.snapshots import pivot_of
@@ -38,6 +41,16 @@ from execution.store.objects import history as object_history
 from execution.store.objects.undone import is_standing_undo, undone_by, undos_of
 from execution.text.phrases import with_agent_advice
 from execution.views.titles import command_title
+
+
+@runtime_checkable
+class _UndoesParts(Protocol):
+    @property
+    def takes_rows(self) -> bool:
+        """Whether an undo can name rows."""
+
+    def proposal(self, conn: Connection, original: SagaState, rows: Sequence[str] = ()) -> Proposal:
+        """Like that of `UndoSupport`, for those rows."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,28 +80,38 @@ class UndoRequest:
         return plan, proposer
 
 
-def undo_request(conn: Connection, catalog: Catalog, root_id: str, now_ms: int = 0) -> UndoRequest:
-    """Return how to undo the command. Raises IntakeRefused with the reason why it cannot be undone.
+def undo_request(
+    conn: Connection, catalog: Catalog, root_id: str, now_ms: int = 0, rows: Sequence[str] = ()
+) -> UndoRequest:
+    """Return how to undo the command, or only those of its rows. Raises IntakeRefused with the reason why not.
 
     With `now_ms`, saved values that have expired count as gone, even if no worker has erased them yet.
     """
     saga = registry.load_saga(conn, root_id)
+    if saga.kind is Kind.PLAN and rows:
+        raise _refusal(NOT_UNDOABLE, "It is a plan. To undo some rows, give the ID of the call that changed them.")
     if saga.kind is Kind.PLAN:
         return _undo_of_plan(conn, catalog, saga, now_ms)
     if registry.is_in_unfinished_plan(conn, saga.root):
         reason = f"It is a call of the unfinished plan {saga.root.plan_id}. Cancel that, or wait for it."
         raise _refusal(NOT_YET, reason)
-    return UndoRequest(calls=[(saga.root, undo_of_command(conn, catalog, saga, now_ms))])
+    return UndoRequest(calls=[(saga.root, undo_of_command(conn, catalog, saga, now_ms, rows))])
 
 
-def undo_of_command(conn: Connection, catalog: Catalog, saga: SagaState, now_ms: int) -> Proposal:
+def undo_of_command(
+    conn: Connection, catalog: Catalog, saga: SagaState, now_ms: int, rows: Sequence[str] = ()
+) -> Proposal:
     """Return the undo of one command. Raises IntakeRefused."""
     root = saga.root
     definition = catalog.find_or_newest(root.command_type, root.definition_version)
     support = catalog.intents[definition.intent].undo if definition else None
     if support is not None:
         _require_saved_values(conn, saga, now_ms)
-        return bound_to_original(conn, support.proposal(conn, saga), saga)
+        if not rows:
+            return bound_to_original(conn, support.proposal(conn, saga), saga)
+        if not (isinstance(support, _UndoesParts) and support.takes_rows):
+            raise _refusal(NOT_UNDOABLE, "Its tool can undo a change only as a whole, so name no rows.")
+        return bound_to_original(conn, support.proposal(conn, saga, rows), saga)
     if root.saga_kind.writes_article:
         advice = 'To bring the post back, propose an edit with status "publish".'
         raise _refusal(NOT_UNDOABLE, with_agent_advice("It is a takedown.", advice))
@@ -157,6 +180,8 @@ def require_no_running_undo(conn: Connection, root: Command) -> None:
     """Raise IntakeRefused if an undo of the command, or that undo's plan, is unfinished."""
     for undo in undos_of(conn, root):
         owner = registry.find_plan(conn, undo) or undo
+        if part_size(undo) and not undo.is_terminal:
+            raise other_undo_refusal(undo)
         if not owner.is_terminal:
             raise _refusal(UNDER_WAY, f"It is already being undone by {owner.command_id}.", owner.command_id)
 

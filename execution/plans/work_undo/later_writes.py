@@ -27,7 +27,7 @@ from execution.store.commands import registry
 from execution.store.commands.saved_values import load_saved_values
 from execution.store.connection import Connection
 from execution.store.objects.agent_writes import writes_on_systems
-from execution.store.objects.undone import undone_by
+from execution.store.objects.undone import standing_parts, undone_by, undos_of
 
 OTHERS_MAX: Final = 2_000
 """How many commands outside the selection are read. The check of each undo still finds the values of the rest."""
@@ -173,8 +173,10 @@ def _stands(conn: Connection, saga: SagaState) -> bool:
 def _written_by(conn: Connection, saga: SagaState, *, only_changed: bool = False) -> _Written:
     """A connector names its fields in a footprint, an article in its stamps, and a wrapped call in its readings."""
     root = saga.root
-    receipts = [full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt]
+    receipts = _receipts(saga)
     fields = _footprint_fields(receipts, only_changed=only_changed)
+    for part in standing_parts(conn, undos_of(conn, root)) if fields else ():
+        fields -= _footprint_fields(_receipts(registry.load_saga(conn, part.command_id)))
     if root.saga_kind.writes_article and root.is_terminal:
         for receipt in receipts:
             fields.update((root.workflow_id, name) for name in json.loads(str(receipt.data.get(STAMPS) or "{}")))
@@ -188,6 +190,10 @@ def _written_by(conn: Connection, saga: SagaState, *, only_changed: bool = False
         with suppress(ValueError):  # a mask may have cut through the JSON
             facts |= json.loads(PreviewData.of(receipt.data).facts_json or "{}")
     return _Written((root.object_kind, root.site), fields, facts, _keys(receipts), _new_count(receipts))
+
+
+def _receipts(saga: SagaState) -> list[Receipt]:
+    return [full_receipt(saga, parse_receipt(row.receipt)) for row in saga.members if row.receipt]
 
 
 def _keys(receipts: Iterable[Receipt]) -> set[str] | None:

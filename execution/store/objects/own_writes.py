@@ -11,7 +11,7 @@ from execution.core.calls.attachments import full_receipt, unsealed_plan
 from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.read_back import DIFFERS, READ_BACK, SHOWN_OTHERWISE
 from execution.core.calls.readings import from_document
-from execution.core.calls.undo import undoes
+from execution.core.calls.undo import part_size, undoes
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.plans.groups import Outcome, outcome_of
 from execution.core.principals import PERSON
@@ -65,6 +65,8 @@ def load_own_write(conn: Connection, command_id: str) -> OwnWrite | None:
         original_id = undoes(saga.root)
         original = registry.load_saga(conn, original_id) if original_id else None
     except CommandNotFound:
+        return None
+    if part_size(saga.root):  # only its system knows which rows went back, so they count as someone else's change
         return None
     if not any(saga.effective_attempts(row.command_id) for row in saga.members):
         return None

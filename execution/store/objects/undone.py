@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from sqlalchemy import Connection, Select, bindparam, select
 
 from execution.core.calls.batches import has_stopped_early, runs_in_batches
 from execution.core.calls.losses import LOST, is_lost
-from execution.core.calls.undo import undo_object_id, undoes
+from execution.core.calls.undo import NOTHING_REMAINS, part_size, undo_object_id, undoes
 from execution.core.command import Command
 from execution.core.identity import workflow_id
 from execution.core.states import State
@@ -48,9 +48,28 @@ def undone_by(conn: Connection, root: Command) -> str | None:
     return next((each.command_id for each in undos_of(conn, root) if is_standing_undo(conn, each)), None)
 
 
+def undos_in_effect(conn: Connection, root: Command) -> list[str]:
+    """Return the IDs of the commands that have undone this one, or some of its rows."""
+    undos = undos_of(conn, root)
+    parts = standing_parts(conn, undos)
+    return [each.command_id for each in undos if each in parts or is_standing_undo(conn, each)]
+
+
 def is_standing_undo(conn: Connection, undo: Command) -> bool:
-    """Whether an undo has succeeded, and no audit has found that its system has lost it since."""
-    return is_whole_undo(undo) and not is_lost_undo(conn, undo)
+    """Whether an undo has reversed its command, and no audit has found that its system has lost it since."""
+    return (is_whole_undo(undo) or is_last_part(conn, undo)) and not is_lost_undo(conn, undo)
+
+
+def is_last_part(conn: Connection, undo: Command) -> bool:
+    """Whether an undo of some rows has succeeded, and has left none of the command's rows."""
+    if undo.state is not State.SUCCESS or not part_size(undo):
+        return False
+    return any(row.external_version == NOTHING_REMAINS for row in load_saga(conn, undo.command_id).members)
+
+
+def standing_parts(conn: Connection, undos: Iterable[Command]) -> list[Command]:
+    """Return those of a command's undos that have put back the rows that they name."""
+    return [each for each in undos if each.state is State.SUCCESS and part_size(each) and not is_lost_undo(conn, each)]
 
 
 def is_lost_undo(conn: Connection, undo: Command) -> bool:
@@ -62,8 +81,8 @@ def is_lost_undo(conn: Connection, undo: Command) -> bool:
 
 
 def is_whole_undo(undo: Command) -> bool:
-    """Whether an undo has succeeded. One that stopped between batches leaves the rest to another."""
-    return undo.state is State.SUCCESS and not has_stopped_early(undo)
+    """Whether an undo has succeeded. One that names rows or stopped between batches leaves the rest to another."""
+    return undo.state is State.SUCCESS and not has_stopped_early(undo) and not part_size(undo)
 
 
 def later_successes(conn: Connection, root: Command) -> Iterator[Command]:

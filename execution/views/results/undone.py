@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
-from typing import Protocol, runtime_checkable
+from typing import Final, Protocol, runtime_checkable
 
 from execution.catalog import Catalog
 from execution.core.calls.attachments import unsealed_plan
@@ -13,20 +13,23 @@ from execution.core.calls.existing import was_already_there
 from execution.core.calls.read_back import NOT_RESTORED
 from execution.core.calls.readings import from_document, is_same_state
 from execution.core.calls.shown_values import AS_SHOWN
-from execution.core.calls.undo import UNGUARDED, undoes
+from execution.core.calls.undo import ROWS, UNGUARDED, part_size, undoes
 from execution.core.command import Command, SagaState, parse_params
 from execution.core.plans.groups import Reversibility, call_ids, call_link_of, progress_of
 from execution.core.root_kinds import Kind
 from execution.core.saga_outcome import CommandOutcome, Extent, StepOutcome, command_outcome, is_authors_saga
 from execution.core.states import ApprovalState, State
-from execution.proposal import CommandView
+from execution.proposal import CommandView, UndonePart
 from execution.store.commands import registry
 from execution.store.commands.saved_values import load_saved_values
 from execution.store.connection import Connection
-from execution.store.objects.undone import is_standing_undo, undone_by, undos_of
+from execution.store.objects.undone import is_last_part, is_standing_undo, standing_parts, undone_by, undos_of
 from execution.text.phrases import phrase, step_names
+from execution.text.plurals import count_of
 from execution.views.results.read_back import is_only_accepted, step_fields, was_stored_differently
 from execution.views.titles import UNDO_PREFIX, quoted_title
+
+_NAMED_ROWS_MAX: Final = 10
 
 
 @runtime_checkable
@@ -40,6 +43,8 @@ def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catal
     root = saga.root
     if plan_id := root.plan_id:
         view = replace(view, group_id=plan_id)
+    if part_size(root):
+        view = replace(view, leaves_rest=not is_last_part(conn, root), external_version=None)
     if original := undoes(root):
         return replace(view, undoes=original, warnings=(*view.warnings, *filter(None, [_note_of(saga)])))
     if root.state is not State.SUCCESS:
@@ -53,7 +58,23 @@ def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catal
         return _with_undo(conn, view, saga, catalog, standing.command_id)
     if not undos or runs_in_batches(saga):  # the progress of an undo in batches is counted in rows
         return view
-    return _with_unfinished_undo(view, saga, [registry.load_saga(conn, each.command_id) for each in undos])
+    sagas = {each.command_id: registry.load_saga(conn, each.command_id) for each in undos}
+    view = _with_parts(view, [sagas[each.command_id] for each in standing_parts(conn, undos)])
+    return _with_unfinished_undo(view, saga, list(sagas.values()))
+
+
+def _with_parts(view: CommandView, undos: Sequence[SagaState]) -> CommandView:
+    """A key is the system's content, so the message only counts the rows."""
+    if not undos:
+        return view
+    parts = []
+    for undo in undos:
+        names = unsealed_plan(undo)["arguments"].get(ROWS, ())
+        rows = tuple(names[:_NAMED_ROWS_MAX])
+        parts.append(UndonePart(command_id=undo.root.command_id, count=part_size(undo.root), rows=rows))
+    listed = ", ".join(f"{count_of(part.count, 'row')} by {part.command_id}" for part in parts)
+    view = view.with_outcome("was carried out, and partly undone later", f"Put back: {listed}.", "The rest stands.")
+    return replace(view, undone_parts=tuple(parts), live=False)
 
 
 def _note_of(undo: SagaState) -> str:
@@ -94,7 +115,8 @@ def _with_unfinished_undo(view: CommandView, original: SagaState, undos: Sequenc
         if undo.root.state is State.SUCCESS or outcome.extent is Extent.WITHOUT_EFFECT:
             continue
         if _may_have_reversed(undo, outcome):
-            reversal = "is being undone" if is_open else "may have been undone later"
+            undone = "partly undone" if part_size(undo.root) else "undone"
+            reversal = f"is being {undone}" if is_open else f"may have been {undone} later"
             view = view.with_outcome(f"was carried out, and {reversal}", *_describe_rest(original, [undo]))
             return replace(view, live=False)
     waiting = next((undo.root.command_id for undo in undos if _awaits_approval(undo)), None)

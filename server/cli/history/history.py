@@ -137,6 +137,7 @@ def _change_json(found: FoundChange) -> dict[str, Any]:
         "reason": (found.plan or found.view).reason,
         "undoes": found.undoes,
         "undone_by": found.view.undone_by,
+        "partly_undone_by": found.view.listed_parts or None,
     }
 
 
@@ -151,6 +152,7 @@ def _change_lines(change: dict[str, Any]) -> list[str]:
         "part of plan": change["plan_id"],
         "undoes": change["undoes"],
         "undone by": change["undone_by"],
+        "partly undone by": change["partly_undone_by"],
     }
     where = change["system"] if change["place"] == "default" else f"{change['system']}/{change['place']}"
     lines = [f'{change["written_at"]}  {where}  "{change["title"]}"']

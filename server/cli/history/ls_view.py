@@ -186,7 +186,7 @@ def _format_state(view: CommandView) -> str:
     """Format the state, with the approval count or the end of a freeze window where relevant."""
     if view.waiting_for is not None and view.waiting_for.window_ends_ms is not None:
         return f"{view.state} until {format_timestamp(view.waiting_for.window_ends_ms)}"
-    if view.undone_by:
+    if view.undo_ids:
         return f"{view.state}, {view.undone_label}"
     if view.error_code == SKIPPED_SOME:
         return f"{view.state}, some rows skipped"

@@ -555,7 +555,7 @@ def _headline_fields(view: CommandView) -> list[tuple[str, object]]:
         ("agent's reason", view.reason),
         ("repeats", view.repeat_of),
         ("undoes", view.undoes),
-        (f"{view.undone_label} by", view.undone_by),
+        (f"{view.undone_label} by", view.undone_by or view.listed_parts or None),
         ("waiting for", f"{describe_wait(waiting)} since {format_timestamp(waiting.since_ms)}" if waiting else None),
         ("approval", f"{view.approval.state} {view.approval.content_hash or ''}".strip()),
         ("approvals", view.approval.progress),

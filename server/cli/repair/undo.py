@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import asdict
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
 from _remit.error_codes import ErrorCode
+from _remit.files import read_text
+from execution.core.calls.undo import ROW_CHARS_MAX, ROWS_MAX
 from execution.core.command import Command, SagaState
 from execution.core.plans.selection import Selection
 from execution.core.principals import PERSON
@@ -56,6 +59,13 @@ def undo(
     excluded: Annotated[
         list[str] | None, typer.Option("--except", metavar="COMMAND", help="Keep this command or plan. Repeatable.")
     ] = None,
+    row: Annotated[
+        list[str] | None,
+        typer.Option(metavar="'TABLE KEY'", help="Undo only this row of a database change. Repeatable."),
+    ] = None,
+    rows_from: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Undo only the rows in this file, which has one on each line.")
+    ] = None,
 ) -> None:
     """Reverse a finished command or plan, after approval.
 
@@ -65,6 +75,7 @@ def undo(
     With --agent, one approval undoes what that agent wrote in a period. Its page first lists what has to stay.
     """
     _require_one_subject(command, agent, has_selection=bool(since or until or system or excluded))
+    rows = _named_rows(command, row or [], rows_from) if row or rows_from else []
 
     async def run_for_agent(at: Installation) -> int:
         from server.operations.repair.agent_work import parse_selection
@@ -79,14 +90,20 @@ def undo(
         from server.operations.repair.undo import commands_to_sign, start_undo
 
         original = await _find_saga(at, command)
-        if original is not None and _is_scheduled_article(original.root):
+        if original is not None and not rows and _is_scheduled_article(original.root):
             await _cancel_schedule(at, original.root.command_id, operator, Output(as_json))
             return
         commands = commands_to_sign(original) if original else []
         act = await acting_operator(at, operator, OperatorVerb.UNDO).signed(command, commands=commands)
-        proposed = await start_undo(at, act)
+        proposed = await start_undo(at, act, rows)
         own = proposed.command_id
+        if rows:  # only a worker can tell whether the command has changed them
+            await _wait_for_page(at, own)
         view = await find_status(at, own)
+        if rows and view.done and not view.has_succeeded:
+            reason = " ".join(each.text for each in view.messages) or view.titled_message
+            fix = f"See the command's rows with `remit status {proposed.undoes}`."
+            raise CommandFailed(view.error_code or ErrorCode.NOT_UNDOABLE, f"Nothing was undone. {reason}", fix)
         if view.done:
             text = f"Already undone by {own}."
         else:
@@ -107,6 +124,18 @@ def _require_one_subject(command: str | None, agent: str | None, *, has_selectio
     if command is not None and (agent or has_selection):
         message = "A command cannot be combined with --agent, --since, --until, --system or --except."
         raise CommandFailed(ErrorCode.USAGE, message, fix, ExitCode.USAGE)
+
+
+def _named_rows(command: str | None, given: list[str], path: Path | None) -> list[str]:
+    fix = "Run `remit undo COMMAND --row 'orders 17'`."
+    if command is None:
+        raise CommandFailed(ErrorCode.USAGE, "--row and --rows-from need a command.", fix, ExitCode.USAGE)
+    lines = read_text(path, bytes_max=ROWS_MAX * ROW_CHARS_MAX).split("\n") if path else []
+    rows = [*given, *filter(str.strip, lines)]
+    if not 0 < len(rows) <= ROWS_MAX or not all(0 < len(name) <= ROW_CHARS_MAX for name in rows):
+        message = f"Name 1 to {ROWS_MAX:,} rows, each in 1 to {ROW_CHARS_MAX:,} characters."
+        raise CommandFailed(ErrorCode.USAGE, message, fix, ExitCode.USAGE)
+    return rows
 
 
 async def _undo_work(at: Installation, selection: Selection, operator: OperatorOption, output: Output) -> int:
@@ -133,7 +162,8 @@ async def _undo_work(at: Installation, selection: Selection, operator: OperatorO
     proposed = await start_work_undo(at, act, selected)
     own = proposed.command_id
     if not output.as_json:
-        await _wait_for_page(at, own, output)
+        output.note(f"Checking the changes of {own} for later edits.")
+        await _wait_for_page(at, own)
     work = await find_work_undo(at, own)
     if work is not None and work.stage is Stage.STOPPED and not output.as_json:
         output.show({}, text_line((await find_status(at, own)).titled_message), *render_result(work))
@@ -148,9 +178,8 @@ async def _undo_work(at: Installation, selection: Selection, operator: OperatorO
     return ExitCode.OK
 
 
-async def _wait_for_page(at: Installation, undo_id: str, output: Output) -> None:
+async def _wait_for_page(at: Installation, undo_id: str) -> None:
     """Wait while a worker reads the objects, so that the approval can be the person's next command."""
-    output.note(f"Checking the changes of {undo_id} for later edits.")
     deadline_s = at.clock.awake_s() + _IDLE_WAIT_S
     while at.clock.awake_s() < deadline_s:
         saga = await saga_of(at, undo_id)

@@ -127,7 +127,7 @@ def result_badge(view: CommandView) -> Markup:
         label = "nothing to undo"
     if view.error_code == ErrorCode.BASE_CHANGED and view.state == "COMPENSATED":  # only its draft was removed
         label = "not applied"
-    if view.undone_by:
+    if view.undo_ids:
         label = view.undone_label
     elif view.is_partly_done:
         return state_badge("PARTLY_DONE")

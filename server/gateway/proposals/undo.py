@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
 from pydantic import Field, ValidationError
 
@@ -18,6 +18,7 @@ from execution.admission.undo import undo_proposer
 from execution.admission.withdrawals import Withdrawals
 from execution.catalog import Catalog
 from execution.core.calls.tools import required_token_action
+from execution.core.calls.undo import ROW_CHARS_MAX, ROWS_MAX
 from execution.core.command import Command
 from execution.intents.undo.requests import undo_request as build_request
 from execution.proposal import CommandView, IntakeRefused, Proposal
@@ -50,6 +51,11 @@ _SCHEMA: Final[Mapping[str, Any]] = {
     "type": "object",
     "properties": {
         "command_id": {"type": "string", "description": "The command or plan to undo or withdraw."},
+        "rows": {
+            "type": "array",
+            "items": {"type": "string"},
+            "description": "Undo only these rows of a database change, each as table and primary key: orders 17.",
+        },
         "wait_seconds": {"type": "integer", "description": "How long to wait for the result."},
     },
     "required": ["command_id"],
@@ -57,8 +63,13 @@ _SCHEMA: Final[Mapping[str, Any]] = {
 }
 
 
+_RowName = Annotated[str, Field(min_length=1, max_length=ROW_CHARS_MAX)]
+
+
 class _Options(StrictArguments):
     command_id: str = Field(min_length=1, max_length=64, pattern=r"^[\w-]+$")
+    # An empty list is refused, because a filter that found nothing must not undo everything.
+    rows: list[_RowName] = Field(default_factory=list, min_length=1, max_length=ROWS_MAX)
     wait_seconds: WaitSeconds = 3
 
 
@@ -83,7 +94,7 @@ def _parse_call(given: Mapping[str, Any]) -> UndoCall:
         options = _Options.model_validate(given)
     except ValidationError as error:
         raise GatewayRefused(explain_validation_error(error, with_proposal_options(_SCHEMA["properties"]))) from None
-    return UndoCall(command_id=options.command_id, wait_s=options.wait_seconds)
+    return UndoCall(command_id=options.command_id, wait_s=options.wait_seconds, rows=tuple(options.rows))
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,10 +162,11 @@ class UndoAuthorizer:
             raise await gateway.refuse(standard_refusal("intent_not_granted"), capability, NAME, "command")
         try:
             agent = capability.claims.sub
-            if self.withdrawals and await self.withdrawals.withdraw(view.command_id, agent, dry_run=request.preview):
+            withdrawals = None if request.rows else self.withdrawals
+            if withdrawals and await withdrawals.withdraw(view.command_id, agent, dry_run=request.preview):
                 return Withdrawn(view.command_id, capability)
             found = await self.store.read(
-                partial(build_request, catalog=self.catalog, root_id=view.command_id, now_ms=now_ms)
+                partial(build_request, catalog=self.catalog, root_id=view.command_id, now_ms=now_ms, rows=request.rows)
             )
             calls = [await self._authorize_call(root, undo, lambda: capability) for root, undo in found.calls]
             pairs = zip(found.calls, calls, strict=True)

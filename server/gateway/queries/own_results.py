@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from dataclasses import replace
+from dataclasses import asdict, replace
 from itertools import islice
 from typing import Any, Final
 
@@ -29,6 +29,7 @@ def with_results(answer: CommandStatus, view: CommandView, *, detailed: bool = F
         "media": view.media,
         "request_id": view.request_id,
         "reason": view.reason,
+        "undone_parts": list(map(asdict, view.undone_parts)) or None,
     }
     if (output := _long_output(view)) is not None:
         first = CompletedRead(view.command_id, view.intent, output).page()

@@ -46,7 +46,7 @@ def as_duplicate(
     else:
         caveat = "Remit has not checked whether it is still in effect."
     is_custom_effect = accepted.repeat_advice and view.answers.executed == "yes" and not view.is_partly_done
-    if view.undone_by:
+    if view.undo_ids:
         changes["verified"] = None
     elif is_custom_effect or (view.live and (is_old or view.answers.diverged)):
         changes |= {
@@ -61,7 +61,7 @@ def as_duplicate(
         changes["say_to_user"] = f"Nothing changed now. {answer.say_to_user}"
     elif view.done and view.ending == "failed" and view.answers.executed == "no":
         changes |= _earlier_failure(answer, view, opening)
-    if known is not None and known.earlier.command_id == view.command_id:
+    if known is not None and known.earlier.command_id == view.command_id and not view.undone_parts:
         changes |= _after_reading(known, answer, view, opening)
     changes["say_to_user"] = keep_failures(changes["say_to_user"], answer.failures)
     if accepted.is_reordered:
@@ -87,7 +87,7 @@ def _how_to_repeat(answer: CommandStatus, view: CommandView, accepted: AcceptedP
     if view.error_code in READ_AGAIN:  # a new read makes the same call a new proposal
         return None
     # A repeat of a change that ran in part would make that part twice.
-    is_partial = view.progress or view.is_partly_done or view.answers.executed == "partly"
+    is_partial = view.progress or view.is_partly_done or view.undone_parts or view.answers.executed == "partly"
     if accepted.repeat_advice and view.done and (view.undone_by or not is_partial):
         return accepted.repeat_advice
     if accepted.is_final and answer.to_repeat:  # the next version of an article would be refused under this ID

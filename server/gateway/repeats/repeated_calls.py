@@ -89,7 +89,7 @@ class RepeatedCalls:
         undone = await self.reads.store.read(find)
         if not undone:
             return False
-        await read_writes(self.reads, undone, proposer, only_losses=True)
+        await read_writes(self.reads, list(undone), proposer, only_losses=True)
         return await self.reads.store.read(find) != undone
 
     def waiting_unrunnable_plan(self, proposal: Proposal, proposer: Proposer, conn: Connection) -> str | None:

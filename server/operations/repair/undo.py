@@ -96,10 +96,13 @@ def commands_to_sign(saga: SagaState) -> list[str]:
     return list(call_ids(saga))
 
 
-async def start_undo(at: Installation, act: OperatorAct) -> ProposedUndo:
-    """Record a signed request, and propose its subject's undo or return the one that exists. Raises CommandFailed."""
+async def start_undo(at: Installation, act: OperatorAct, rows: Sequence[str] = ()) -> ProposedUndo:
+    """Record a signed request, and propose its subject's undo or return the one that exists. Raises CommandFailed.
+
+    The names of `rows` are not in the act, which can never be erased. The approval covers them.
+    """
     async with recording_act(at, act):
-        proposed = await _propose_undo(at, act)
+        proposed = await _propose_undo(at, act, rows)
         if proposed.deduplicated:
             await require_not_stopping(at, proposed)
         return proposed
@@ -113,7 +116,7 @@ async def require_not_stopping(at: Installation, earlier: ProposedUndo) -> None:
         raise CommandFailed(NOT_YET, message, f"Wait for that with `remit watch {root.command_id}`, and try again.")
 
 
-async def _propose_undo(at: Installation, act: OperatorAct) -> ProposedUndo:
+async def _propose_undo(at: Installation, act: OperatorAct, rows: Sequence[str]) -> ProposedUndo:
     operator = act.by
     saga = await saga_of(at, act.subject)
     root_id = saga.root.command_id
@@ -121,7 +124,7 @@ async def _propose_undo(at: Installation, act: OperatorAct) -> ProposedUndo:
     await require_other_approver(at, saga, operator)
     await _look_for_lost_undos(at, root_id, operator)
     try:
-        found = await at.store.read(lambda conn: undo_request(conn, at.catalog, root_id, at.clock.now_ms()))
+        found = await at.store.read(lambda conn: undo_request(conn, at.catalog, root_id, at.clock.now_ms(), rows))
     except IntakeRefused as error:
         if error.code == UNDER_WAY and error.command_id:
             return ProposedUndo(command_id=error.command_id, undoes=root_id, deduplicated=True)
@@ -146,7 +149,7 @@ async def _look_for_lost_undos(at: Installation, root_id: str, operator: str) ->
         return
     now_ms = at.clock.now_ms()
     asker = operator_proposer(operator, tenant=at.tenant, principal=operator, decision_id="", now_ms=now_ms)
-    request = new_write_check(at.ids.new("cmd"), undone, asker, now_ms, only_losses=True)
+    request = new_write_check(at.ids.new("cmd"), list(undone), asker, now_ms, only_losses=True)
     await at.store.transact(lambda conn: reads.add(conn, request), locks=reads.LOCKS)
     await wait_for_write_check(request, at.store, at.clock, at.signals)
 

@@ -113,14 +113,17 @@ class Proposed:
         self.result = await self.operation.apply(self.approve())
         return self
 
-    async def propose_undo(self, planned=None):
+    async def propose_undo(self, planned=None, rows=()):
         done = Done(key=self.call.key, approved=self.call.approved, saved=self.call.saved, result=self.result)
         call = replace(self.call, key=self.call.undo_key, original=done, approved=None, saved=None)
         call = replace(call, command_id=uuid.uuid4().hex, planned={} if planned is None else planned)
+        if rows:
+            call = replace(call, key=call.command_id[:24], part=tuple(rows))
         return Proposed(SQL_WRITE.undo, call, await SQL_WRITE.undo.preview(call))
 
-    async def undo(self):
-        return await (await self.propose_undo()).apply()
+    async def undo(self, *rows):
+        undo = await (self.propose_undo(rows=rows) if rows else self.propose_undo())
+        return await undo.apply()
 
     async def previewed_again(self, *put_back):
         """Return an undo with the page that the engine makes after `choice_needed`, or for another choice."""

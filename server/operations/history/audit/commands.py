@@ -243,7 +243,7 @@ def outcome_of(view: CommandView) -> str:
     outcome = view.state if view.state == "SUCCESS" or not cause else f"{view.state}: {cause}"
     if view.progress:
         outcome += f", after {describe_count(view.progress)}"
-    return f"{outcome}, {view.undone_label} by {view.undone_by}" if view.undone_by else outcome
+    return f"{outcome}, {view.undone_label} by {view.undo_ids}" if view.undo_ids else outcome
 
 
 def _load_with_decisions(rows: Sequence[RootRow], conn: Connection) -> list[_Loaded]:

@@ -258,6 +258,78 @@ async def play_in_batches(db, writer, twin, statements):
     return "in batches: undone"
 
 
+async def undo_in_parts(db, written, draw):
+    """Undo drawn rows until none is left, or then the rest as a whole. Return how many parts have run."""
+    names = [change.key for change in (await written.propose_undo()).changes]
+    draw.shuffle(names)
+    parts = 0
+    while names and draw.random() < 0.9:
+        size = draw.randint(1, 2)
+        rows, names = names[:size], names[size:]
+        before = rows_of(db.read)
+        try:
+            undo = await written.propose_undo(rows=rows)
+            if await needs_choice(undo):
+                undo = await (await asked_again(undo)).apply()
+        except Rejected as error:
+            assert error.code == "row_needs_other_row" or "by themselves" in error.message, (rows, error.message)  # noqa: PT017 (most parts run)
+            assert rows_of(db.read) == before
+            continue
+        parts += 1
+        assert not (await written.propose_undo(rows=rows)).changes
+        if not undo.result.data["remaining"]:
+            return parts
+    undo = await written.propose_undo()
+    if await needs_choice(undo):
+        await (await asked_again(undo)).apply()
+    return parts
+
+
+async def play_in_parts(db, writer, twin, draw):
+    schema = draw_schema(db, draw)
+    calls = [[*draw_call(db, draw, schema), *draw_call(db, draw, schema)] for _ in range(CALLS_PER_SCHEMA)]
+    twin.sql(schema.script)
+    for statements in calls:
+        counted, expected = natively(twin, statements)
+        if isinstance(expected, Exception):
+            continue
+        outcomes = []
+        for is_in_parts in (False, True):
+            db.sql(schema.script)
+            try:
+                written = await writer.run(*counted)
+                if written.irreversible or "rows are unknown" in written.preview.warning:
+                    break
+                if not is_in_parts and await needs_choice(undo := await written.propose_undo()):
+                    await (await asked_again(undo)).apply()
+            except Rejected:  # the other test judges whole calls
+                break
+            parts = await undo_in_parts(db, written, draw) if is_in_parts else 0
+            outcomes.append(rows_of(db.read))
+        else:
+            assert outcomes[0] == outcomes[1], counted
+            yield parts
+
+
+@on_all_databases
+async def test_all_parts_of_an_undo_together_leave_what_the_whole_undo_leaves(db, twin):
+    grant_on_new_tables(db)
+    if db.is_postgresql:
+        db.sql(PREPARATION)
+        twin.sql(PREPARATION)
+    writer = Writer(db, draw_schema(db, random.Random(0)).script)
+    counts = Counter()
+    failures = []
+    for seed in range(FIRST_SEED, FIRST_SEED + SCHEMAS):
+        try:
+            counts.update([parts async for parts in play_in_parts(db, writer, twin, random.Random(seed))])
+        except (AssertionError, Rejected) as error:
+            failures.append(f"seed {seed}: {getattr(error, 'message', error)}")
+    print("calls by their number of parts:", dict(counts))
+    assert not failures, "\n".join(failures)
+    assert max(counts) > 1
+
+
 def grant_on_new_tables(db):
     if db.is_postgresql:
         grants = db.settings()
