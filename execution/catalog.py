@@ -490,6 +490,7 @@ class Catalog:
     """Definitions by (name, version) and intents by name. Raises UnsafeDefinition when two share name and version.
 
     `site_intents` are the grants, apart from publishing, that write to a WordPress site.
+    `parent_systems` has the system that a grant works on, if that is another one.
     """
 
     def __init__(
@@ -498,7 +499,9 @@ class Catalog:
         servers: Collection[ToolServer] = (),
         deferred: Collection[DeferredIntent] = (),
         site_intents: Collection[str] = (),
+        parent_systems: Mapping[str, str] | None = None,
     ) -> None:
+        self._parent_systems = parent_systems or {}
         self._site_intents = site_intents
         self.added_steps = AddedStepSettings()  # they are checked against the intents, so they are set afterwards
         self.servers = {server.grant: server for server in servers}
@@ -564,7 +567,9 @@ class Catalog:
         )
 
     def site_freezes(self, grant: str) -> tuple[str, ...]:
-        """Return the scopes that stop a grant's commands and reads because it works on a WordPress site."""
+        """Return the scopes that stop a grant's commands and reads because it works on a site or another system."""
+        if grant in self._parent_systems:
+            return (f"freeze:system:{self._parent_systems[grant]}",)
         return ("freeze:system:wordpress",) if grant in self._site_intents else ()
 
     def policy_hash(self, root: Command) -> str:

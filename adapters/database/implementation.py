@@ -11,6 +11,7 @@ from adapters.database.reads import past_changes, query, schema
 from adapters.database.setup.doctor import check
 from adapters.database.setup.privacy_check import sample_warnings
 from adapters.database.setup.replica import replica_warnings
+from adapters.database.statement.maintenance_advice import naming_maintenance_tools
 from adapters.database.table_lookup import find_tables
 from adapters.database.undo.expiry import clear_expired
 from adapters.database.write.normal_form import normal_form
@@ -34,7 +35,7 @@ __all__ = [
 
 readable_changes = with_current_schema(past_changes.readable_changes)
 read_schema = with_current_schema(schema.read_schema)
-run_query = with_current_schema(query.run_query)
+run_query = naming_maintenance_tools(with_current_schema(query.run_query))
 
 
 async def check_database(client: Database) -> list[Rejected]:

@@ -111,10 +111,23 @@ class Settings(BaseModel):
     )
 
     _home: Path | None = PrivateAttr(default=None)
+    _system: str = PrivateAttr(default="NAME")
+    _companions: dict[str, str] = PrivateAttr(default_factory=dict)
 
     def model_post_init(self, context: Any, /) -> None:
         """Settings from remit.toml know their home, which no policy hash covers."""
-        self._home = context.get("home") if context else None
+        context = context or {}
+        self._home = context.get("home")
+        self._system = context.get("for_system") or context.get("system", "NAME")
+        self._companions = context.get("companions", {})
+
+    def with_system_name(self, advice: str) -> str:
+        """Complete the advice to run setup, where Remit itself would not, or would name another system."""
+        return advice.replace("remit wrap NAME", f"remit wrap {self._system}")
+
+    def companion(self, connector: str) -> str:
+        """Return the name of the system with that connector which works on this database, or an empty string."""
+        return self._companions.get(connector, "")
 
     @model_validator(mode="after")
     def _validate_target(self) -> Self:

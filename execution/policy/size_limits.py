@@ -22,7 +22,7 @@ ROWS_FACT: Final = "rows"
 class SizeLimit:
     """The most that one person may approve. None means no limit. With `irreversible`, only what can be undone.
 
-    The limit of a WordPress site counts the calls of its `site_intents` together.
+    The limit of a site or system also counts the calls of its `site_intents`, which work on it.
     """
 
     rows: int | None = None

@@ -20,6 +20,8 @@ def risk_minimum_of(settings: Settings, place: str, grant: str = "") -> RiskMini
         risks = [section.place(place).risk]
         if section.for_site in settings.site:
             risks.append(risk_minimum_of(settings, str(section.for_site)).risk)
+        if section.for_system in settings.intent:
+            risks.append(settings.intent[section.for_system].risk)
         return RiskMinimum(risk=max(risks, key=_ORDER.index), approvals=settings.policy.approvals)
     site = settings.site.get(place)
     risk = settings.service[place].risk if site is None else max(settings.policy.publish, site.risk, key=_ORDER.index)

@@ -465,6 +465,8 @@ class IntentSection(PlaceSection):
     """The intent's `.py` or `.toml` file. If unset, the installed entry point NAME of `remit.intents` is used."""
     for_site: str | None = None
     """The `[site.NAME]` that it works on. Its one place has that name. The site's restrictions apply, but no grant."""
+    for_system: str | None = None
+    """The `[intent.NAME]` that it works on. That system's freezes, risk and approver limits apply, but no grant."""
 
     def tables(self) -> dict[str, dict[str, Any]]:
         """Return the tables of the places as they are written."""
@@ -475,7 +477,7 @@ class IntentSection(PlaceSection):
         own = self.tables().get(name, {})
         secrets = [key.rpartition("_")[0] for key in own if key.endswith(("_file", "_env"))]
         replaced = (f"{key}_{source}" for key in secrets for source in ("file", "env"))
-        inherited = self.model_dump(exclude={"file", "for_site", *self.tables(), *replaced})
+        inherited = self.model_dump(exclude={"file", "for_site", "for_system", *self.tables(), *replaced})
         return PlaceSection.model_validate_json(json.dumps(inherited | own))
 
     def places(self) -> dict[str, PlaceSection]:
@@ -925,6 +927,10 @@ class Settings(ConfigSection):
         and request limits. Nothing that permits the site's writes permits theirs.
         """
         return frozenset(name for name, each in self.intent.items() if each.for_site and site in (None, each.for_site))
+
+    def companions(self, system: str) -> frozenset[str]:
+        """Return the intents whose `for_system` names this one. What restricts it restricts them too."""
+        return frozenset(name for name, each in self.intent.items() if each.for_system == system)
 
     def places(self, grant: str | None = None) -> list[str]:
         """Return the sorted names of the sites, services and other places of one intent, or of all."""

@@ -102,6 +102,11 @@ def _intent_problems(settings: Settings) -> Iterator[ConfigProblem]:
         if section.for_site is not None and (section.for_site not in settings.site or section.tables()):
             fix = f"Name one [site.NAME], and give [intent.{name}] no tables. If the site is gone, delete the section."
             yield ConfigProblem(f"intent.{name}.for_site", "it must name a site, as the intent's only place", fix)
+        if section.for_system is not None:
+            target = settings.intent.get(section.for_system)
+            if target is None or target.for_system or target.for_site or target.tables() or section.tables():
+                fix = "Name an [intent.NAME] without tables or a `for_` key. If it is gone, delete this section."
+                yield ConfigProblem(f"intent.{name}.for_system", "it must name another system with one place", fix)
         for place in section.tables():
             try:
                 section.place(place)

@@ -49,6 +49,8 @@ _CONNECTOR_GROUP: Final = "remit.connectors"
 _BUNDLED_CONNECTORS: Final = {
     "database": "adapters.database:connector",
     "kubernetes": "adapters.kubernetes:connector",
+    "maintainer": "adapters.database.postgresql.maintenance.tools:maintainer",
+    "maintenance": "adapters.database.postgresql.maintenance.tools:maintenance",
     "upkeep": "adapters.upkeep:connector",
 }
 

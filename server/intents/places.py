@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import difflib
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -81,7 +81,7 @@ def validated_places(config: Config, name: str, model: type[BaseModel] | None) -
     """Return the places of `[intent.NAME]` with their settings as instances of the model. Raises ConfigError."""
     return {
         place: Place(
-            settings=_validate_settings(config, model, section, values, config.settings.intent[name].for_site),
+            settings=_validate_settings(config, model, section, values, name),
             least=risk_minimum_of(config.settings, place, name),
         )
         for place, section, values in _place_sections(config, name)
@@ -130,7 +130,7 @@ def _secret_sources_of(
 
 
 def _validate_settings(
-    config: Config, model: type[BaseModel] | None, section: str, values: Mapping[str, Any], for_site: str | None
+    config: Config, model: type[BaseModel] | None, section: str, values: Mapping[str, Any], name: str
 ) -> object:
     where = f"{config.home / CONFIG_NAME}, {section}"
     own_secrets = set(api.secret_fields(model)) - _inherited_keys(model)
@@ -148,11 +148,13 @@ def _validate_settings(
         source.key: api.Secret(_SecretReader(source)) for source in _secret_sources_of(config, model, section, values)
     }
     if _inherited_keys(model):
-        plain |= _values_of_site(config, where, for_site)
+        plain |= _values_of_site(config, where, config.settings.intent[name].for_site)
+    if keys := getattr(model, "FROM_SYSTEM", ()):
+        plain |= _values_of_system(config, where, config.settings.intent[name].for_system, keys, plain)
     try:
         with catch_user_errors(f"validating [{section}]"):
             try:
-                return model.model_validate(plain | secrets, by_name=True, context={"home": config.home})
+                return model.model_validate(plain | secrets, by_name=True, context=_context(config, name))
             except ValidationError as error:
                 first = error.errors(include_input=False)[0]
     except UserCodeError:
@@ -175,6 +177,23 @@ def _values_of_site(config: Config, where: str, name: str | None) -> dict[str, A
     source = SecretSource(config, f"site.{name}", "password", site.password_file, site.password_env)
     password = api.Secret(_SecretReader(source))
     return {"site": name, "url": site.url, "user": site.user, "password": password, "network": config.network}
+
+
+def _values_of_system(
+    config: Config, where: str, name: str | None, keys: Collection[str], own: Collection[str]
+) -> dict[str, Any]:
+    if name is None:
+        raise ConfigError(f"{where}.for_system", "this key is missing", "Set it to the name of an [intent.NAME].")
+    for key in sorted(set(keys) & set(own)):
+        raise ConfigError(f"{where}.{key}", f"this value comes from [intent.{name}]", "Remove it.")
+    return {key: value for key, value in (config.settings.intent[name].model_extra or {}).items() if key in keys}
+
+
+def _context(config: Config, name: str) -> dict[str, Any]:
+    """Return what settings may know about their home. No policy hash covers it."""
+    companions = {connector_name(config, each): each for each in sorted(config.settings.companions(name))}
+    for_system = config.settings.intent[name].for_system
+    return {"home": config.home, "system": name, "for_system": for_system, "companions": companions}
 
 
 def _with_label(model: type[BaseModel]) -> type[BaseModel]:

@@ -58,7 +58,8 @@ def build_catalog(config: Config, *, skip_invalid: bool = False) -> Catalog:
             if not skip_invalid:
                 raise
             log.warning("continuing without the intent %s: %s", name, error)
-    catalog = Catalog(intents, servers, deferred, config.settings.site_intents())
+    parents = {name: each.for_system for name, each in config.settings.intent.items() if each.for_system}
+    catalog = Catalog(intents, servers, deferred, config.settings.site_intents(), parents)
     catalog.added_steps = _added_step_settings(config, catalog, skip_invalid=skip_invalid)
     return catalog
 

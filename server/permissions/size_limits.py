@@ -15,14 +15,15 @@ class ConfiguredSizeLimits:
 
     def __init__(self, config: Config) -> None:
         self._settings = ReloadedSettings(config)
-        self._site_intents = config.settings.site_intents  # the worker keeps the intents with which it has started
+        self._started = config.settings  # the worker keeps the intents with which it has started
 
     def current(self) -> Mapping[str, SizeLimit]:
         """Return the limits by system. While remit.toml is invalid, the last valid ones apply."""
         with suppress(ConfigError):  # the reloading of the operators reports it
             self._settings.current()
         sections = self._settings.last_valid.team.two_approvers
-        return {
-            system: SizeLimit(**section.model_dump(), site_intents=self._site_intents(system))
-            for system, section in sections.items()
-        }
+        limits = {}
+        for system, section in sections.items():
+            counted = self._started.site_intents(system) | self._started.companions(system)
+            limits[system] = SizeLimit(**section.model_dump(), site_intents=counted)
+        return limits

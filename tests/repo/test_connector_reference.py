@@ -19,7 +19,8 @@ def rows(connector):
 def test_each_setting_has_a_row_with_its_meaning(connector):
     explained = [re.sub(r"_file`, .*|`", "", key) for key, (_, _, meaning) in rows(connector).items() if meaning]
     settings = resolve_name(_BUNDLED_CONNECTORS[connector]).settings
-    assert explained == [key for key in settings.model_fields if key not in getattr(settings, "FROM_SITE", ())]
+    inherited = (*getattr(settings, "FROM_SITE", ()), *getattr(settings, "FROM_SYSTEM", ()))
+    assert explained == [key for key in settings.model_fields if key not in inherited]
 
 
 def test_a_limit_has_its_bounds_and_its_default():

@@ -13,6 +13,7 @@ from adapters.database.batches.write import WriteJob
 from adapters.database.batches.written_values import written_values as written_in_batches
 from adapters.database.connection.client import Database
 from adapters.database.following.follower import with_current_schema
+from adapters.database.statement.maintenance_advice import naming_maintenance_tools
 from adapters.database.tools import SqlArguments
 from adapters.database.undo.written_values import written_values
 from adapters.database.write import repeats
@@ -34,7 +35,7 @@ def _in_slot(preview: _Function) -> _Function:
         async with call.client.preview_slot():
             return await preview(call)
 
-    return with_current_schema(run)
+    return naming_maintenance_tools(with_current_schema(run))
 
 
 def _with_batches(write: Write) -> Write:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from adapters.database.connection.session import Rows
+from adapters.database.settings import Settings
+from adapters.database.statement.maintenance_advice import ACTIVITY
 
 # The transaction holds a lock on each view that it has read, also through another view or a function.
 RESTRICTED_VIEWS: Final = """
@@ -20,7 +22,7 @@ ORDER BY 1
 _SEQUENCES: Final = "pg_sequences"
 
 
-def statistics_notes(restricted: Rows) -> list[str]:
+def statistics_notes(restricted: Rows, settings: Settings) -> list[str]:
     """Explain the rows of `RESTRICTED_VIEWS`. No note advises a grant, because sessions' queries can hold secrets."""
     views = [name for (name,) in restricted.rows]
     notes = []
@@ -35,4 +37,6 @@ def statistics_notes(restricted: Rows) -> list[str]:
             "In pg_sequences, last_value is null for a sequence that Remit's reader may not read, also if it has been "
             "used. Tell the user. max() of its column shows the highest stored value."
         )
+    if notes and not settings.read_only:
+        notes.append(ACTIVITY.advice(settings))
     return notes

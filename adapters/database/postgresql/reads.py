@@ -101,7 +101,7 @@ class PostgresqlReader(Reader):
                     ["FETCH ALL FROM bounded", NARROWED, RESTRICTED_VIEWS]
                 )
                 found = replace(found, columns=described.columns)
-        notes = [*row_security_notes(narrowed), *statistics_notes(restricted)]
+        notes = [*row_security_notes(narrowed), *statistics_notes(restricted, self.settings)]
         return with_notes(await listed_result(found, self.settings), notes)
 
 

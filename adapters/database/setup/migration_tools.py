@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -32,6 +32,17 @@ _TOOLS_BY_HISTORY_TABLE: Final = {
     "doctrine_migration_versions": _Tool("Doctrine", "dbal in doctrine.yaml", "schema_filter: '~^(?!{marker})~'"),
 }
 _HISTORY_TABLES_OF_HARMLESS_TOOLS: Final = frozenset({"django_migrations", "flyway_schema_history", "knex_migrations"})
+_RECORDING_AN_INDEX: Final = {
+    "_prisma_migrations": "With Prisma, then run `prisma migrate resolve --applied` for that migration.",
+    "alembic_version": "Alembic's autogenerate would drop it until your models have it.",
+    "django_migrations": "With Django, then run `migrate --fake` for that migration.",
+}
+
+
+def index_advice(tables: Collection[str]) -> str:
+    """Say how to bring an index that Remit creates into the migrations of the tool whose history is in `tables`."""
+    hints = [hint for table, hint in _RECORDING_AN_INDEX.items() if table in tables]
+    return " ".join(["Your migrations do not know this index. Add it there.", *hints])
 
 
 def migration_tool_notes(settings: Settings, relations: Sequence[Relation]) -> list[str]:

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from adapters.database.statement.maintenance_advice import GIVE_SQL_TO_PERSON, advice_on_function, advice_on_statement
 from adapters.database.statement.text import Fragment
 
-GIVE_SQL_TO_PERSON: Final = "Give the SQL to a person who can run it."
-"""A status recognizes these words, and does not tell the agent to correct its call."""
 _SCHEMA_CHANGES: Final = ("create", "alter", "drop", "rename", "comment", "grant", "revoke", "reassign", "security")
 _MAINTENANCE: Final = (
     *("vacuum", "analyze", "analyse", "reindex", "cluster", "refresh", "checkpoint"),
@@ -23,6 +22,11 @@ _MAINTENANCE_PHRASES: Final = {
 }
 """The second words after which a statement concerns the server, and not its own session."""
 _NO_MAINTENANCE: Final = f"Remit does not run maintenance statements. {GIVE_SQL_TO_PERSON}"
+_NEW_COLUMN: Final = (
+    "Adding a column is the job of a migration, so that the application's code and its other databases get it too. "
+    f"Write one with the application's migration tool. {GIVE_SQL_TO_PERSON}"
+)
+_CONSTRAINT_WORDS: Final = ("constraint", "primary", "unique", "foreign", "check", "exclude", "index", "key")
 ADMINISTRATION: Final = {
     **dict.fromkeys(
         _SCHEMA_CHANGES,
@@ -36,6 +40,12 @@ ADMINISTRATION: Final = {
 
 def about_administration(text: Fragment) -> str:
     """Return the advice for such a statement, or an empty string for any other."""
+    if advice := advice_on_statement(text):
+        return f"This tool runs no maintenance statements. {advice}"
+    if (text.at(0), text.at(1)) == ("alter", "table"):
+        addition = text[text.find("add") :]
+        if addition and addition.at(1) not in _CONSTRAINT_WORDS:
+            return _NEW_COLUMN
     if text.at(1) in _MAINTENANCE_PHRASES.get(text.at(0), ()):
         return _NO_MAINTENANCE
     return ADMINISTRATION.get(text.at(0), "")
@@ -43,4 +53,5 @@ def about_administration(text: Fragment) -> str:
 
 def about_effects(function: str) -> str:
     """Return the advice for a SELECT that is meant to change something, such as a sequence or a session."""
-    return f"Remit does not call a function such as {function} for its effects. {GIVE_SQL_TO_PERSON}"
+    advice = advice_on_function(function) or GIVE_SQL_TO_PERSON
+    return f"Remit does not call a function such as {function} for its effects. {advice}"

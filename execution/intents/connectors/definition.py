@@ -341,7 +341,10 @@ class Connector:
     """A kind of system that Remit speaks to itself. `[intent.NAME]` in remit.toml makes one of them the system NAME.
 
     Args:
-        settings: The pydantic model of `[intent.NAME.PLACE]`. Use `Secret` for credentials.
+        settings: The pydantic model of `[intent.NAME.PLACE]`. Use `Secret` for credentials. The keys in its class
+            variable `FROM_SYSTEM` come from the section that `for_system` names. Its validators get a context with the
+            `home`, the name of the `system`, its `for_system`, and its `companions`: by connector, the systems whose
+            `for_system` names this one.
         connect: Takes the settings and returns `call.client`, as for an `Intent`. All tools share that client.
         tools: Its reads and writes. A read and a write may have the same name.
         target: Takes the settings and names the system for approvers, such as `database shop on db.example.com`.
@@ -352,6 +355,8 @@ class Connector:
         instructions: Advice for agents that applies to all of its tools.
         version: Change it when unfinished commands must not run the new code.
         is_read_only: Takes the settings. If it is true for all of a system's places, the writes are not offered.
+        takes_turns: Each agent's writes run one at a time, in the order proposed. Turn it off if one write may have to
+            end what another waits for.
         find_tables: Takes the client and the names in a limit on tables, and returns a mapping for each name. It has
             the `label` that previews use, or else a list of `similar` names. `reach` may list the other tables that
             its triggers write, and `unknown` sentences on triggers whose writes are not known.
@@ -381,6 +386,7 @@ class Connector:
     version: int | str = 1
     diagnose: Callable[[Any], object] | None = None
     is_read_only: Callable[[Any], bool] = lambda settings: False
+    takes_turns: bool = True
     find_tables: Callable[[Any, list[str]], object] | None = None
     clear_expired: Callable[[Any, int], object] | None = None
     follow: Callable[[Any], object] | None = None

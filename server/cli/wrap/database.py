@@ -21,16 +21,18 @@ from adapters.database.setup.replica import verify_replica, with_protected_repli
 from adapters.database.setup.url import parse_target
 from execution.intents.model import Secret, Unavailable
 from server.cli.options import with_home
-from server.cli.output import Output
+from server.cli.output import Output, text_block, text_line
 from server.cli.questions import confirm
 from server.cli.wrap.connector import save_connector, saved_settings
 from server.cli.wrap.database_question import confirmed_plan, without_passwords
+from server.cli.wrap.login import print_next_step
 from server.cli.wrap.overview import say
 from server.configuration.loader import Config, ConfigError, environment_variable, load_config
 from server.exits import CommandFailed, ExitCode
 from server.intents.places import validated_places
 from server.machine import SystemClock, UlidGenerator, new_secret
 from server.setup.authoring.workspace import usage_error
+from server.setup.wrapping.confinement.changes import update_launcher
 from server.setup.wrapping.source import required_variable
 
 CONNECTOR: Final = "database"
@@ -44,6 +46,7 @@ _SAVED_KEYS: Final = (
     *("follow_migrations", "followed_schemas", "table_ids", "leave_out_patterns"),
 )
 _SUFFIX_CHARS: Final = 6
+_NOT_RUN: Final = "Nothing was run. Have an administrator run the SQL, then check it with `remit doctor`."
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -66,6 +69,14 @@ class DatabaseOptions:
     no_read_url: bool = False
     all_tables: bool = False
     follow_migrations: bool | None = None
+    maintenance: bool = False
+    maintainer: str | None = None
+
+    @property
+    def changes_only_maintenance(self) -> bool:
+        """Whether the database's own settings are to stay as they are, and with them its rules and approvals."""
+        given = {name for name, value in vars(self).items() if value} - {"target", "print_sql", "maintainer"}
+        return given == {"maintenance"} and self.all_rows is None and self.follow_migrations is None
 
     @property
     def changes_only_replica(self) -> bool:
@@ -113,6 +124,14 @@ def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, out
             follow_migrations=options.follow_migrations,
             now_ms=SystemClock().now_ms(),
         )
+        if options.maintenance:
+            _require_maintainable(target.kind, request)
+        if saved and options.changes_only_maintenance:
+            _turn_on_maintenance(name, target.text, request, options, home, output, yes=yes)
+            return
+        if options.maintenance and options.print_sql:
+            fix = "Run this without them. When the administrator has run that SQL, add them."
+            raise usage_error("With --print-sql, --maintenance and --maintainer need a run of their own.", fix)
         with preparation.planned(target, request) as first_plan:
             plan = _with_replica(first_plan, saved, options)
             plan, request = _with_subscribers_ready(plan, request, may_ask=not (yes or options.print_sql))
@@ -121,6 +140,34 @@ def wrap_database(name: str, options: DatabaseOptions, *, home: Path | None, out
             else:
                 plan = confirmed_plan(plan, request, yes=yes, shows_sql=output.as_json)
                 _run(name, plan, saved, home, output, yes=yes)
+        if options.maintenance:
+            # A command prints one JSON result.
+            with redirect_stdout(sys.stderr) if output.as_json else nullcontext():
+                request = replace(request, saved=_saved(name, home))
+                _turn_on_maintenance(name, target.text, request, options, home, Output(as_json=False), yes=yes)
+
+
+def _require_maintainable(kind: str, request: Request) -> None:
+    if kind != "postgresql" or request.is_read_only:
+        problem = "Maintenance needs a PostgreSQL database that is not wrapped as read-only."
+        raise usage_error(problem, "Remove --maintenance and --maintainer.")
+
+
+def _turn_on_maintenance(
+    name: str, target: str, request: Request, options: DatabaseOptions, home: Path | None, output: Output, *, yes: bool
+) -> None:
+    from server.cli.wrap.maintenance import add_maintenance
+
+    added = add_maintenance(name, target, request, options.maintainer, home=home, yes=yes)
+    update_launcher(load_config(home))
+    if options.print_sql and not output.as_json:
+        say("\n".join([*added.notes, with_home(_NOT_RUN, home)]))
+        print(Setup.of("postgresql")().script(added.statements))
+        return
+    result = {"systems": added.systems, "sql": added.statements, "notes": added.notes}
+    output.show(result, text_line(f"\nTurned on maintenance for {name}.", "bold green"), text_block(added.notes[-1]))
+    if not output.as_json:
+        print_next_step(home)
 
 
 @contextmanager
@@ -243,7 +290,7 @@ def _run(name: str, plan: Plan, saved: Settings | None, home: Path | None, outpu
 
 def _print_sql(name: str, plan: Plan, saved: Settings | None, home: Path | None, output: Output) -> None:
     """The settings are saved now, because a later run would generate other passwords."""
-    advice = with_home("Nothing was run. Have an administrator run the SQL, then check it with `remit doctor`.", home)
+    advice = with_home(_NOT_RUN, home)
     with nullcontext() if output.as_json else redirect_stdout(sys.stderr):
         _save(name, plan, saved, home, output, yes=True, statements=plan.statements, notes=[*plan.notes, advice])
     if not output.as_json:

@@ -38,7 +38,7 @@ def confirmed_plan(plan: Plan, request: Request, *, yes: bool, shows_sql: bool) 
     notes = [_SQL_IN_NOTE.sub(".", note) for note in plan.notes]
     lines = [f"Setup of the {plan.settings.describe()}:", *notes]
     if plan.statements:
-        lines += ["", _describe_sql(plan.statements)]
+        lines += ["", describe_sql(plan.statements)]
     if shows_sql:
         lines += _sql_lines(plan)
     has_row_choice = plan.offers_row_choice and request.all_rows is None
@@ -72,7 +72,8 @@ def _sql_lines(plan: Plan) -> list[str]:
     return [*lines, *(note for note in plan.notes if _SQL_IN_NOTE.search(note))]
 
 
-def _describe_sql(statements: Sequence[str]) -> str:
+def describe_sql(statements: Sequence[str]) -> str:
+    """Say in a few sentences what the statements do."""
     created = Counter[str]()
     dropped = Counter[str]()
     for statement in statements:

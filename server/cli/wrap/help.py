@@ -21,6 +21,8 @@ CONNECTOR_OPTIONS: Final = {
         "no_read_url",
         "all_tables",
         "follow_migrations",
+        "maintenance",
+        "maintainer",
     ),
     "kubernetes": ("kubeconfig", "context", "namespace", "cluster_wide"),
 }

@@ -180,7 +180,10 @@ def _chosen_servers(config: Config, record: MovedEntries, typed: Sequence[str]) 
     known = sorted(filter(is_wrapped, config.settings.intent))
     if not typed and not known:
         raise CommandFailed("no_servers", f"The home {config.home} has no wrapped servers.", "Nothing was changed.")
-    return list(dict.fromkeys(name for word in typed for name in servers_named(word))) or known
+    chosen = [name for word in typed for name in servers_named(word)] or known
+    # What works on a system cannot stay without it, and must go first.
+    companions = [each for name in chosen for each in sorted(config.settings.companions(name))]
+    return list(dict.fromkeys([*companions, *chosen]))
 
 
 def _database_cleanup(config: Config, servers: Sequence[str]) -> Iterator[str]:
@@ -192,6 +195,10 @@ def _database_cleanup(config: Config, servers: Sequence[str]) -> Iterator[str]:
             from server.cli.wrap.database import removal_sql
 
             yield from removal_sql(config, name)
+        elif connector_of(config, name) == "maintenance":
+            from server.cli.wrap.maintenance import maintenance_removal_sql
+
+            yield from maintenance_removal_sql(config, name)
 
 
 def _server_folders(config: Config, servers: Sequence[str]) -> list[Path]:

@@ -141,6 +141,20 @@ _FollowMigrationsOption = Annotated[
         help="Give agents new tables and columns without another setup. This is on unless you turn it off.",
     ),
 ]
+_MaintenanceOption = Annotated[
+    bool,
+    typer.Option(
+        "--maintenance",
+        help="On PostgreSQL, add tools that show activity, end a transaction, move a sequence and run ANALYZE.",
+    ),
+]
+_MaintainerOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="LOGIN[=VAR]",
+        help="Also add tools for VACUUM and new indexes. They use this login, which needs the rights of the owner.",
+    ),
+]
 _MaskOption = Annotated[
     Words,
     typer.Option(
@@ -307,6 +321,8 @@ def wrap(
     no_read_url: _NoReadUrlOption = False,
     all_tables: _AllTablesOption = False,
     follow_migrations: _FollowMigrationsOption = None,
+    maintenance: _MaintenanceOption = False,
+    maintainer: _MaintainerOption = None,
     pair: _PairOption = None,
     answers: _SetOption = None,
     confine: ConfineOption = None,
@@ -447,6 +463,8 @@ def _wrap_database(given: SimpleNamespace) -> None:
         no_read_url=given.no_read_url,
         all_tables=given.all_tables,
         follow_migrations=given.follow_migrations,
+        maintenance=given.maintenance or given.maintainer is not None,
+        maintainer=given.maintainer,
     )
     name = _connector_name(given, "database")
     wrap_database(name, options, home=given.home, output=Output(given.as_json), yes=given.yes)

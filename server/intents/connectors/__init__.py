@@ -9,6 +9,7 @@ from typing import Final
 from pydantic import PydanticUserError
 
 from execution.catalog import Place, ServerTool, ToolServer
+from execution.core.calls.order import WriteOrder
 from execution.intents.connectors.definition import Connector, Read, Write
 from execution.intents.model import DefinitionError
 from execution.intents.user_code import UserCodeError, catch_user_errors
@@ -65,6 +66,7 @@ def _compile(config: Config, name: str, connector: Connector, places: Mapping[st
         reads=(*map(operation_of, reads), *past_change_operations(name, connector, operation_of)),
         tools=tools,
         ports=partial(ConnectorClients, name, connector, places),
+        write_order=WriteOrder.PER_AGENT if connector.takes_turns else WriteOrder.PARALLEL,
         instructions=_READ_ONLY if is_read_only else connector.instructions,
         targets=targets,
     )

@@ -27,7 +27,8 @@ def permissions_of(decision: StoredDecision) -> list[Permission]:
 def permissions_without(
     settings: Settings, permissions: Iterable[Permission], systems: Collection[str]
 ) -> tuple[Permission, ...]:
-    """Remove the systems. A site takes with it the other intents that write to it."""
+    """Remove the systems. A site or a system takes with it the other intents that write to it."""
+    systems = set(systems).union(*map(settings.companions, systems))
     site_intents = settings.site_intents()
     kept = []
     for permission in permissions:

@@ -64,7 +64,8 @@ async def plan_removal(at: Installation, name: str) -> Removal:
         fix = "Nothing was changed. Let them finish under `remit up`, and rule on those in `remit review ls`."
         raise CommandFailed("commands_unfinished", problem, fix)
     rules = [view for view in await list_rules(at) if view.rule.act.subject.partition(".")[0] == name]
-    return Removal(name, commands, rules, _own_files(at.config, name), _settings_without(at.config, name))
+    settings = _settings_without(at.config, [*sorted(at.config.settings.companions(name)), name])
+    return Removal(name, commands, rules, _own_files(at.config, name), settings)
 
 
 async def end_commands_and_rules(at: Installation, removal: Removal, operator: str | None) -> None:
@@ -78,7 +79,7 @@ async def end_commands_and_rules(at: Installation, removal: Removal, operator: s
 def remove_from_home(config: Config, removal: Removal) -> None:
     """The settings go first, because a home whose section names a missing file does not start."""
     path = (config.home / CONFIG_NAME).resolve()
-    replace_file(path, _settings_without(config, removal.name).encode(), mode=stat.S_IMODE(path.stat().st_mode))
+    replace_file(path, _settings_without(config, [removal.name]).encode(), mode=stat.S_IMODE(path.stat().st_mode))
     for file in removal.files:
         file.unlink(missing_ok=True)
 
@@ -134,17 +135,24 @@ def _own_files(config: Config, name: str) -> list[Path]:
     return sorted(path for path in in_home - shared if not is_in_use(config.home, path, except_by=("intent", name)))
 
 
-def _settings_without(config: Config, name: str) -> str:
-    path = config.home / CONFIG_NAME
-    before = _files.read_text(path, bytes_max=CONFIG_BYTES_MAX)
+def _without_section(before: str, name: str) -> str:
     text = _without_toml_tables(before, ("intent", name))[0]
-    if name in tomllib.loads(text).get("intent", ()):
-        document: Any = tomlkit.parse(before)
-        del document["intent"][name]
-        text = tomlkit.dumps(document)
+    if name not in tomllib.loads(text).get("intent", ()):
+        return text
+    document: Any = tomlkit.parse(before)
+    del document["intent"][name]
+    return tomlkit.dumps(document)
+
+
+def _settings_without(config: Config, names: Sequence[str]) -> str:
+    path = config.home / CONFIG_NAME
+    text = _files.read_text(path, bytes_max=CONFIG_BYTES_MAX)
+    for name in names:
+        text = _without_section(text, name)
     try:
         parse_settings(text, path)
     except ConfigError as error:
+        name = names[-1]
         fix = f"Nothing was changed. Remove {name} from that setting first."
         raise CommandFailed("server_in_use", f"Another setting depends on {name}: {error}.", fix) from None
     return text

@@ -115,9 +115,14 @@ def removal_statements(settings: Settings) -> list[str]:
 
 def following_removal(settings: Settings) -> list[str]:
     """Remove the function that follows migrations, and its login."""
-    exists = f"to_regrole({literal(quoted(settings.granter))}) IS NOT NULL"
-    removal = "; ".join(_login_removal([settings.granter]))
-    return [f"DROP FUNCTION IF EXISTS {function_name(settings)}", _block(f"IF {exists} THEN {removal}; END IF")]
+    return [f"DROP FUNCTION IF EXISTS {function_name(settings)}", optional_login_removal(settings.granter)]
+
+
+def optional_login_removal(login: str) -> str:
+    """Remove a login and its rights, if it exists."""
+    exists = f"to_regrole({literal(quoted(login))}) IS NOT NULL"
+    removal = "; ".join(_login_removal([login]))
+    return _block(f"IF {exists} THEN {removal}; END IF")
 
 
 def _login_removal(names: Sequence[str]) -> list[str]:
