@@ -281,7 +281,7 @@ async def test_a_rule_approves_only_analyze_and_vacuum(pg, desk):
             _, kind, name = tool.split("_", 2)
             facts = ["--fact", "table=public.orders"] if tool in (ANALYZE, VACUUM) else []
             added = await desk.asks(
-                "rule", "add", name, "--system", f"shop_{kind}.{name}", "--count", "5", *facts, "--yes"
+                "rule", "add", name, "--system", f"shop_{kind}.{name}", "--count", "5", *facts
             )
             assert added.code == 0, added.stdout
         for tool in (ANALYZE, VACUUM):

@@ -63,7 +63,7 @@ async def test_turning_it_on_changes_no_setting_approval_or_token(pg, desk):
         waiting = await agent.propose("shop_sql", change("UPDATE orders SET state = 'paid' WHERE id = 1"))
     rule = ("--system", "shop.sql", "--count", "5", "--fact", "statements=update", "--fact", "tables=orders")
     added = await desk.asks(
-        "rule", "add", "states", *rule, "--fact", "columns=orders.note", "--fact", "rows=1", "--yes"
+        "rule", "add", "states", *rule, "--fact", "columns=orders.note", "--fact", "rows=1"
     )
     assert added.code == 0, added.stdout
     before = section(desk), shops_policy(desk)
