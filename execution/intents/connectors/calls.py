@@ -43,6 +43,7 @@ from execution.core.outcomes import (
     Foreign,
     Landed,
     LookupResult,
+    Pending,
     Present,
     Receipt,
     Unprepared,
@@ -515,6 +516,9 @@ class ConnectorBinding(BoundIntent):
             # A restore lost the preview, which the lookup needs.
             return _ask_operator(STATE_NOT_RECORDED)
         result = await self.lookup(name, operation, ports, context)
+        if isinstance(result, Pending):
+            # A recorded receipt counts as the system's confirmation, but this write may yet fail.
+            return replace(result, receipt=None)
         if isinstance(result, Absent | Foreign) and has_only_placeholders(context):
             return await self._compare_after_restore(result, ports, context)
         if isinstance(result, Foreign):

@@ -224,7 +224,7 @@ class Undo(ConditionalWrite):
             stored other values than the approved ones, name their fields in the result's data as `stored_differently`.
         lookup: Runs after an unknown outcome. Returns the `Result` if the write took effect, and None if it can be sent
             again. Raises `Conflict` if only a person can tell. Returns `Incomplete` if the write took effect, but a
-            request that must follow it is missing.
+            request that must follow it is missing, and `Pending()` while the system is still running it.
         complete: Sends that request, and returns nothing. It runs even after the approval has expired or the agent was
             revoked, so it must not create an object or change an approved value. It may run more than once, and must do
             nothing if the object is gone. The write's `Result` is `call.results[call.step]`.
