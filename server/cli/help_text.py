@@ -30,6 +30,7 @@ wrap files -- npx -y @modelcontextprotocol/server-filesystem /srv/notes
 wrap tracker --url https://mcp.example.org/mcp --bearer-env TRACKER_TOKEN
 wrap shop --database postgresql://owner@db.example.org/shop
 wrap shop --database mysql://owner@db.example.org/shop --leave-out payment
+wrap shop --database postgresql://owner@db.example.org/shop --maintenance
 wrap app --database app.db --read-only
 wrap crm --openapi crm.json --url https://api.example.org --bearer-env CRM_KEY
 wrap prod --kubernetes --namespace shop

@@ -234,14 +234,16 @@ async def test_a_freeze_of_the_database_stops_what_has_not_started(pg, desk):
             assert (await desk.asks("freeze", "on", "--scope", "system:shop", "--reason", "incident")).code == 0
             for status in waiting:
                 await desk.approve(status)
-                asked = {"command_id": status["command_id"]}
-                async with asyncio.timeout(60):
-                    while "frozen" not in json.dumps(await agent.send("query_command_status", asked)):  # noqa: ASYNC110
-                        await asyncio.sleep(0.25)
+                asked = {"command_id": status["command_id"], "until": "done", "wait_seconds": 3}
+                held = await agent.send("query_command_status", asked)
+                assert not held["done"], held
             assert (await agent.send("query_shop_maintenance_activity", {}))["code"] == "frozen"
             assert is_alive(connection)
-    assert remits_indexes(pg) == []
-    assert pg.sql("SELECT last_value FROM orders_id_seq") == [(200,)]
+            assert remits_indexes(pg) == []
+            assert pg.sql("SELECT last_value FROM orders_id_seq") == [(200,)]
+            assert (await desk.asks("freeze", "off", "--scope", "system:shop")).code == 0
+            for status in waiting:
+                assert (await agent.ended(status))["state"] == "SUCCESS"
 
 
 async def test_the_doctor_names_a_leftover_and_a_worker_drops_only_that(pg, desk):
@@ -280,9 +282,7 @@ async def test_a_rule_approves_only_analyze_and_vacuum(pg, desk):
         for tool in (ANALYZE, VACUUM, END, MOVE, INDEX):
             _, kind, name = tool.split("_", 2)
             facts = ["--fact", "table=public.orders"] if tool in (ANALYZE, VACUUM) else []
-            added = await desk.asks(
-                "rule", "add", name, "--system", f"shop_{kind}.{name}", "--count", "5", *facts
-            )
+            added = await desk.asks("rule", "add", name, "--system", f"shop_{kind}.{name}", "--count", "5", *facts)
             assert added.code == 0, added.stdout
         for tool in (ANALYZE, VACUUM):
             assert (await agent.propose(tool, {"table": "orders"}))["state"] == "SUCCESS"

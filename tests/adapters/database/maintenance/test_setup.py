@@ -4,6 +4,7 @@ import psycopg
 import pytest
 
 from adapters.database.settings import Settings
+from capabilities.issuer import RiskClass
 from execution.intents.planning import policy_hash
 from server.configuration.loader import load_config
 from server.configuration.policy import risk_minimum_of
@@ -62,9 +63,7 @@ async def test_turning_it_on_changes_no_setting_approval_or_token(pg, desk):
     async with connected(desk, "--allow-rules") as agent:
         waiting = await agent.propose("shop_sql", change("UPDATE orders SET state = 'paid' WHERE id = 1"))
     rule = ("--system", "shop.sql", "--count", "5", "--fact", "statements=update", "--fact", "tables=orders")
-    added = await desk.asks(
-        "rule", "add", "states", *rule, "--fact", "columns=orders.note", "--fact", "rows=1"
-    )
+    added = await desk.asks("rule", "add", "states", *rule, "--fact", "columns=orders.note", "--fact", "rows=1..5")
     assert added.code == 0, added.stdout
     before = section(desk), shops_policy(desk)
     pg.sql("CREATE TABLE later (id integer)")  # another setup would record it, and so end the rules
@@ -155,9 +154,12 @@ async def test_only_postgresql_has_maintenance(lite, desk):
 
 async def test_what_restricts_the_database_restricts_its_maintenance(pg, desk):
     await set_up(desk, pg)
-    desk.rewrite("[intent.shop]\n", '[intent.shop]\nrisk = "high"\n')
     desk.settings.write_text(f"{desk.settings.read_text()}\n[team.two_approvers.shop]\nirreversible = true\n")
     config = load_config(desk.home)
     both = {"shop_maintenance", "shop_maintainer"}
-    assert risk_minimum_of(config.settings, "default", "shop_maintenance").risk == "high"
+    risky = config.settings.intent | {
+        "shop": config.settings.intent["shop"].model_copy(update={"risk": RiskClass.HIGH})
+    }
+    settings = config.settings.model_copy(update={"intent": risky})
+    assert risk_minimum_of(settings, "default", "shop_maintenance").risk is RiskClass.HIGH
     assert ConfiguredSizeLimits(config).current()["shop"].site_intents == both
