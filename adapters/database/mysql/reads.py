@@ -191,7 +191,7 @@ async def _rows(session: MysqlSession, sql: str, chars_max: int) -> AsyncGenerat
     with session.translating(sql):
         async with aclosing(session.columns_and_rows(sql)) as rows:
             async for row in rows:
-                yield tuple(map(shown, row, session.field_types))
+                yield tuple(map(shown, row, session.field_types) if bytes in map(type, row) else row)
 
 
 def _shown(value: str | bytes | None, field_type: int, chars_max: int) -> str | None:

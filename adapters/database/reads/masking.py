@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from itertools import batched
 from typing import Final
 
 from adapters.database.connection.session import Row, Rows
@@ -19,6 +17,7 @@ from adapters.database.privacy.settings_tables import name_columns, settings_tab
 from adapters.database.privacy.value_flow import may_copy_secrets
 from adapters.database.reads.results import CUT, DATABASE_WARNED, Result, listed_result, with_notes
 from adapters.database.reads.setting_values import SettingValues, extracted_keys, setting_values
+from adapters.database.reads.whole_results import pages_of
 from adapters.database.rows.php_serialized import SERIALIZED_ADVICE
 from adapters.database.settings import Settings
 from remit import CREDENTIAL_MASK, Rejected
@@ -30,7 +29,6 @@ _NOTE: Final = (
     f"To change another part of such a document, use a JSON function or replace(). {SERIALIZED_ADVICE}"
 )
 _EXPORT_NOTE: Final = f"{CREDENTIAL_MASK} stands for a secret."
-_PAGE_ROWS: Final = 250
 
 
 async def without_credentials(
@@ -50,15 +48,14 @@ async def without_credentials(
 
 
 async def whole_without_credentials(result: Result, sql: str, settings: Settings, masker: Masker) -> Result:
-    """Like `without_credentials` for an export. It masks a page at a time, and lets other tasks run in between."""
+    """Like `without_credentials` for an export, of which nothing is cut."""
     found = _setting_values(sql, settings, result["columns"], masker.known.origins)
     rows: list[Row] = []
     has_masks = False
-    for page in batched(result["rows"], _PAGE_ROWS, strict=False):
+    async for page in pages_of(result["rows"]):
         masked = _masked_rows(result | {"rows": page}, sql, settings, masker, found)
         has_masks |= masked is not None
         rows += masked or page
-        await asyncio.sleep(0)
     result = _with_masked_note(result, sql, settings, masker) | {"rows": rows}
     return with_notes(result, [_EXPORT_NOTE] if has_masks else [])
 

@@ -77,8 +77,9 @@ async def result_of(database: Database, sql: str, *, on_primary: bool = False, i
         masker = finder_of(database).masker(known)
         with without_secret_values(masker), without_setting_values(database.settings, sql):
             result = await _result(reader, sql, explain, known, on_primary)
-        if masker and is_export:
-            return await whole_without_credentials(result, sql, database.settings, masker)
+        if is_export:
+            result = await reader.with_texts(result)
+            return await whole_without_credentials(result, sql, database.settings, masker) if masker else result
         if masker:
             return await without_credentials(result, sql, database.settings, masker, is_plan=explain is not None)
         return result

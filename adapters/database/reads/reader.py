@@ -29,6 +29,10 @@ class Reader(Part):
         """Return the agent's text as the session must get it."""
         return sql
 
+    async def with_texts(self, result: Result) -> Result:
+        """Return an export's result with every value as text or None. It is called after the transaction."""
+        return result
+
     @abstractmethod
     def parse_explain(self, sql: str) -> Explain | None:
         """Return None for other statements. Refuse an EXPLAIN that would run a write."""

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Sequence
+import asyncio
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing
 from enum import Enum, auto
+from itertools import batched
+from operator import length_hint
 from typing import Final
 
 from adapters.database.connection.session import Row
@@ -13,6 +16,7 @@ from remit import Export, Rejected
 ROW_CHARS_MAX: Final = 1_000_000
 VALUES_MAX: Final = 2_000_000
 """Each value takes memory, however short it is."""
+_PAGE_ROWS: Final = 250
 _TOO_LARGE: Final = "result_too_large"
 
 
@@ -41,9 +45,16 @@ async def whole_rows(source: AsyncGenerator[Row, None]) -> list[Row]:
     return rows
 
 
-def checked_length(row: Sequence[str | None]) -> int:
-    """Return the characters of a row. Raises Rejected if it has too many."""
-    length = sum(map(len, filter(None, row)))
+async def pages_of(rows: Sequence[Row]) -> AsyncIterator[Sequence[Row]]:
+    """Yield the rows a few at a time, and let the worker's other tasks run in between."""
+    for page in batched(rows, _PAGE_ROWS, strict=False):
+        yield page
+        await asyncio.sleep(0)
+
+
+def checked_length(row: Row) -> int:
+    """Return the length of a row's texts and bytes. Raises Rejected if it is too long."""
+    length = sum(map(length_hint, row))
     if length > ROW_CHARS_MAX:
         raise row_too_long()
     return length

@@ -10,7 +10,7 @@ from adapters.database.privacy.screening import require_screened
 from adapters.database.reads.diagnostics import Explain, checked_explain, split_explain
 from adapters.database.reads.reader import Reader
 from adapters.database.reads.results import VALUE_CHARS_MAX, Result, binary_text, bounded_result
-from adapters.database.reads.whole_results import ROW_CHARS_MAX, ValueKind, checked_length, whole_rows
+from adapters.database.reads.whole_results import ValueKind, checked_length, pages_of, whole_rows
 from adapters.database.sqlite.quoted_names import require_known_names
 from adapters.database.sqlite.session import SqliteSession
 from adapters.database.statement.text import tokenize
@@ -46,10 +46,17 @@ class SqliteReader(Reader):
             await require_screened(session, sql)
         await require_known_names(session, sql)
         if self.is_export and explain is None:
-            source = _rows(session, sql, _whole_row)
+            source = _rows(session, sql, _checked_row)
             columns = await anext(source)
             return {"columns": columns, "rows": await whole_rows(source), "kinds": [ValueKind.ANY] * len(columns)}
         return await bounded_result(_rows(session, explain.of(sql) if explain else sql, _row), self.settings)
+
+    async def with_texts(self, result: Result) -> Result:
+        """Convert the values only now, because an open read can block the application's writes."""
+        rows: list[Row] = []
+        async for page in pages_of(result["rows"]):
+            rows += (tuple(map(_whole_text, row)) for row in page)
+        return result | {"rows": rows}
 
 
 async def _rows(session: Session, sql: str, row_factory: Callable[[object, Row], Row]) -> AsyncGenerator[Row, None]:
@@ -69,19 +76,22 @@ def _row(cursor: object, row: Row) -> Row:
     return tuple(map(_text, row))
 
 
-def _whole_row(cursor: object, row: Row) -> Row:
+def _checked_row(cursor: object, row: Row) -> Row:
     """Raises Rejected at once, because the driver fetches many rows at a time."""
-    texts = [_text(value, ROW_CHARS_MAX) for value in row]
-    checked_length(texts)
-    return tuple(
-        DecimalText(text) if isinstance(value, int | float) else text for value, text in zip(row, texts, strict=True)
-    )
+    checked_length(row)
+    return row
 
 
-def _text(value: object, chars_max: int = VALUE_CHARS_MAX) -> str | None:
+def _whole_text(value: object) -> str | None:
+    if value is None or isinstance(value, str):
+        return value
+    return binary_text(value, len(value)) if isinstance(value, bytes) else DecimalText(_text(value))
+
+
+def _text(value: object) -> str | None:
     """Numbers are text too, because many JSON parsers round large integers."""
     if isinstance(value, bytes):
-        return binary_text(value, chars_max)
+        return binary_text(value)
     if isinstance(value, float) and math.isinf(value):
         return "9e999" if value > 0 else "-9e999"
-    return None if value is None else str(value)[: chars_max + 1]
+    return None if value is None else str(value)[: VALUE_CHARS_MAX + 1]

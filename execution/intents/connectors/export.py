@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import KW_ONLY, dataclass
 from datetime import UTC, date, datetime, time
 from itertools import batched
+from numbers import Number
 from typing import ClassVar, Final
 
 from execution.core.calls.changes import DecimalText
@@ -92,6 +93,8 @@ def _without_secrets(value: object, secrets: Collection[str]) -> object:
 
 def _cell(value: object) -> object:
     """Return a `str` for text, which is the only kind of value that gets quotes."""
+    if type(value) is str:
+        return inert_text(value)
     if isinstance(value, datetime) and value.tzinfo:  # spreadsheets know no offsets
         try:
             return value.astimezone(UTC).replace(tzinfo=None)
@@ -100,8 +103,7 @@ def _cell(value: object) -> object:
     if value is None or isinstance(value, bool | date | time):
         return value
     text = str(value)
-    if isinstance(value, DecimalText) or not isinstance(value, str):
-        number = _NUMBER.fullmatch(text)
-        if number and not is_rounded(number["whole"]):  # as text, a long fraction would be missing from a sum
-            return UserString(text)
+    number = _NUMBER.fullmatch(text) if isinstance(value, DecimalText | Number) else None
+    if number and not is_rounded(number["whole"]):  # as text, a long fraction would be missing from a sum
+        return UserString(text)
     return inert_text(text)

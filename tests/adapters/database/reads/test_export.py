@@ -81,6 +81,13 @@ async def test_text_stays_text_while_numbers_and_dates_stay_usable(db):
     ]
 
 
+@on_all_databases
+async def test_a_long_binary_value_is_whole(db):
+    value = "decode(repeat('00ff', 20000), 'hex')" if db.is_postgresql else f"X'{'00ff' * 20_000}'"
+    file = await exported(db.connect(), f"SELECT {value} AS content")
+    assert file.content.lower().count(b"00ff") == 20_000
+
+
 async def test_the_types_of_postgresql(pg):
     pg.sql(f"CREATE DOMAIN amount AS numeric; ALTER DATABASE {pg.name} SET timezone = 'Europe/Berlin'")
     values = {

@@ -40,7 +40,9 @@ async def test_cell_values_stay_text_until_they_are_erased(lite, tmp_path):
         assert MARKUP in await page(f"/commands/{single['command_id']}")
         assert str(lite.path) in await page("/systems")
         await agent.read("shop_sql", sql=f"SELECT '{MARKUP}'")
-        for path, scheme in (("/history?q=note+1", "dark"), ("/acts", "light")):
+        export = await agent.read("shop_sql", sql=f"SELECT id, body, '{MARKUP}' FROM note", export=True)
+        shown = ("/history?q=note+1", "dark"), ("/acts", "light"), (f"/exports/{export['command_id']}", "dark")
+        for path, scheme in shown:
             await window.prefer(scheme)
             assert MARKUP in await page(path)
             assert await window.accessibility_faults() == []
