@@ -145,6 +145,7 @@ SQL_READ: Final = Read(
         "or null. A long result is cut, and then has `truncated`."
     ),
     arguments=Query,
+    is_export=lambda args: args.export,
 )
 SQL_UNDO: Final = Undo(
     preview=deferred("SQL_TOOL.undo.preview"),

@@ -306,6 +306,8 @@ class Read:
             the agent. Remit completes `remit wrap NAME` in that message, and in a result's text under `unreadable`.
         summary: What it returns, for agents.
         arguments: The pydantic model of the tool's arguments.
+        is_export: Takes the arguments, and says whether `run` will return an `Export`. A worker runs such calls one
+            at a time, to limit its memory.
     """
 
     name: str
@@ -313,6 +315,7 @@ class Read:
     _: KW_ONLY
     summary: str
     arguments: type[BaseModel]
+    is_export: Callable[[Any], bool] | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

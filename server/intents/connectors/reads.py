@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Mapping
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final
@@ -22,6 +23,7 @@ from execution.ports import Ports
 from execution.ports.reads import ExportResult, ReadFailed, ReadOperation, ReadRequest
 from execution.views.waits.conditions import Condition
 from server.intents.connectors.arguments import ToolModel
+from server.intents.connectors.export_turns import export_turn
 from server.runtime.conditions.findings import with_system_name
 
 _TIMEOUT_S: Final = 45.0
@@ -68,10 +70,10 @@ async def _run_read(
         command_id="",
     )
     try:
-        value = await call_user_code(f"the read {read.name} of {system}", partial(read.run, call), threads=True)
-        if isinstance(value, Export):
-            write = partial(as_file, value, secrets_of(settings))
-            return ExportResult(await asyncio.to_thread(write))
+        async with export_turn() if read.is_export and read.is_export(args) else nullcontext():
+            value = await call_user_code(f"the read {read.name} of {system}", partial(read.run, call), threads=True)
+            if isinstance(value, Export):
+                return ExportResult(await asyncio.to_thread(as_file, value, secrets_of(settings)))
     except Unprepared as error:
         if error.failure is FailureClass.TRANSIENT:
             raise _unavailable(system, error, secrets_of(settings)) from None

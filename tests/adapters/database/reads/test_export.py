@@ -13,6 +13,7 @@ from adapters.database.reads.query import run_query
 from adapters.database.tools import Query
 from execution.intents.connectors.export import as_file
 from remit import CREDENTIAL_MASK, Export, Rejected
+from server.intents.connectors import export_turns
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.wrapping import wrapped
 from tests.support.connectors import connected
@@ -62,6 +63,19 @@ async def test_5000_orders_reach_a_file_and_not_the_model(any_db, desk, tmp_path
     assert logged["rows"] == 5000
     assert logged["arguments"] == arguments
     assert logged["bytes"] > file.stat().st_size
+
+
+async def test_a_worker_runs_one_export_at_a_time_and_other_reads_meanwhile(lite, desk, monkeypatch):
+    monkeypatch.setattr(export_turns, "WAIT_S_MAX", 0.05)
+    lite.sql(DIGITS)
+    await wrapped(desk, lite)
+    sql = "SELECT d FROM digit"
+    async with connected(desk) as agent:
+        async with export_turns.export_turn():
+            refused = await agent.read("shop_sql", sql=sql, export=True)
+            assert len((await agent.read("shop_sql", sql=sql))["untrusted"]["rows"]) == 10
+        assert refused["code"] == "busy"
+        assert (await agent.read("shop_sql", sql=sql, export=True))["untrusted"]["exported_rows"] == 10
 
 
 @on_all_databases
