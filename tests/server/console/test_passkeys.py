@@ -191,14 +191,14 @@ async def test_an_approver_decides_only_within_their_limits(world, office, conso
     for limit in ('sites = ["shop"]', 'intents = ["provision"]'):
         office.rewrite('sites = ["shop"]', limit)
         page = await ben.get(f"/approvals/{command_id}")
-        assert "Approvers: olivia." in text(page)
+        assert page.status_code == 404
         approval, message = await request_of(world, command_id)
         assert "outside_limits" in await worker_refusal(world, worker, caplog, approval, ben.sign(message))
     office.rewrite('["provision"]', '["publish"]\nsites = ["blog"]')
     page = await ben.get(f"/approvals/{command_id}")
     office.rewrite('sites = ["blog"]', "sites = []")
-    assert (await ben.submit(page, f"/approvals/{command_id}")).json()["error"] == "outside_limits"
-    assert (await ben.does(page, "reject", reason="no")).json()["error"] == "outside_limits"
+    assert (await ben.submit(page, f"/approvals/{command_id}")).json()["error"] == "not_found"
+    assert (await ben.does(page, "reject", reason="no")).json()["error"] == "not_found"
     office.rewrite("sites = []", 'sites = ["blog"]')
     await ben.approves(command_id)
     assert (await world.settle(command_id, worker)).live
