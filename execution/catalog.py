@@ -89,6 +89,8 @@ class Plan:
     """Hashes of the external objects that it changes (`execution.core.calls.objects`). Admission fills them in."""
     normal_key: str = ""
     """A hash that the other spellings of the call share, if its tool can tell. No signature or key depends on it."""
+    given_files: tuple[str, ...] = ()
+    """The hashes of the files that it reads. Its agent must have been given them."""
     derived: Mapping[str, Any] = field(default_factory=dict)
     """JSON values that a later release might derive differently. A plan keeps them with its call, erasably."""
 
@@ -417,6 +419,8 @@ class ToolServer:
     """Each worker starts a process of the server."""
     hides_home: bool = False
     """It runs so that it cannot read or change Remit's home."""
+    takes_files: bool = False
+    """Its tools use the files that an agent is given."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

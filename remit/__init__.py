@@ -75,6 +75,7 @@ if TYPE_CHECKING:
         Write,
     )
     from execution.intents.connectors.export import Export
+    from execution.intents.connectors.given_files import GivenFile, GivenFiles
     from execution.intents.connectors.login_backoff import LoginBackoff
     from execution.intents.model import (
         Check,
@@ -137,6 +138,8 @@ __all__ = [
     "Followed",
     "Footprint",
     "Foreign",
+    "GivenFile",
+    "GivenFiles",
     "Headline",
     "HttpSystem",
     "InProgress",
@@ -234,6 +237,7 @@ _MODULES = (
     "execution.core.plans.undo_notes",
     "adapters.site_settings",
     "execution.intents.connectors.export",
+    "execution.intents.connectors.given_files",
 )
 
 if not TYPE_CHECKING:  # a visible __getattr__ would make type checkers accept misspelled names

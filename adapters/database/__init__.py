@@ -17,6 +17,7 @@ connector = Connector(
     connect=lambda settings: load("Database")(settings),
     tools=[SCHEMA_READ, SQL_READ, SQL_CHANGE],
     target=Settings.describe,
+    takes_files=True,
     find_tables=deferred("find_tables"),
     clear_expired=deferred("clear_expired"),
     check=deferred("check_database"),

@@ -6,6 +6,7 @@ from typing import Annotated, Any, Final, Literal, Self
 
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 
+from adapters.database.files.options import FileTables
 from adapters.database.loading import deferred, load
 from remit import Read, Undo, Write
 
@@ -38,6 +39,7 @@ class Query(BaseModel):
         description="Save all rows (up to 100,000) as a CSV file for the user, e.g. for a spreadsheet. "
         "You get the row count and a download link, not the rows.",
     )
+    files: FileTables = []
 
 
 def _without_null(schema: dict[str, Any]) -> None:
@@ -92,6 +94,7 @@ class SqlWrite(BaseModel):
 
     title: str = Field(min_length=1, max_length=200, description="What the change is for, in a few words.")
     statements: list[SqlStatement] = Field(min_length=1, max_length=STATEMENTS_MAX)
+    files: FileTables = []
 
 
 class SqlArguments(SqlWrite):
@@ -113,6 +116,8 @@ class SqlArguments(SqlWrite):
             raise ValueError("`ignore_changes_in` needs `in_batches: true`")
         if self.in_batches and any(each.has_ceiling for each in self.statements):
             raise ValueError("`in_batches` needs `rows` instead of `rows_max`")
+        if self.in_batches and self.files:
+            raise ValueError("`in_batches` cannot use `files`, whose rows fit into one transaction with an undo")
         return self
 
 
@@ -142,7 +147,8 @@ SQL_READ: Final = Read(
     deferred("run_query"),
     summary=(
         "Run one SELECT, EXPLAIN or SHOW. It needs no approval and cannot change anything. Every value is exact text, "
-        "or null. A long result is cut, and then has `truncated`."
+        "or null. A long result is cut, and then has `truncated`. "
+        "SHOW FILES lists the CSV and XLSX files that you were given, with their first lines."
     ),
     arguments=Query,
     is_export=lambda args: args.export,
@@ -181,7 +187,8 @@ SQL_CHANGE: Final = Write(
     labels=("title",),
     is_idempotent=lambda args: load("SQL_TOOL.is_idempotent")(args),
     still_shows=deferred("SQL_TOOL.still_shows"),
-    normal_form=lambda args, settings: load("normal_form")(args.statements, settings.kind),
+    normal_form=lambda args, settings: load("normal_form")(args.statements, settings.kind, args.files),
+    files=lambda args: [each.ref for each in args.files],
     facts=SqlFacts,
     similar=("tables", "statements", "columns", "rows"),
     ceilings=_ceilings,

@@ -15,7 +15,7 @@ from execution.admin.operations import REASON_CHARS_MAX, OperationRefused
 from execution.core.events import FactType
 from execution.core.unit_of_work import UnitOfWork
 from execution.ports import Clock
-from execution.store.commands import artifacts, attachments, registry
+from execution.store.commands import artifacts, attachments, given_files, registry
 from execution.store.connection import Connection
 from execution.store.errors import Stale
 from execution.store.maintenance import erased
@@ -69,6 +69,7 @@ async def reapply_erasures(store: Store, clock: Clock) -> tuple[str, ...]:
 
 def _erase_content(conn: Connection, sha256: str, now_ms: int) -> bool:
     was_stored = artifacts.erase(conn, sha256, now_ms)
+    given_files.forget(conn, sha256)
     attachments.delete_index_entries(conn, sha256)
     search_texts.refresh_owners(conn, [sha256])
     return was_stored

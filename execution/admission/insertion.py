@@ -22,7 +22,7 @@ from execution.policy.risk import RiskMinimum
 from execution.ports import Clock, IdGenerator
 from execution.proposal import AcceptedProposal, IntakeRefused, Proposer
 from execution.store.access import authority
-from execution.store.commands import acts, artifacts, normal_forms, registry, requests
+from execution.store.commands import acts, artifacts, given_files, normal_forms, registry, requests
 from execution.store.commands.units import apply_unit
 from execution.store.connection import Connection
 from execution.store.errors import LocksHeld
@@ -132,6 +132,8 @@ def _insert_new_saga(conn: Connection, incoming: PlannedProposal, now: int, ids:
         apply_unit(conn, admission_unit(saga, incoming, now, held))
     authority.put_grant(conn, build_grant(saga.root, incoming, policy, now))
     _record_request(conn, saga.root, incoming)
+    for sha256 in sorted({each for call in (incoming, *incoming.calls) for each in call.plan.given_files}):
+        given_files.attach(conn, saga.root.command_id, sha256)
     search_texts.add(conn, saga)
     for normal_key in incoming.normal_keys:
         normal_forms.add(conn, saga.root, normal_key)

@@ -20,7 +20,7 @@ from execution.admission.precedence import next_version
 from execution.admission.reads import with_base_version
 from execution.admission.repeat_advice import ADVISED_CODES, add_repeat_advice
 from execution.admission.requests import resolve_object, with_own_object
-from execution.admission.stored_files import with_stored_files
+from execution.admission.stored_files import require_given_files, with_stored_files
 from execution.catalog import Catalog, CatalogEntry, Plan, PreviousVersion
 from execution.core.calls.attachments import REQUEST_ID
 from execution.core.calls.objects import stored_objects
@@ -30,7 +30,7 @@ from execution.core.root_kinds import UNDOES
 from execution.ports import Clock
 from execution.proposal import IntakeRefused, Proposal, Proposer
 from execution.store.batches.jobs import PrefetchingWork
-from execution.store.commands import artifacts, registry
+from execution.store.commands import artifacts, given_files, registry
 from execution.store.connection import Connection
 from execution.store.objects import history as object_history
 from execution.store.writer import Store
@@ -119,7 +119,7 @@ class Planner:
             bound = await self._store.hot(lambda conn: artifacts.resolve_name(conn, name))
             sha256 = bound or ""
         found = await self._store.hot(lambda conn: artifacts.get(conn, sha256))
-        if found is None:
+        if found is None or found.media_type == given_files.MEDIA_TYPE:
             raise IntakeRefused("payload_missing", field="payload_ref")
         return replace(proposal, content=found.content), sha256
 
@@ -132,6 +132,7 @@ class Planner:
         plan = await self._run_planner(
             intent, _without_skipped_steps(intent, proposal), sha256, previous, proposer.principal
         )
+        await require_given_files(self._store, plan.given_files, proposer, self._clock.now_ms())
         plan = self._with_added_steps(intent, proposal, plan)
         if original_id := plan.params.get(UNDOES):
             original = await self._store.hot(lambda conn: registry.find(conn, original_id))

@@ -8,8 +8,8 @@ from functools import partial
 from typing import Final
 
 from execution.admission.new_saga import ARTIFACT
-from execution.proposal import IntakeRefused, Proposal, StoredArtifact
-from execution.store.commands import artifacts
+from execution.proposal import IntakeRefused, Proposal, Proposer, StoredArtifact
+from execution.store.commands import artifacts, given_files
 from execution.store.connection import Connection
 from execution.store.writer import Store
 from execution.text.picture_sources import STORED_IMAGE
@@ -38,6 +38,20 @@ async def with_stored_files(store: Store, proposal: Proposal, names: tuple[str, 
         if stored := await store.hot(partial(_find_stored_file, ref, principal)):
             found[ref] = stored
     return replace(proposal, stored=found) if found else proposal
+
+
+async def require_given_files(store: Store, digests: tuple[str, ...], proposer: Proposer, now_ms: int) -> None:
+    """Raises IntakeRefused unless the proposer's agent was given each of these files."""
+    for sha256 in digests:
+        has_file = partial(
+            given_files.may_propose_with,
+            tenant=proposer.tenant,
+            principal=proposer.principal,
+            sha256=sha256,
+            now_ms=now_ms,
+        )
+        if not await store.read(has_file):
+            raise IntakeRefused(given_files.MISSING, field="arguments", detail=given_files.MISSING_ADVICE)
 
 
 def _resolve_reference(ref: str, principal: str, conn: Connection) -> str | None:

@@ -1,4 +1,4 @@
-"""Accepts the pictures that agents upload, within their quotas, and removes those that no proposal used."""
+"""Accepts the pictures and files that agents upload, within their quotas, and removes those that have expired."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import Final
 from _remit.error_codes import ErrorCode
 from execution.proposal import IntakeRefused
 from execution.store.access import authority
-from execution.store.commands import registry, uploads
+from execution.store.commands import given_files, registry, uploads
 from execution.store.commands.uploads import KEPT_MS, Upload
 from execution.store.connection import Connection
 from execution.store.incarnation import expiry_clock_ms
@@ -28,6 +28,7 @@ _SHARED_SETTING: Final = "[limits] content_mib_per_day in remit.toml, which all 
 class Uploader:
     """An agent, its own quota and that of all agents together. `setting` tells an operator where its own is set."""
 
+    tenant: str
     principal: str
     decision_id: str
     own_mib: int
@@ -46,21 +47,36 @@ def check_before_body(conn: Connection, uploader: Uploader, size: int, now_ms: i
 
 def accept_upload(conn: Connection, uploader: Uploader, content: bytes, media_type: str, now_ms: int) -> str:
     """Store a picture and return its hash. The transaction must hold `uploads.LOCKS`. Raises IntakeRefused."""
+    sha256 = _check_upload(conn, uploader, content, now_ms)
+    uploads.put(conn, uploader.principal, content, media_type=media_type, now_ms=now_ms)
+    return sha256
+
+
+def accept_file(conn: Connection, uploader: Uploader, content: bytes, name: str, now_ms: int) -> given_files.FileRecord:
+    """Like `accept_upload`, for a file that the agent gives to itself."""
+    sha256 = _check_upload(conn, uploader, content, now_ms)
+    agent = uploader.principal
+    uploads.record(conn, agent, sha256, len(content), now_ms)
+    return given_files.put(conn, content, tenant=uploader.tenant, principal=agent, name=name, by=agent, now_ms=now_ms)
+
+
+def _check_upload(conn: Connection, uploader: Uploader, content: bytes, now_ms: int) -> str:
     sha256 = hashlib.sha256(content).hexdigest()
     counted = uploads.recent(conn, now_ms)
     others = [each for each in counted if (each.principal, each.sha256) != (uploader.principal, sha256)]
     _check_access(conn, uploader, now_ms)
     _check_quotas(others, uploader, len(content), now_ms)
-    uploads.put(conn, uploader.principal, content, media_type=media_type, now_ms=now_ms)
     return sha256
 
 
 async def expire_uploads(store: Store, now_ms: int) -> None:
-    """Remove one picture at a time, so that commands do not wait for it."""
+    """Remove one file at a time, so that commands do not wait for it."""
     for upload in await store.read(partial(uploads.expired, now_ms=now_ms)):
         # A repeated upload can overwrite the timestamp of a proposal that is accepted at the same moment.
         users = await store.read(partial(registry.roots_using_content, sha256=upload.sha256, limit=1))
         await store.transact(partial(uploads.mark_used if users else uploads.remove, upload=upload))
+    for record in await store.read(partial(given_files.expired, now_ms=now_ms)):
+        await store.transact(partial(given_files.remove, record=record), locks=given_files.LOCKS)
 
 
 def _check_access(conn: Connection, uploader: Uploader, now_ms: int) -> None:

@@ -49,6 +49,15 @@ class ExportResult(dict[str, Any]):
         self.file = file
 
 
+@dataclass(frozen=True, slots=True)
+class ReadCaller:
+    """The agent that asked for a read, and when."""
+
+    tenant: str
+    principal: str
+    at_ms: int
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReadRequest:
     """One read, as a worker runs it. `scopes` are those of the operation that the caller's token grants."""
@@ -56,6 +65,7 @@ class ReadRequest:
     place: str
     arguments: Mapping[str, Any]
     scopes: frozenset[str]
+    caller: ReadCaller | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

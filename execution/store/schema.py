@@ -510,6 +510,16 @@ UPLOADS: Final = Table(
     Index("ix_uploads_created", "created_at_ms"),
 )
 
+GIVEN_FILES: Final = Table(
+    "given_files",
+    METADATA,
+    *map(_text, ("tenant", "principal", "sha256", "name", "given_by")),
+    _int("size"),
+    _int("created_at_ms"),
+    PrimaryKeyConstraint("tenant", "principal", "sha256"),
+)
+"""The files that agents can use as tables (`execution.store.commands.given_files`)."""
+
 ARTIFACT_NAMES: Final = Table(
     "artifact_names",
     METADATA,

@@ -195,6 +195,8 @@ checkpoint check proof.json --key journal.pub
 archive --older-than 180d
 archive restore COMMAND
 clock
+give prices.csv
+give prices.xlsx --to writer
 artifact put picture.png
 artifact get REF --out article.md
 artifact search ann@example.com

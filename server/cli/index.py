@@ -26,6 +26,7 @@ SECTIONS: Final = {
         "console": CommandIndexEntry("run.processes", "Run the web console for approvals and reviews."),
         "login": CommandIndexEntry("run.processes", "Print a single-use link that logs you in to the console."),
         "call": CommandIndexEntry("run.call", "Call a tool as an agent would, without an MCP client."),
+        "give": CommandIndexEntry("journal.give", "Hand a CSV or XLSX file to an agent."),
         "completion": CommandIndexEntry("completion", "Print a shell completion script."),
     },
     "Inspect": {

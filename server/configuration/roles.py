@@ -54,6 +54,7 @@ class OperatorVerb(StrEnum):
     INBOX_ADD = "inbox add"
     ARTIFACT_PUT = "artifact put"
     ARTIFACT_ERASE = "artifact erase"
+    GIVE = "give"
     ARCHIVE = "archive"
     AUDIT = "audit"
     CHECKPOINT = "checkpoint"
@@ -92,6 +93,7 @@ ROLES: Final[Mapping[OperatorVerb, OperatorRole]] = MappingProxyType(
         OperatorVerb.INBOX_ADD: OperatorRole.REPAIR,
         OperatorVerb.ARTIFACT_PUT: OperatorRole.ISSUE,
         OperatorVerb.ARTIFACT_ERASE: OperatorRole.REPAIR,
+        OperatorVerb.GIVE: OperatorRole.ISSUE,
         OperatorVerb.ARCHIVE: OperatorRole.REPAIR,
         OperatorVerb.AUDIT: OperatorRole.AUDIT,
         OperatorVerb.CHECKPOINT: OperatorRole.AUDIT,
@@ -107,4 +109,6 @@ STOPPING_VERBS: Final = frozenset({OperatorVerb.HOLD, OperatorVerb.RESUME, Opera
 def verbs_of(roles: Collection[OperatorRole]) -> frozenset[OperatorVerb]:
     """Return the actions that these roles allow. Approvers can also stop and undo changes of their own systems."""
     verbs = frozenset(verb for verb, role in ROLES.items() if role in roles)
+    if OperatorRole.USE in roles:
+        verbs |= {OperatorVerb.GIVE}  # only to their own agents
     return verbs | {OperatorVerb.UNDO, *STOPPING_VERBS} if OperatorRole.APPROVE in roles else verbs

@@ -28,7 +28,7 @@ from execution.text.phrases import join_phrases
 from server.configuration.listeners import CONSOLE_NAME
 from server.configuration.loader import ConfigError, load_config
 from server.configuration.settings import OperatorSection
-from server.console import exports, pages, pictures, rejections, signing
+from server.console import exports, files, pages, pictures, rejections, signing
 from server.console.access import AccessPages
 from server.console.agents import actions as agent_actions
 from server.console.agents import pages as agent_pages
@@ -166,6 +166,9 @@ def console_app(at: Installation) -> ASGIApp:
         *_run_later_routes(door),
         *_people_routes(door),
         door.page("/previews/{command_id}", preview_page, Audience.EVERYONE),
+        door.page("/files", files.files_page, Audience.EVERYONE),
+        Route("/files", door.guard_upload(files.prepare_file, Audience.EVERYONE), methods=["POST"]),
+        Route("/files/content", door.guard_upload(files.store_file, Audience.EVERYONE), methods=["POST"]),
         door.page("/pictures", pictures.uploads_page),
         Route("/pictures", door.guard_upload(pictures.prepare_upload), methods=["POST"]),
         Route("/uploads", door.guard_upload(pictures.store_upload), methods=["POST"]),
@@ -326,7 +329,9 @@ class SessionGuard:
 
         return guarded_endpoint
 
-    def guard_upload(self, handler: Callable[[OperatorRequest], Awaitable[dict[str, str]]]) -> Endpoint:
+    def guard_upload(
+        self, handler: Callable[[OperatorRequest], Awaitable[dict[str, str]]], audience: Audience = Audience.SEES_ALL
+    ) -> Endpoint:
         """Like `guard_form`, for a request whose body is a file. The CSRF token is in a header."""
 
         async def guarded_endpoint(request: Request) -> Response:
@@ -337,7 +342,7 @@ class SessionGuard:
             if not hmac.compare_digest(request.headers.get("x-csrf", "").encode(), visit.session.csrf.encode()):
                 raise _forbidden_error("foreign_form")
             try:
-                await check_route(visit, Audience.SEES_ALL)
+                await check_route(visit, audience)
                 return json_response(200, await handler(visit))
             except CommandFailed as error:
                 return _refusal_response(visit, error)

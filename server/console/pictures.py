@@ -7,10 +7,7 @@ signature, so nothing is stored or held in memory for an unsigned request.
 from __future__ import annotations
 
 import asyncio
-import hashlib
 import json
-import re
-from dataclasses import replace
 from pathlib import PurePosixPath
 from typing import Final
 
@@ -22,19 +19,16 @@ from capabilities.keys import ACT_DOMAIN
 from execution.policy import signed_acts
 from execution.store.commands import acts, artifacts
 from execution.store.connection import Connection
-from execution.text.sizes import format_size
 from server.configuration.roles import ROLES, OperatorVerb
 from server.console.rendering import OperatorRequest, render_page
-from server.endpoints.forms import BadForm, read_body
+from server.console.signed_uploads import declared_hash, signed_body, signed_upload
 from server.exits import CommandFailed
-from server.operations.access.signing import recording_act, unsigned_act, verify_act
+from server.operations.access.signing import recording_act, unsigned_act
 from server.permissions.operators import operators_with_role
 
 FOLDER: Final = "pictures/"
 LISTED_MAX: Final = 12
 NAME_CHARS_MAX: Final = 40
-UPLOAD_S: Final = 55.0
-"""Just below the time limit of any request."""
 
 
 async def uploads_page(visit: OperatorRequest) -> Response:
@@ -74,10 +68,8 @@ async def prepare_upload(visit: OperatorRequest) -> dict[str, str]:
     """Return the message to sign. The name ends with part of the hash, so files with the same name do not clash."""
     from execution.articles.text.slugs import slugify
 
-    query = visit.request.query_params
-    sha256, stem = query.get("sha256", ""), PurePosixPath(query.get("name", "")).stem
-    if not re.fullmatch(r"[0-9a-f]{64}", sha256):
-        raise CommandFailed(ErrorCode.USAGE, "The file's hash is missing. Reload the page and choose the file again.")
+    sha256 = declared_hash(visit)
+    stem = PurePosixPath(visit.request.query_params.get("name", "")).stem
     name = f"{FOLDER}{slugify(stem)[:NAME_CHARS_MAX].rstrip('-')}-{sha256[:8]}"
     visit.session.upload = act = await unsigned_act(
         visit.at, visit.operator, OperatorVerb.ARTIFACT_PUT, sha256, name=name
@@ -89,16 +81,10 @@ async def store_upload(visit: OperatorRequest) -> dict[str, str]:
     """Store the file that the operator signed for."""
     from execution.text.images import IMAGE_BYTES_MAX
 
-    if visit.session.upload is None:
-        raise CommandFailed("unknown_act", "This upload has expired. Choose the file again.")
-    act = replace(visit.session.upload, signature=visit.request.headers.get("x-signature", ""))
-    verify_act(visit.at, act)
-    try:
-        content = await read_body(visit.request, IMAGE_BYTES_MAX, within_s=UPLOAD_S)
-    except BadForm as error:
-        limits = f"at most {format_size(IMAGE_BYTES_MAX)} and arrive within {UPLOAD_S:.0f} seconds"
-        raise CommandFailed(error.code, f"The file must have {limits}. Use a smaller one.") from None
-    media_type, name = await asyncio.to_thread(_validate_image_type, content, act.subject), json.loads(act.what)["name"]
+    act = signed_upload(visit, OperatorVerb.ARTIFACT_PUT)
+    content = await signed_body(visit, act.subject, IMAGE_BYTES_MAX)
+    media_type = await asyncio.to_thread(_validate_image_type, content)
+    name = json.loads(act.what)["name"]
 
     def store_picture(conn: Connection) -> None:
         artifacts.put(conn, content, media_type=media_type, now_ms=visit.now_ms, bytes_max=IMAGE_BYTES_MAX)
@@ -111,12 +97,10 @@ async def store_upload(visit: OperatorRequest) -> dict[str, str]:
     return {"go": "/pictures"}
 
 
-def _validate_image_type(content: bytes, sha256: str) -> str:
+def _validate_image_type(content: bytes) -> str:
     from execution.text.images import image_type, is_complete_image
 
     media_type = image_type(content)
-    if hashlib.sha256(content).hexdigest() != sha256:
-        raise CommandFailed("hash_differs", "The file changed during the upload. Choose it again.")
     if media_type is None:
         raise CommandFailed("not_an_image", "The file is not a PNG, JPEG, GIF or WebP image. Convert it first.")
     if not is_complete_image(content, media_type):

@@ -51,7 +51,7 @@ from server.endpoints.mcp_server import (
 from server.endpoints.monitoring.health import HealthEndpoints
 from server.endpoints.slow_reads import READ_S_MAX, is_wrapped_read
 from server.endpoints.token_endpoint import RESOURCE_PATH, resource_metadata
-from server.endpoints.uploads import PictureUploads
+from server.endpoints.uploads import Uploads
 from server.endpoints.url_spellings import urls_by_host
 from server.gateway.callers import bearer_token
 from server.gateway.errors import GatewayRefused, Refusal, credential_refusal, standard_refusal
@@ -85,12 +85,14 @@ def build_mcp_app(tools: GatewayTools, config: Config, health: HealthEndpoints, 
     guard = RequestGuard(security)
     bots = BotRequests(config)
     intents = tools.reads.catalog.intents.values() if tools.reads else ()
-    uploads = PictureUploads(
+    servers = tools.reads.catalog.servers.values() if tools.reads else ()
+    uploads = Uploads(
         gateway=tools.gateway,
         store=health.store,
         clock=health.clock,
         settings=bots.current_settings,
         grants={each.grant for each in intents if each.takes_pictures},
+        table_grants={each.grant for each in servers if each.takes_files},
     )
     return McpRequestGuard(protocol, tools.gateway, section.path, guard, health, published, bots=bots, uploads=uploads)
 
@@ -161,7 +163,7 @@ class McpRequestGuard:
         published: ResourceMetadata | None,
         *,
         bots: BotRequests | None = None,
-        uploads: PictureUploads | None = None,
+        uploads: Uploads | None = None,
     ) -> None:
         self._inner = inner
         self._gateway = gateway
@@ -222,7 +224,7 @@ class McpRequestGuard:
                         extend_time_limit(scope, READ_S_MAX)
                     await self._pass_to_server(body, scope, _replay_body(body, receive), send)
 
-    async def _handle_upload(self, request: Request, uploads: PictureUploads) -> Response:
+    async def _handle_upload(self, request: Request, uploads: Uploads) -> Response:
         require_method(request, "POST")
         await self._reject_misplaced_tokens(request)
         capability = await self._authenticate(request)

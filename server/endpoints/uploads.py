@@ -1,6 +1,6 @@
-"""`POST /uploads`: an agent hands over a picture, and gets a reference for its proposals.
+"""`POST /uploads`: an agent hands over a picture or a table, and gets a reference for its proposals.
 
-The picture is only stored in the journal. It reaches a site with a proposal that names it.
+The file is only stored in the journal. It reaches a system with a proposal that names it.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Callable, Collection
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
+from email.message import Message
 from typing import Final
 
 from starlette.requests import Request
@@ -17,10 +18,10 @@ from starlette.responses import Response
 from capabilities.details import GrantAction, grant_action_named
 from capabilities.scope import find_detail
 from capabilities.token import Capability, Claims
-from execution.admission.uploads import Uploader, accept_upload, check_before_body
+from execution.admission.uploads import Uploader, accept_file, accept_upload, check_before_body
 from execution.ports import Clock
 from execution.proposal import IntakeRefused
-from execution.store.commands import uploads
+from execution.store.commands import given_files, uploads
 from execution.store.writer import Store
 from execution.text.images import IMAGE_BYTES_MAX, image_type, is_complete_image
 from execution.text.sizes import format_size
@@ -42,12 +43,18 @@ _STATUSES: Final = {
 }
 _SEND_RAW: Final = "Send the file itself as the body, as `curl --data-binary @FILE` does."
 
+_TABLE_TYPES: Final = (
+    "text/csv",
+    "text/tab-separated-values",
+    "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet",
+)
+
 ReadBody = Callable[[Request, int, float], AbstractAsyncContextManager[bytes]]
 """Reads a request's body, within a number of bytes and of seconds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class PictureUploads:
+class Uploads:
     """`settings` returns the current settings, so that a new quota needs no restart."""
 
     gateway: Gateway
@@ -56,10 +63,14 @@ class PictureUploads:
     settings: Callable[[], Settings]
     grants: Collection[str] = ()
     """The intents, besides publishing, that take a picture."""
+    table_grants: Collection[str] = ()
+    """The systems that take a CSV or XLSX file."""
 
     async def respond(self, request: Request, capability: Capability, read_body: ReadBody) -> Response:
-        """Store the picture of an authenticated request. Raises HttpRefused."""
+        """Store the file of an authenticated request. Raises HttpRefused."""
         try:
+            if self._is_table(request, capability.claims):
+                return await self._store_table(request, capability, read_body)
             return await self._store_picture(request, capability, read_body)
         except IntakeRefused as error:
             recorded = await self.gateway.refuse(intake_refusal(error), capability, _ACTION, "")
@@ -67,9 +78,42 @@ class PictureUploads:
         except GatewayRefused as error:
             raise _as_http_error(error.refusal) from None
 
-    async def _store_picture(self, request: Request, capability: Capability, read_body: ReadBody) -> Response:
+    def _is_table(self, request: Request, claims: Claims) -> bool:
+        """The content type matters only for a token that may upload both kinds."""
+        is_declared = request.headers.get("content-type", "").lower().startswith(_TABLE_TYPES)
+        return _has_any(claims, self.table_grants) and (is_declared or not self._takes_pictures(claims))
+
+    def _takes_pictures(self, claims: Claims) -> bool:
+        return _has_any(claims, (GrantAction.PUBLISH, *self.grants))
+
+    async def _store_table(self, request: Request, capability: Capability, read_body: ReadBody) -> Response:
         uploader = self._uploader(capability.claims)
-        size = _declared_size(request, IMAGE_BYTES_MAX)
+        size = _declared_size(request, given_files.BYTES_MAX, "Send only the rows and columns that are needed.")
+        await self.store.read(lambda conn: check_before_body(conn, uploader, size, self.clock.now_ms()))
+        async with read_body(request, given_files.BYTES_MAX, UPLOAD_S) as content:
+            if not content or image_type(content):
+                detail = f"The body is not a CSV or XLSX file. {_SEND_RAW}"
+                raise IntakeRefused("content_type_not_supported", detail=detail)
+            await self.gateway.identify_caller(lambda: capability, _ACTION, "")
+            name = _file_name(request)
+            now_ms = self.clock.now_ms()
+            given = await self.store.transact(
+                lambda conn: accept_file(conn, uploader, content, name, now_ms), locks=uploads.LOCKS
+            )
+        stored = {
+            "reference": given.ref,
+            "sha256": given.sha256,
+            "bytes": given.size,
+            "expires_at": format_time(given.expires_at_ms),
+        }
+        return json_response(201, stored)
+
+    async def _store_picture(self, request: Request, capability: Capability, read_body: ReadBody) -> Response:
+        if not self._takes_pictures(capability.claims):
+            detail = "Only a token that may publish, or use a tool that takes a picture or a table, can upload files."
+            raise IntakeRefused("upload_not_granted", detail=detail)
+        uploader = self._uploader(capability.claims)
+        size = _declared_size(request, IMAGE_BYTES_MAX, "Scale it down, or save it as JPEG or WebP.")
         await self.store.read(lambda conn: check_before_body(conn, uploader, size, self.clock.now_ms()))
         async with read_body(request, IMAGE_BYTES_MAX, UPLOAD_S) as content:
             media_type = await asyncio.to_thread(_media_type, content)
@@ -89,19 +133,26 @@ class PictureUploads:
         return json_response(201, stored)
 
     def _uploader(self, claims: Claims) -> Uploader:
-        uses = (GrantAction.PUBLISH, *map(grant_action_named, self.grants))
-        if not any(find_detail(claims.details, each) for each in uses):
-            detail = "Only a token that may publish, or use a tool that takes a picture, can upload pictures."
-            raise IntakeRefused("upload_not_granted", detail=detail)
         settings = self.settings()
         own_mib, setting = _own_quota(settings, claims.client_id)
         return Uploader(
+            tenant=claims.tenant,
             principal=claims.sub,
             decision_id=claims.dec,
             own_mib=own_mib,
             shared_mib=settings.limits.content_mib_per_day,
             setting=setting,
         )
+
+
+def _has_any(claims: Claims, grants: Collection[str]) -> bool:
+    return any(find_detail(claims.details, grant_action_named(each)) for each in grants)
+
+
+def _file_name(request: Request) -> str:
+    header = Message()
+    header["content-disposition"] = request.headers.get("content-disposition", "")
+    return header.get_filename("upload")
 
 
 def _own_quota(settings: Settings, client_id: str) -> tuple[int, str]:
@@ -115,7 +166,7 @@ def _own_quota(settings: Settings, client_id: str) -> tuple[int, str]:
     return client.upload_mib, f"[client.{name}] upload_mib in remit.toml"
 
 
-def _declared_size(request: Request, bytes_max: int) -> int:
+def _declared_size(request: Request, bytes_max: int, advice: str) -> int:
     """Check the headers, and return the body's length. It is 0 if the client did not declare one."""
     is_form = request.headers.get("content-type", "").lower().startswith("multipart/")
     if is_form or request.headers.get("content-encoding", "identity") != "identity":
@@ -123,7 +174,7 @@ def _declared_size(request: Request, bytes_max: int) -> int:
         raise IntakeRefused("content_type_not_supported", detail=detail)
     size = int(request.headers.get("content-length", 0))
     if size > bytes_max:
-        detail = f"A picture may have at most {format_size(bytes_max)}. Scale it down, or save it as JPEG or WebP."
+        detail = f"The file may have at most {format_size(bytes_max)}. {advice}"
         raise IntakeRefused("payload_too_large", detail=detail, limit=bytes_max, actual=size)
     return size
 

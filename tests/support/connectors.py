@@ -53,7 +53,7 @@ class ConnectorAgent(Planner):
 @contextlib.asynccontextmanager
 async def connected(desk, *token_options, watch=False):
     async with desk.serving("--uses", "200", *token_options, watch=watch) as agent:
-        yield ConnectorAgent(desk, agent.send, agent.tools)
+        yield ConnectorAgent(desk, agent.send, agent.tools, agent.installation)
 
 
 def message(status):

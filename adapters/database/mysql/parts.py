@@ -7,6 +7,7 @@ from adapters.database.connection.control import Control
 from adapters.database.connection.errors import Errors
 from adapters.database.connection.replica_lag import ReplicaLag
 from adapters.database.connection.session import Session
+from adapters.database.files.literals import FileLiterals
 from adapters.database.following.granter import Granter
 from adapters.database.marker_table import MarkerTable
 from adapters.database.parts import Part
@@ -68,6 +69,10 @@ def implementation_of(part: type[Part]) -> type[Part] | None:  # noqa: C901, PLR
         from adapters.database.mysql.errors import MysqlErrors
 
         return MysqlErrors
+    if part is FileLiterals:
+        from adapters.database.mysql.file_literals import MysqlFileLiterals
+
+        return MysqlFileLiterals
     if part is Granter:
         from adapters.database.mysql.setup.granter import MysqlGranter
 

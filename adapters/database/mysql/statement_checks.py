@@ -6,13 +6,16 @@ from typing import Final
 
 from adapters.database.mysql.clauses import UnqualifiedColumn
 from adapters.database.mysql.errors import error_number
+from adapters.database.mysql.session import MysqlSession
 from adapters.database.mysql.text import normalized
 from adapters.database.preview.screening import StatementChecks
-from adapters.database.statement.clauses import Statement, first_name
+from adapters.database.statement.clauses import ACTIONS, Statement, first_name
+from adapters.database.statement.text import tokenize
 from remit import ErrorCode, Rejected
 
 _READS_OWN_TABLE: Final = (1093, 1443)
 """The server cannot run such a statement, and tells only the writer. Remit reads the rows and writes them by key."""
+_NO_SUCH_TABLE: Final = 1146
 
 
 class MysqlStatementChecks(StatementChecks):
@@ -32,13 +35,26 @@ class MysqlStatementChecks(StatementChecks):
         session = self.source.session
         if self.source.sees_hidden:
             await session.defer("SAVEPOINT remit_explain")
+        sql = normalized(sql)
+        write = self._without_leading_with(sql)
         try:
-            await super().compile(normalized(sql))
+            await super().compile(write or sql)
         except Rejected as error:
-            if error_number(error) not in _READS_OWN_TABLE:
+            if error_number(error) not in (*_READS_OWN_TABLE, *([_NO_SUCH_TABLE] if write else [])):
                 raise
         if self.source.sees_hidden and session.is_aborted:
             await session.run("ROLLBACK TO SAVEPOINT remit_explain")
+
+    def _without_leading_with(self, sql: str) -> str:
+        """Return the rest of a write that starts with a WITH clause, as one with files does, if the server has no such
+        syntax. That clause runs only in the derived queries.
+        """
+        if not sql.lstrip().lower().startswith("with"):
+            return ""
+        text = tokenize(sql, "mysql")
+        start = text.find(*ACTIONS)
+        assert isinstance(self.source.session, MysqlSession)
+        return str(text[start:]) if self.source.session.is_mariadb or text.at(start) == "insert" else ""
 
     async def _qualified(self, error: UnqualifiedColumn) -> str:
         """Return the statement with the name of the only table that has the column. Otherwise raise the error."""

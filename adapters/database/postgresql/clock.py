@@ -21,7 +21,7 @@ _KEYWORD_TYPES: Final = {
 }
 _TYPES: Final = frozenset(_KEYWORD_TYPES.values())
 _DAYS: Final = {"yesterday": -1, "today": 0, "tomorrow": 1}
-_SPECIAL_INPUT: Final = re.compile(r"\s*(now|today|tomorrow|yesterday)\b([\s\d:]*)", re.I)
+SPECIAL_INPUT: Final = re.compile(r"\s*(now|today|tomorrow|yesterday)\b([\s\d:]*)", re.I)
 _COMPARISONS: Final = ("<", "<=", "=", ">=", ">", "<>", "!=")
 _BEFORE_OPERAND: Final = (*_COMPARISONS, "between", "not", "in", "(", ",")
 
@@ -60,7 +60,7 @@ def _function(text: Fragment, index: int, moment: datetime) -> ClockRead | None:
 
 
 def _special_input(text: Fragment, index: int, moment: datetime, tables: Collection[Table]) -> ClockRead | None:
-    found = _SPECIAL_INPUT.fullmatch(text.tokens[index].text)
+    found = SPECIAL_INPUT.fullmatch(text.tokens[index].text)
     if found is None or not _is_time(text, index, tables):
         return None
     word = found[1].lower()

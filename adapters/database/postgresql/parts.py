@@ -7,6 +7,7 @@ from adapters.database.connection.control import Control
 from adapters.database.connection.errors import Errors
 from adapters.database.connection.replica_lag import ReplicaLag
 from adapters.database.connection.session import Session
+from adapters.database.files.literals import FileLiterals
 from adapters.database.following.granter import Granter
 from adapters.database.marker_table import MarkerTable
 from adapters.database.parts import Part
@@ -68,6 +69,10 @@ def implementation_of(part: type[Part]) -> type[Part] | None:  # noqa: C901, PLR
         from adapters.database.postgresql.errors import PostgresqlErrors
 
         return PostgresqlErrors
+    if part is FileLiterals:
+        from adapters.database.postgresql.file_literals import PostgresqlFileLiterals
+
+        return PostgresqlFileLiterals
     if part is Granter:
         from adapters.database.postgresql.setup.granter import PostgresqlGranter
 

@@ -6,12 +6,13 @@ import hashlib
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import Final
 
 from adapters.database.connection.client import Database
 from adapters.database.connection.rounds import both
+from adapters.database.files.joining import JoinedStatement
 from adapters.database.preview.baseline import Baseline
 from adapters.database.preview.broken_values import BrokenValues
 from adapters.database.preview.deferred_keys import judge_deferred_keys
@@ -58,7 +59,7 @@ class Forecast:
     """The effects of a call's statements, and why each cannot be undone, by table.
 
     `without_nullable_keys` is the forecast that releases up to 0.6.0 approved, if this one uses such keys.
-    `relatives` are read only for an approver.
+    `relatives` are read only for an approver. `own_sql` has the agent's text of each statement with files.
     """
 
     catalog: Catalog
@@ -71,6 +72,7 @@ class Forecast:
     scope: TriggerScope
     without_nullable_keys: Forecast | None = None
     relatives: Relatives | None = None
+    own_sql: Mapping[int, str] = field(default_factory=dict)
 
     def rewound(self, baseline: Baseline) -> Forecast:
         """Return it with the baseline's times in place of newer ones, to compare its state with an approval's."""
@@ -185,7 +187,10 @@ async def _forecast(
         undo, scope = await both(session, predicted_undo_triggers(source, undoable), scope_of(source, effects))
     found = [known or untestable(effect, undo) for effect, known in zip(effects, sequence.obstacles, strict=True)]
     unmasked = await unmask(database, catalog, effects, earlier)
-    predicted = Forecast(catalog, source.dialect, effects, found, unmasked, undo, labels, scope, relatives=relatives)
+    own_sql = {index: each.own_sql for index, each in enumerate(statements) if isinstance(each, JoinedStatement)}
+    predicted = Forecast(
+        catalog, source.dialect, effects, found, unmasked, undo, labels, scope, relatives=relatives, own_sql=own_sql
+    )
     if predicted.triggers:
         guard = change_guard(predicted.triggers)
         guard.require_approved(scope, pinning.memo)
@@ -256,7 +261,8 @@ def describe(
 
     A brief description has one row for each table and action. It serves a check whose result nobody reads.
     """
-    parts = [_part(*each) for each in zip(found.unmasked.effects, found.obstacles, strict=True)]
+    pairs = enumerate(zip(found.unmasked.effects, found.obstacles, strict=True))
+    parts = [_part(effect, obstacles, found.own_sql.get(index)) for index, (effect, obstacles) in pairs]
     if is_brief:
         parts = [
             replace(part, changes=list({(row.table, row.action): row for row in part.changes}.values()))
@@ -316,14 +322,14 @@ def _trial_notes(found: Forecast) -> list[str]:
     ]
 
 
-def _part(effect: Effect, irreversible: dict[Table, str]) -> Part:
+def _part(effect: Effect, irreversible: dict[Table, str], own_sql: str | None) -> Part:
     if effect.mode is not Mode.UNKNOWN:
         return Part(effect.changes, irreversible, effect.patterns, effect.counts)
     entry = Change(
         kind="row",
         name=f"{effect.table.label}: {counted(effect.rows)} that cannot be shown",
         action=display.ACTIONS[effect.action] if effect.rows else ChangeAction.UNKNOWN,
-        after=effect.screened.statement.sql,
+        after=own_sql or effect.screened.statement.sql,
         irreversible=irreversible.get(effect.table, ""),
         count=max(effect.rows, 1),
     )

@@ -7,6 +7,8 @@ from typing import Any, Final
 
 from adapters.database.connection.client import Database
 from adapters.database.connection.session import Session
+from adapters.database.files.joining import with_files
+from adapters.database.files.listing import SHOW_FILES, show_files
 from adapters.database.privacy.known_secrets import KnownSecrets
 from adapters.database.privacy.masks import with_pseudonyms
 from adapters.database.privacy.probes.refusals import is_refused_unparsed
@@ -44,8 +46,15 @@ _AS_SUBQUERY: Final = "Remit replaced a table with a subquery to mask its secret
 async def run_query(call: Call[Query, Database]) -> dict[str, Any] | Export:
     """Return the statement's first rows, or export all. Say if rows are missing, or if masks affect them."""
     database = call.client
+    if (asked := SHOW_FILES.fullmatch(call.args.sql)) and not call.args.export:
+        return await show_files(call.files, asked[1])
     sql = Reader.of(database.settings.kind)(database).normalized(call.args.sql)
     _limit_nesting(sql, database.settings.kind)
+    if call.args.files:
+        if tokenize(sql, database.settings.kind).at(0) not in ("select", "with", "("):
+            raise Rejected(ErrorCode.INVALID_SQL, "In a query, only a SELECT can use `files`.")
+        assert call.files is not None
+        (sql,), _ = await with_files(database, call.files.read, call.args.files, [sql])
     if call.args.export:
         return as_export(await result_of(database, sql, is_export=True))
     return await result_of(database, sql)

@@ -6,6 +6,7 @@ from adapters.database.batches.batcher import Batcher
 from adapters.database.connection.errors import Errors
 from adapters.database.connection.replica_lag import ReplicaLag
 from adapters.database.connection.session import Session
+from adapters.database.files.literals import FileLiterals
 from adapters.database.following.granter import Granter
 from adapters.database.marker_table import MarkerTable
 from adapters.database.parts import Part
@@ -62,6 +63,10 @@ def implementation_of(part: type[Part]) -> type[Part] | None:  # noqa: C901, PLR
         from adapters.database.sqlite.errors import SqliteErrors
 
         return SqliteErrors
+    if part is FileLiterals:
+        from adapters.database.sqlite.file_literals import SqliteFileLiterals
+
+        return SqliteFileLiterals
     if part is Granter:
         from adapters.database.sqlite.setup.granter import SqliteGranter
 

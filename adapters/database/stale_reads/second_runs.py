@@ -7,9 +7,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Sequence
 from datetime import datetime
+from functools import partial
 from typing import Final
 
 from adapters.database.connection.client import Database
+from adapters.database.files.joining import with_files
+from adapters.database.files.options import FileTable
 from adapters.database.preview.clock import Clock, read_moment, reads_clock
 from adapters.database.reads.query import result_of
 from adapters.database.reads.results import Result
@@ -20,7 +23,7 @@ from adapters.database.rows.source import RowSource
 from adapters.database.stale_reads.readings import Reading
 from adapters.database.stale_reads.written import WrittenRow, WrittenTable
 from adapters.database.statement.text import Fragment, tokenize
-from remit import Rejected
+from remit import AgentRead, ReadHistory, Rejected
 
 RUNS_MAX: Final = 200
 REPLICA_WAIT_S: Final = 5.0
@@ -41,24 +44,29 @@ class SecondRuns:
     def __init__(self, database: Database, catalog: Catalog) -> None:
         self._database = database
         self._catalog = catalog
-        self._results: dict[str, Result | None] = {}
+        self._results: dict[tuple[str, str], Result | None] = {}
         self._spent_s = 0.0
         self._lagging: dict[tuple[WrittenTable, frozenset[str]], set[WrittenRow]] = {}
         self._wait_until: float | None = None
 
-    async def result(self, sql: str) -> Result | None:
-        """Return what the query gives now, or None if it fails."""
-        if sql not in self._results:
+    async def result(self, sql: str, read: AgentRead, history: ReadHistory) -> Result | None:
+        """Return what a query gives now with the read's files, or None if it fails."""
+        files = read.arguments.get("files", ())
+        key = (sql, ascii(files))
+        if key not in self._results:
             if len(self._results) >= RUNS_MAX or self._spent_s >= _RUNS_S_MAX:
                 raise LimitReached
             clock = asyncio.get_running_loop().time
             began = clock()
             try:
-                self._results[sql] = await result_of(self._database, sql)
+                if files:
+                    tables = list(map(FileTable.model_validate, files))
+                    (sql,), _ = await with_files(self._database, partial(_file, history, read), tables, [sql])
+                self._results[key] = await result_of(self._database, sql)
             except Rejected:
-                self._results[sql] = None
+                self._results[key] = None
             self._spent_s += clock() - began
-        return self._results[sql]
+        return self._results[key]
 
     async def table(self, name: Name) -> Table | None:
         """Return a table that the session has changed, or None if it no longer exists."""
@@ -81,7 +89,7 @@ class SecondRuns:
             return rows
 
     async def unlimited_result(
-        self, reading: Reading, sql: str, position: int | None, cells: Collection[str]
+        self, reading: Reading, sql: str, position: int | None, cells: Collection[str], history: ReadHistory
     ) -> Result | None:
         """Return the rows that have one of these cells, without the query's limit, and with the clock at its time."""
         kind = self._database.settings.kind
@@ -89,11 +97,11 @@ class SecondRuns:
         text = text[: text.find(";")]
         body = await self._at_moment(text[: text.find(*_LIMITS)], reading.read.at_ms)
         if position is None or not cells:
-            return await self.result(body)
+            return await self.result(body, reading.read, history)
         names = [f"c{index}" for index in range(len(reading.labels))]
         listed = ", ".join(_literals(kind, cell) for cell in sorted(cells))
         query = f"WITH remit_read({', '.join(names)}) AS (\n{body}\n) SELECT * FROM remit_read"
-        return await self.result(f"{query} WHERE {names[position]} IN ({listed})")
+        return await self.result(f"{query} WHERE {names[position]} IN ({listed})", reading.read, history)
 
     async def _at_moment(self, text: Fragment, at_ms: int) -> str:
         if not reads_clock(text):
@@ -156,6 +164,13 @@ class SecondRuns:
         found: list[_Cells] = result["rows"]
         by_key = {tuple(map(table.key_form, key, cells)): [cells] for cells in found}
         return {each: by_key.get(table.stored_key(each, key) or (), found) for each in rows}
+
+
+async def _file(history: ReadHistory, read: AgentRead, ref: str) -> bytes:
+    content = await history.file(read, ref)
+    if content is None:
+        raise Rejected("file_missing")
+    return content
 
 
 def may_omit_rows(sql: str, kind: str, result: Result) -> bool:

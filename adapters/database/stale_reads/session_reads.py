@@ -123,7 +123,7 @@ class SessionReads:
         second = await self._run(reading, is_reverted=is_reverted, is_unlimited=False)
         if second is None or written is None or second[1].of(written) or not second[0].matches.of(written):
             return second
-        result = await self.runs.result(reading.sql)
+        result = await self.runs.result(reading.sql, reading.read, self.history)
         if result is None or not may_omit_rows(reading.sql, self.table.dialect.kind, result):
             return second
         return await self._run(reading, is_reverted=is_reverted, is_unlimited=True)
@@ -137,7 +137,7 @@ class SessionReads:
         removed = [values for each in self.rows if (values := known(pick(each.row, key)))]
         versions = [replace(own, key=key, removed_keys=removed), *(each for each in versions if each is not own)]
         sql = Rewriter(self.table.dialect, versions, reading.definitions).rewritten(reading.sql)
-        result = await self.runs.result(sql) if sql else None
+        result = await self.runs.result(sql, reading.read, self.history) if sql else None
         return result["rows"] if result and len(result["columns"]) == len(reading.labels) else None
 
     async def require_known_writes(self, reading: Reading) -> None:
@@ -155,7 +155,9 @@ class SessionReads:
                 sql = rewriter.rewritten(reading.sql) if versions else None
             result = None
             if sql:
-                result = await (self._unlimited(reading, sql) if is_unlimited else self.runs.result(sql))
+                result = await (
+                    self._unlimited(reading, sql) if is_unlimited else self.runs.result(sql, reading.read, self.history)
+                )
             self._second[key] = self._paired(reading, result)
         return self._second[key]
 
@@ -191,7 +193,7 @@ class SessionReads:
         position = next(iter([*keyed, *found]), None)
         cells = set() if position is None else {row[position] for each in returned for row in matches.of(each)}
         texts = {each for each in cells if each is not None}
-        return await self.runs.unlimited_result(reading, sql, position, texts)
+        return await self.runs.unlimited_result(reading, sql, position, texts, self.history)
 
     def _paired(self, reading: Reading, result: Result | None) -> tuple[Reading, Matches] | None:
         if result is None or len(result["columns"]) != len(reading.labels):

@@ -22,6 +22,8 @@ Node = Any
 """A node of the parser's tree, whose children are not typed."""
 _DIALECTS: Final = {"postgresql": "postgres"}
 _PARSED_MAX: Final = 512
+_LONG_CHARS: Final = 100_000
+"""The tree of a longer text, such as one with the rows of a file, can take a hundred megabytes."""
 _PARSER_ERRORS: Final = (SqlglotError, RecursionError, AttributeError, LookupError, TypeError, ValueError)
 """The parser raises plain errors for some functions with unexpected arguments."""
 _NAME_HOLDERS: Final = (
@@ -98,6 +100,7 @@ def syntax_of(sql: str, kind: str) -> Syntax | None:
 
 
 _shared_syntax: Final = lru_cache(maxsize=_PARSED_MAX)(syntax_of)
+_last_long_syntax: Final = lru_cache(maxsize=1)(syntax_of)
 
 
 def parse(sql: str, kind: str, names: Iterable[str] = ()) -> Node | None:
@@ -105,7 +108,7 @@ def parse(sql: str, kind: str, names: Iterable[str] = ()) -> Node | None:
 
     `names` are those of the tables and columns that the caller looks for. The tree must have lost none of them.
     """
-    syntax = _shared_syntax(sql, kind)
+    syntax = (_last_long_syntax if len(sql) > _LONG_CHARS else _shared_syntax)(sql, kind)
     if syntax is None or not syntax.trees:
         return None
     try:

@@ -18,6 +18,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from adapters.database.files.options import FileTable
 from adapters.database.preview.sequence import Requested
 from adapters.database.rows.dialect import Dialect
 from adapters.database.statement.clauses import Statement
@@ -30,9 +31,10 @@ _SYMBOL_PIECE: Final = re.compile(r"[\w.]+|\S")
 _SYNONYMS: Final = {"!=": "<>"}
 
 
-def normal_form(statements: Sequence[Requested], kind: str) -> list[list[str]]:
+def normal_form(statements: Sequence[Requested], kind: str, files: Sequence[FileTable] = ()) -> list[list[str]]:
     """Return the form of a call. Its row counts and options are left out, because they only check or pace it."""
-    return [_form_of_statement(each.sql, kind) for each in statements]
+    forms = [_form_of_statement(each.sql, kind) for each in statements]
+    return forms + sorted([each.name, each.ref] for each in files)
 
 
 def _form_of_statement(sql: str, kind: str) -> list[str]:

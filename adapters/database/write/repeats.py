@@ -11,6 +11,7 @@ from itertools import repeat
 from typing import Any
 
 from adapters.database.connection.client import Database
+from adapters.database.files.joining import joined_statements
 from adapters.database.markers import Marker
 from adapters.database.parts import KINDS
 from adapters.database.preview.forecast import Forecast, forecast
@@ -59,7 +60,8 @@ async def still_shows(call: Call[Any, Database]) -> bool | None:
         document, parts = await read_documents(Marker(session, call.key, call.saved))
     if parts or not (document and document.get("sets")):  # a retry must not repeat the part that was undone
         return None
-    found = await forecast(call.client, call.args.statements, Overlay())
+    statements, _ = await joined_statements(call)
+    found = await forecast(call.client, statements, Overlay())
     if digest(found) != document["sets"]:
         return None
     return _leaves_rows_as_they_are(found)

@@ -12,6 +12,7 @@ from typing import Any, Final
 from adapters.database import markers
 from adapters.database.connection.client import Database
 from adapters.database.connection.rounds import ask_all, both
+from adapters.database.files.joining import joined_statements
 from adapters.database.markers import Marker, Record
 from adapters.database.preview.baseline import Baseline
 from adapters.database.preview.cumulative import cumulative_effects
@@ -35,7 +36,7 @@ from adapters.database.side_effects import learned, report
 from adapters.database.side_effects.model import Counts, TableEffect, encode
 from adapters.database.side_effects.observer import Observer
 from adapters.database.stale_reads.replacements import replacements_of
-from adapters.database.tools import SQL_CHANGE, SQL_UNDO, SqlWrite
+from adapters.database.tools import SQL_CHANGE, SQL_UNDO, SqlStatement, SqlWrite
 from adapters.database.undo import saved_rows
 from adapters.database.undo import transaction as undo
 from adapters.database.undo.newer_times import movable_columns
@@ -47,15 +48,20 @@ from adapters.database.write.verification import (
 from remit import Call, ErrorCode, Finding, Preview, Rejected, Result, RiskKind, Write
 
 _OUTPUT_ROWS_MAX: Final = 20
+_OUTPUT_ROWS_WITH_FILES_MAX: Final = 2
 _OUTPUT_CHARS_MAX: Final = 200
 _IsDivisible = Callable[[Call[Any, Database]], Awaitable[bool]]
 
 
 async def _forecast_after_earlier_calls(
-    call: Call[SqlWrite, Database], pinning: Pinning, *, for_approver: bool = False, is_new: bool = False
+    call: Call[SqlWrite, Database],
+    statements: Sequence[SqlStatement],
+    pinning: Pinning,
+    *,
+    for_approver: bool = False,
+    is_new: bool = False,
 ) -> tuple[Forecast, Overlay]:
     """Return a call's forecast and what a plan's earlier calls write. Record its own changes for the later ones."""
-    statements = call.args.statements
     predict = partial(
         forecast, call.client, statements, for_page=True, for_approver=for_approver, pinning=pinning, is_new=is_new
     )
@@ -66,8 +72,9 @@ async def _forecast_after_earlier_calls(
 async def _preview(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | None = None) -> Preview:
     pinning = Pinning(call.memo, call.planned)
     for_approver = call.stage in ("proposal", "turn")  # the other stages only compare
+    statements, about_files = await joined_statements(call)
     current, earlier = await _forecast_after_earlier_calls(
-        call, pinning, for_approver=for_approver, is_new=call.memo is None
+        call, statements, pinning, for_approver=for_approver, is_new=call.memo is None
     )
     found = current.rewound(_baseline(call, current))
     async with call.client.reading_markers() as session:
@@ -83,7 +90,7 @@ async def _preview(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | 
 
     def described() -> Preview:
         shown = describe(with_findings, earlier, about_ids, is_brief=is_brief, advises_batches=advises_batches)
-        shown = replace(shown, state=found.signed_state, former_state=found.state)
+        shown = replace(_with_notes(shown, about_files), state=found.signed_state, former_state=found.state)
         shown = _with_memo(shown, found, pinning)
         if call.stage == "write":
             return shown
@@ -91,7 +98,7 @@ async def _preview(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | 
         return replace(shown, cumulative_effects=cumulative_effects(found))
 
     shown = await asyncio.to_thread(described)  # many or wide rows would hold up the worker's other commands
-    former = await former_forecast(call.client, call.args.statements, earlier, call.planned["written"])
+    former = await former_forecast(call.client, statements, earlier, call.planned["written"])
     if former := former or found.without_nullable_keys:
         shown = replace(shown, former_state=former.state)
     if lost is None or lost.command == call.command_id:
@@ -104,7 +111,11 @@ async def _preview(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | 
 async def _advises_batches(call: Call[SqlWrite, Database], found: Forecast, is_divisible: _IsDivisible | None) -> bool:
     """Whether batches could keep the rows for an undo, where one transaction only counts them."""
     is_counted = any(effect.mode is Mode.COUNTED and effect.table.key for effect in found.effects)
-    return is_counted and is_divisible is not None and await is_divisible(call)
+    return is_counted and not call.args.files and is_divisible is not None and await is_divisible(call)
+
+
+def _with_notes(shown: Preview, notes: Sequence[str]) -> Preview:
+    return replace(shown, changes=replace(shown.changes, notes=(*notes, *shown.changes.notes)))
 
 
 def _is_long(found: Forecast) -> bool:
@@ -129,13 +140,15 @@ def _with_memo(shown: Preview, found: Forecast, pinning: Pinning) -> Preview:
 
 async def _dry_run(call: Call[SqlWrite, Database], is_divisible: _IsDivisible | None = None) -> Preview:
     """Return the page's content for an agent, which is without the real values of masked columns."""
-    found, earlier = await _forecast_after_earlier_calls(call, Pinning(None, call.planned), is_new=True)
+    statements, about_files = await joined_statements(call)
+    found, earlier = await _forecast_after_earlier_calls(call, statements, Pinning(None, call.planned), is_new=True)
     async with call.client.reading_markers() as session:
         ids = explicit_ids(found)
         found, about_ids = await both(session, learned.with_findings(session, found), ids.findings(session))
     masked = replace(found, unmasked=Unmasked(found.effects))
     advises_batches = await _advises_batches(call, found, is_divisible)
-    return await asyncio.to_thread(describe, masked, earlier, about_ids, advises_batches=advises_batches)
+    shown = await asyncio.to_thread(describe, masked, earlier, about_ids, advises_batches=advises_batches)
+    return _with_notes(shown, about_files)
 
 
 def _lost_command_warning(lost: Record) -> str:
@@ -173,8 +186,9 @@ async def _apply(call: Call[SqlWrite, Database]) -> Result:
 async def _forecast_for_write(call: Call[SqlWrite, Database]) -> Forecast:
     """Return today's forecast, or the former one if that is what was approved."""
     overlay = Overlay()
-    found = await forecast(call.client, call.args.statements, overlay, pinning=Pinning(call.memo, {}))
-    former = await former_forecast(call.client, call.args.statements, Overlay(), overlay) or found.without_nullable_keys
+    statements, _ = await joined_statements(call)
+    found = await forecast(call.client, statements, overlay, pinning=Pinning(call.memo, {}))
+    former = await former_forecast(call.client, statements, Overlay(), overlay) or found.without_nullable_keys
     return former if former and former.state == call.approved else found
 
 
@@ -285,7 +299,7 @@ def _output(found: Forecast, steps: Sequence[Sequence[RowChange]]) -> dict[str, 
     rows = []
     own = [change for step in steps for change in step if not change.cause]
     unlisted = {effect.table for effect in found.effects if effect.mode is not Mode.LISTED}
-    for change in own[:_OUTPUT_ROWS_MAX]:
+    for change in own[: _OUTPUT_ROWS_WITH_FILES_MAX if found.own_sql else _OUTPUT_ROWS_MAX]:
         table = change.table
         names = table.visible if change.before is None else (*table.visible_key, *change.written)
         if table in unlisted:  # such a statement may have changed the other values again

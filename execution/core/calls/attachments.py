@@ -45,8 +45,8 @@ _ECHO_CHARS_MIN: Final = 4  # a shorter argument occurs in IDs by chance
 
 class AttachmentKind(StrEnum):
     """SEALED documents are loaded with the saga. CALL documents describe a plan's calls, and BEFORE and AFTER serve
-    an undo. PROPOSED holds the readings at the approval request, which serve a restore. The others are only
-    displayed.
+    an undo. PROPOSED holds the readings at the approval request, which serve a restore. A FILE was given to the
+    agent, and other commands may use it too. The others are only displayed.
     """
 
     SEALED = "sealed"
@@ -60,6 +60,7 @@ class AttachmentKind(StrEnum):
     OBSERVED = "observed"
     PROPOSED = "proposed"
     READINESS = "readiness"
+    FILE = "file"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

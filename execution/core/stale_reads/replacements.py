@@ -143,6 +143,10 @@ class ReadHistory(Protocol):
         """Return the `record` of each write of the session since the read, newest first, and whether it undoes that."""
         ...
 
+    async def file(self, read: AgentRead, ref: str) -> bytes | None:
+        """Return the bytes of a `GivenFile` that the agent had at the time of the read. None if it is gone."""
+        ...
+
     def is_already_written(self, value: ReplacedValue, read: AgentRead, shown: Any) -> bool:
         """Whether someone else has made the write's own change since the read, so that nothing can be lost."""
         ...

@@ -17,7 +17,8 @@ from execution.core.stale_reads.digests import KnownValues
 from execution.core.stale_reads.own_writes import OwnWrite, explains_difference, has_left
 from execution.core.stale_reads.replacements import AgentRead, ReplacedValue, Replacements, erased_read
 from execution.core.stale_reads.sessions import INHERITED_MS, counts_for_ms
-from execution.ports.reads import ReadFailed, ReadRequest
+from execution.ports.reads import ReadCaller, ReadFailed, ReadRequest
+from execution.store.commands import given_files
 from execution.store.connection import Connection
 from execution.store.objects.own_writes import load_own_write, writers_since
 from execution.store.reads.agent_reads import PAGE_READS, KeptRead, Reader, other_sessions, page_of_reads
@@ -122,7 +123,10 @@ class AgentHistory:
         key = (name, read.arguments_json)
         if operation is not None and key not in self._repeated and len(self._repeated) < REPEATED_READS_MAX:
             arguments = json.loads(read.arguments_json)
-            request = ReadRequest(place=self.place, arguments=arguments, scopes=frozenset(scopes.split()))
+            caller = ReadCaller(self.root.tenant, self.root.principal, read.at_ms)
+            request = ReadRequest(
+                place=self.place, arguments=arguments, scopes=frozenset(scopes.split()), caller=caller
+            )
             try:
                 self._repeated[key] = await operation.run(self.env.performer.ports, request)
             except ReadFailed:
@@ -204,6 +208,16 @@ class SessionHistory:
         assert self._reader is not None
         load = partial(page_of_reads, reader=self._reader, system=agent.system, place=agent.place, after=after)
         return await agent.env.store.read(load)
+
+    async def file(self, read: AgentRead, ref: str) -> bytes | None:
+        """Return a file that the agent had at the time of the read."""
+        root = self._agent.root
+
+        def load(conn: Connection) -> bytes | None:
+            found = given_files.load(conn, given_files.current(conn, root.tenant, read.at_ms, root.principal), ref)
+            return found[1] if found else None
+
+        return await self._agent.env.store.read(load)
 
     def is_already_written(self, value: ReplacedValue, read: AgentRead, shown: Any) -> bool:
         """A placeholder does not tell whether the change was that of a number."""

@@ -68,6 +68,7 @@ from execution.intents.connectors.definition import (
     Write,
     with_setup_name,
 )
+from execution.intents.connectors.given_files import files_of_write
 from execution.intents.connectors.memos import result_in_plan
 from execution.intents.connectors.partial_writes import as_completed, partial_receipt, run_completion
 from execution.intents.connectors.slow_previews import preview_while_system_is_up
@@ -201,6 +202,8 @@ class ConnectorBinding(BoundIntent):
         except ValueError:
             raise Unprepared(FailureClass.PERMANENT, "arguments_model_changed") from None
         own: dict[str, Any] = {"args": args, "write_key": ctx.key_of(STEP), "undo_key": ctx.key_of(UNDO_STEP)}
+        if self.write.files is not None and ports.journal is not None:
+            own["files"] = files_of_write(ports.journal, context.tenant, self.write.files(args))
         call = Call(**vars(ctx) | own, timeout_s=self._timeout_s(context))
         return await self._with_own_values(call, ports, context)
 

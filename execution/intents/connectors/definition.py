@@ -18,6 +18,7 @@ from execution.intents.model import ArgsT, ClientT, Context, DefinitionError, Re
 if TYPE_CHECKING:  # only previews need it
     from execution.core.calls.footprint import Footprint
     from execution.core.stale_reads.replacements import Replacements
+    from execution.intents.connectors.given_files import GivenFiles
 
 Fact = str | int | Sequence[str]
 STATE_BYTES_MAX: Final = 65_536
@@ -65,6 +66,7 @@ class Call(Context[ArgsT, ClientT]):
         memo: The `memo` of the preview that the approver sees, also if that was a plan's. It is None in that preview
             itself, and empty if it left none.
         timeout_s: In `apply`, how long Remit waits for it. The write must not begin to take effect after that time.
+        files: The files that the agent was given. A write has them only if it declares `files`.
         plan_id: The ID of the plan that the call belongs to, or an empty string. A client may share reads under it.
         stage: Why a preview runs. All calls of a plan are previewed for the "proposal", for each "review" of its page,
             and at its "start" after the approval. A call is previewed by itself at its "turn", and again just before
@@ -84,6 +86,7 @@ class Call(Context[ArgsT, ClientT]):
     progress: Progress | None = None
     memo: Mapping[str, str] | None = field(default=None, repr=False)
     timeout_s: float = 60.0
+    files: GivenFiles | None = field(default=None, repr=False)
     plan_id: str = ""
     stage: Literal["proposal", "review", "start", "turn", "write"] = "write"
     put_back: frozenset[str] | None = None
@@ -272,6 +275,8 @@ class Write(ConditionalWrite):
         dry_run: Like `preview`, but its result goes to an agent that asks for a preview and may read the system. So it
             must show only what the connector's reads would. It runs as a read, and its `Call` has no keys. The dry runs
             of a plan share `call.planned`.
+        files: Takes the arguments, and returns the `ref` of each `GivenFile` that the call reads. Remit refuses the
+            call unless its agent was given them, keeps them until it ends, and erases them with it.
         normal_form: Takes the arguments and the settings, and returns a JSON value that all spellings of one call
             share. It must not do I/O. Such calls stay separate commands, but a new request ID no more gets one of
             them past an approval rule than it does an identical call.
@@ -292,6 +297,7 @@ class Write(ConditionalWrite):
     facts: type[BaseModel] | None = None
     still_shows: _Function | None = None
     dry_run: _Function | None = None
+    files: Callable[[Any], Sequence[str]] | None = None
     normal_form: Callable[[Any, Any], Any] | None = None
     ceilings: Callable[[Any], Mapping[str, int]] | None = None
 
@@ -356,6 +362,7 @@ class Connector:
         diagnose: Takes the client, and returns a list with a `Rejected` for each problem that `remit doctor` should
             warn of. Unlike `check`, nothing else runs it, so it may take a minute.
         instructions: Advice for agents that applies to all of its tools.
+        takes_files: Its tools use `call.files`, so people and bots can hand files to its agents.
         version: Change it when unfinished commands must not run the new code.
         is_read_only: Takes the settings. If it is true for all of a system's places, the writes are not offered.
         takes_turns: Each agent's writes run one at a time, in the order proposed. Turn it off if one write may have to
@@ -387,6 +394,7 @@ class Connector:
     check: Callable[[Any], object] | None = None
     instructions: str = ""
     version: int | str = 1
+    takes_files: bool = False
     diagnose: Callable[[Any], object] | None = None
     is_read_only: Callable[[Any], bool] = lambda settings: False
     takes_turns: bool = True

@@ -33,7 +33,15 @@ from execution.intents.reads.recheck import run_recheck
 from execution.intents.redaction import REDACTED, contains_secret, without_credentials
 from execution.intents.user_code import UserCodeError, catch_user_errors
 from execution.ports import Ports
-from execution.ports.reads import BASE_VERSION, RESULT_BYTES_MAX, ExportResult, ReadFailed, ReadOperation, ReadRequest
+from execution.ports.reads import (
+    BASE_VERSION,
+    RESULT_BYTES_MAX,
+    ExportResult,
+    ReadCaller,
+    ReadFailed,
+    ReadOperation,
+    ReadRequest,
+)
 from execution.store.batches.idle_poll import IdlePoll
 from execution.store.batches.jobs import PrefetchingWork
 from execution.store.connection import Connection
@@ -198,8 +206,10 @@ class ReadRunner:
     async def _execute_read(self, read: ReadRecord, operation: ReadOperation) -> dict[str, Any]:
         arguments, scopes = json.loads(read.arguments or "{}"), frozenset(read.scopes.split())
         secrets = operation.secrets(read.place) if operation.secrets else ()
+        caller = ReadCaller(read.tenant, read.principal, read.created_at_ms)
+        request = ReadRequest(place=read.place, arguments=arguments, scopes=scopes, caller=caller)
         try:
-            result = await operation.run(self._ports, ReadRequest(place=read.place, arguments=arguments, scopes=scopes))
+            result = await operation.run(self._ports, request)
             self._env.pace.on_result(operation.throttle(read.place), "", True)
             columns = partial(_success_columns, result, _with_current(secrets, operation, read.place))
             if isinstance(result, ExportResult):

@@ -42,9 +42,14 @@ def put(conn: Connection, principal: str, content: bytes, *, media_type: str, no
     can_expire = artifacts.size_and_head(conn, sha256, 1) is None or is_unused(conn, sha256)
     stamp = now_ms - 1  # a use within the same millisecond must change it too
     artifacts.put(conn, content, media_type=media_type, now_ms=stamp if can_expire else now_ms, bytes_max=len(content))
+    record(conn, principal, sha256, len(content), now_ms, stamp if can_expire else None)
+
+
+def record(conn: Connection, principal: str, sha256: str, size: int, now_ms: int, stamp: int | None = None) -> None:
+    """Count an upload against the quotas."""
     conn.execute(delete(UPLOADS).where(_UPLOAD.sha256 == sha256, _UPLOAD.principal == principal))
-    row = {"sha256": sha256, "principal": principal, "size": len(content), "created_at_ms": now_ms}
-    conn.execute(insert(UPLOADS).values(**row, unused_stamp=stamp if can_expire else None))
+    row = {"sha256": sha256, "principal": principal, "size": size, "created_at_ms": now_ms}
+    conn.execute(insert(UPLOADS).values(**row, unused_stamp=stamp))
 
 
 def is_uploader(conn: Connection, principal: str, sha256: str) -> bool:

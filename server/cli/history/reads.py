@@ -52,6 +52,8 @@ def list_reads(
     async def run_erasure(at: Installation) -> None:
         from server.cli.journal.artifact import _confirm_erasure, _finish_erasure
         from server.jobs.journal.archive import ErasureResult
+        from server.operations.approvals.approvals import explain_refusals
+        from server.operations.repair.command_erasure import erase_files_of_reads
 
         who = acting_operator(at, operator, OperatorVerb.ARTIFACT_ERASE)
         principal = agent and await resolve_agent(at, agent)
@@ -59,7 +61,8 @@ def list_reads(
         if not found:
             raise CommandFailed("not_found", "Nothing was erased: no read has this ID or this text in its arguments.")
         _confirm_erasure(f"arguments of {pluralize(len(found), 'read')}", yes=yes, as_json=as_json)
-        async with who.attempt(pluralize(len(found), "read"), reason=reason):
+        async with who.attempt(pluralize(len(found), "read"), reason=reason) as by, explain_refusals():
+            await erase_files_of_reads(at, found, operator=by, reason=reason)
             await erase_reads(at, found)
         data, rest = _finish_erasure(at, ErasureResult(commands=tuple(found), absent=()), may_ask=not (yes or as_json))
         said = f"Erased the arguments and results of {pluralize(len(found), 'read')}.{rest}"

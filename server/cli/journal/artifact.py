@@ -258,11 +258,13 @@ def _confirm_erasure(digest: str, *, yes: bool, as_json: bool) -> None:
 
 async def _resolve_reference(at: Installation, ref: str) -> str:
     """Resolve a reference to a SHA-256 hash."""
-    from execution.store.commands import artifacts, uploads
+    from execution.store.commands import artifacts, given_files, uploads
     from server.gateway.request import BY_HASH
 
     if ref.startswith(BY_HASH):
         return ref.removeprefix(BY_HASH)
+    if given := given_files.REFERENCE.fullmatch(ref):
+        return given[1]
     name = ref.removeprefix(SCHEME)
     found = await at.store.read(lambda conn: artifacts.resolve_name(conn, name))
     if found is None and ref.startswith(uploads.PREFIX):

@@ -160,23 +160,36 @@ async function act(form, extra) {
   location.assign(result.go === "/login" && !logsOut ? loginUrl() : result.go);
 }
 
-// See _pictures.py.
+// See signed_uploads.py.
 async function upload(form) {
   const sign = await sessionSigner();
   if (!sign) return location.assign(loginUrl());
-  const [file] = form.elements.namedItem("picture").files;
+  const [file] = form.querySelector("[type=file]").files;
+  if (form.querySelector("[type=file]").files.length > 1) throw new Error("Choose one file at a time.");
   if (file.size > Number(form.dataset.bytesMax)) throw new Error("The file is too large. Use a smaller one.");
   const content = await file.arrayBuffer();
   const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", content));
   const sha256 = Array.from(hash, (byte) => byte.toString(16).padStart(2, "0")).join("");
   const headers = { "X-CSRF": form.elements.namedItem("csrf").value };
-  let result = await request(`/pictures?${new URLSearchParams({ name: file.name, sha256 })}`, "", headers);
+  const query = new URLSearchParams({ name: file.name, sha256 });
+  if (form.elements.namedItem("to")) query.set("to", form.elements.namedItem("to").value);
+  let result = await request(`${form.getAttribute("action")}?${query}`, "", headers);
   if (result.sign) {
     headers["X-Signature"] = (await sign([decoded(result.sign)]))[0];
-    result = await request("/uploads", content, headers);
+    result = await request(`${form.dataset.content}?${query}`, content, headers);
   }
   if (!result.go) throw new Error(result.say);
   location.assign(result.go === "/login" ? loginUrl() : result.go);
+}
+
+// A file can be dropped anywhere on a page that uploads one.
+for (const type of ["dragover", "drop"]) {
+  document.addEventListener(type, (event) => {
+    const input = document.querySelector("#upload [type=file]");
+    if (!input || !event.dataTransfer.types.includes("Files")) return;
+    event.preventDefault();
+    if (type === "drop") input.files = event.dataTransfer.files;
+  });
 }
 
 async function submit(form, work) {

@@ -62,6 +62,7 @@ def _compile(config: Config, name: str, connector: Connector, places: Mapping[st
     return ToolServer(
         grant=name,
         systems=(name,),
+        takes_files=connector.takes_files,
         intents=tuple(each.catalog_entry(limits) for each in writes),
         reads=(*map(operation_of, reads), *past_change_operations(name, connector, operation_of)),
         tools=tools,

@@ -15,6 +15,7 @@ from execution.core.decisions.outage import BUSY
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.intents.connectors.definition import Call, Read, with_setup_name
 from execution.intents.connectors.export import Export, as_file
+from execution.intents.connectors.given_files import files_of_agent
 from execution.intents.excerpts import excerpt
 from execution.intents.model import Unavailable
 from execution.intents.redaction import secrets_of
@@ -68,6 +69,7 @@ async def _run_read(
         key_of=lambda step: "",
         results={},
         command_id="",
+        files=files_of_agent(ports.journal, request.caller) if ports.journal and request.caller else None,
     )
     try:
         async with export_turn() if read.is_export and read.is_export(args) else nullcontext():

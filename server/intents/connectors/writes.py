@@ -33,6 +33,7 @@ from execution.intents.model import Check
 from execution.intents.user_code import UserCodeError, catch_user_errors
 from execution.ports import Ports
 from execution.proposal import IntakeRefused, Proposal
+from execution.store.commands import given_files
 from execution.text.titles import shorten_title
 from server.intents.connectors.arguments import ToolModel, dump_arguments
 
@@ -145,6 +146,7 @@ class WriteTool:
             title = self._title(args, proposal.site)
             sets_state = self._sets_state(args)
             normal_key = self._normal_key(args, proposal.site)
+            files = self._file_digests(args)
         label = f"{self.write.name}-{proposal.object_id[-24:-18]}"
         own = {
             "tool": self.write.name,
@@ -153,7 +155,12 @@ class WriteTool:
             "title": title,
             SETS_STATE: sets_state,
         }
-        return replace(planned, params={**planned.params, **own}, normal_key=normal_key)
+        return replace(planned, params={**planned.params, **own}, normal_key=normal_key, given_files=files)
+
+    def _file_digests(self, args: Any) -> tuple[str, ...]:
+        with catch_user_errors(f"the files of {self._system}.{self.write.name}"):
+            refs = self.write.files(args) if self.write.files else ()
+            return tuple(ref.removeprefix(given_files.PREFIX) for ref in refs)
 
     def _normal_key(self, args: Any, place: str) -> str:
         if self.write.normal_form is None:

@@ -11,11 +11,12 @@ from execution.core.calls.attachments import sealed_digest
 from execution.core.command import Command, SagaState
 from execution.core.plans.groups import call_link_of, link_of
 from execution.core.plans.selection import Selected, selection_digest
-from execution.store.commands import artifacts, attachments, groups, registry
+from execution.store.commands import artifacts, attachments, given_files, groups, registry
 from execution.store.commands.saved_values import saved_value_digests
 from execution.store.connection import Connection
 from execution.store.objects.agent_writes import possible_work_undos
 from execution.store.objects.undone import undos_of
+from execution.store.reads import records as read_records
 from server.exits import CommandFailed
 from server.jobs.journal.archive import ErasureResult, erase_everywhere
 from server.runtime.installation import Installation
@@ -120,6 +121,20 @@ async def erase_command(at: Installation, found: ErasableDocuments, *, operator:
     """Erase the documents from the journal and the archives. Running it again finishes an interrupted erasure."""
     absent = await _erase_documents(at, found.digests, operator, reason)
     return ErasureResult(commands=(found.root_id,), absent=absent)
+
+
+async def erase_files_of_reads(at: Installation, read_ids: Iterable[str], *, operator: str, reason: str) -> None:
+    """Erase the given files that these reads have used. Their arguments must still be stored."""
+
+    def find(conn: Connection) -> list[str]:
+        digests = set()
+        for read in filter(None, (read_records.load_stored(conn, each) for each in read_ids)):
+            for sha256 in given_files.REFERENCE.findall(read.summary().arguments or ""):
+                if any(each.principal == read.principal for each in given_files.records_of(conn, read.tenant, sha256)):
+                    digests.add(sha256)
+        return sorted(digests)
+
+    await _erase_documents(at, await at.store.read(find), operator, reason)
 
 
 async def erase_content(at: Installation, sha256: str, *, operator: str, reason: str) -> ErasureResult:

@@ -46,6 +46,7 @@ WORDS: dict[OperatorVerb, tuple[str, ...]] = {
     OperatorVerb.INBOX_ADD: ("reports", "add", "there", "--about", "cmd_1"),
     OperatorVerb.ARTIFACT_PUT: ("artifact", "put", "remit.toml"),
     OperatorVerb.ARTIFACT_ERASE: ("artifact", "erase", f"artifact://sha256/{'0' * 64}", "--yes"),
+    OperatorVerb.GIVE: ("give", "remit.toml"),
     OperatorVerb.ARCHIVE: ("archive", "--older-than", "180d"),
     OperatorVerb.AUDIT: ("audit", "--open-reviews"),
     OperatorVerb.CHECKPOINT: ("checkpoint", "--restart"),

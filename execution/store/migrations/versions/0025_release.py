@@ -1,4 +1,4 @@
-"""Add the files that reads export."""
+"""Add the files that reads export, and those that agents are given."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ down_revision = "0024"
 
 def upgrade() -> None:
     _add_exports()
+    _add_given_files()
 
 
 def _add_exports() -> None:
@@ -23,5 +24,16 @@ def _add_exports() -> None:
         sa.Column("note", sa.Text(), nullable=False),
         sa.Column("content", sa.LargeBinary(), nullable=False),
         sa.PrimaryKeyConstraint("command_id", name="pk_read_exports"),
+        if_not_exists=True,
+    )
+
+
+def _add_given_files() -> None:
+    op.create_table(
+        "given_files",
+        *(sa.Column(name, sa.Text(), nullable=False) for name in ("tenant", "principal", "sha256", "name", "given_by")),
+        sa.Column("size", sa.BigInteger(), nullable=False),
+        sa.Column("created_at_ms", sa.BigInteger(), nullable=False),
+        sa.PrimaryKeyConstraint("tenant", "principal", "sha256", name="pk_given_files"),
         if_not_exists=True,
     )
