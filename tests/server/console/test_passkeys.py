@@ -198,7 +198,7 @@ async def test_an_approver_decides_only_within_their_limits(world, office, conso
     page = await ben.get(f"/approvals/{command_id}")
     office.rewrite('sites = ["blog"]', "sites = []")
     assert (await ben.submit(page, f"/approvals/{command_id}")).json()["error"] == "not_found"
-    assert (await ben.does(page, "reject", reason="no")).json()["error"] == "not_found"
+    assert (await ben.does(page, "reject", reason="no")).json()["error"] == "outside_limits"
     office.rewrite("sites = []", 'sites = ["blog"]')
     await ben.approves(command_id)
     assert (await world.settle(command_id, worker)).live
