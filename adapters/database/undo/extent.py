@@ -134,16 +134,27 @@ def _places(histories: Collection[History]) -> set[Place]:
 
 
 async def find_extent(
-    source: RowSource, saved: Saved, parts: Mapping[str, Any] | None = None, names: Sequence[str] = ()
+    source: RowSource,
+    saved: Saved,
+    parts: Mapping[str, Any] | None = None,
+    names: Sequence[str] = (),
+    *,
+    skips_reverted: bool = False,
 ) -> Extent:
     """`parts` is the document of `parts_marker`. Raises Rejected if the named rows cannot be undone by themselves."""
     with without_hidden_values({change.table for change in saved.left}, source.session.settings.kind):
         if parts or names:
-            return await _extent_of_part(source, saved, parts, names)
-        stored = await source.current(saved.left)
-    histories = [] if is_as_left(saved, stored) else histories_of(saved)
-    extent = _narrowed(saved, stored, histories)
-    return extent if extent.reverted else Extent(saved, stored)
+            extent = await _extent_of_part(source, saved, parts, names)
+        else:
+            extent = Extent(saved, await source.current(saved.left))
+    if not skips_reverted or is_as_left(extent.saved, extent.stored):
+        return extent
+    covered = histories_of(saved) if extent.is_whole else list(extent.covered)
+    reverted = [each for each in covered if each.has_earlier_values(extent.stored, saved.bookkeeping)]
+    if not reverted:
+        return extent
+    written = _narrowed(extent.saved, set(covered).difference(reverted))
+    return replace(extent, saved=written, is_whole=False, covered=covered, reverted=reverted)
 
 
 async def _extent_of_part(
@@ -164,8 +175,11 @@ async def _extent_of_part(
     stored = await source.current(left for each in covered for left in each.left)
     effects = saved.side_effects
     own_effects = effects and without_rows(effects, _places(rest))
-    return replace(
-        _narrowed(replace(saved, side_effects=own_effects), stored, covered),
+    return Extent(
+        _narrowed(replace(saved, side_effects=own_effects), covered),
+        stored,
+        is_whole=False,
+        covered=covered,
         rest=rest,
         waiting=waiting,
         back_count=_count(histories) - _count(standing),
@@ -173,14 +187,9 @@ async def _extent_of_part(
     )
 
 
-def _narrowed(saved: Saved, stored: StoredRows, covered: Sequence[History]) -> Extent:
-    """Keep the changes of these histories, unless their rows already have the earlier values."""
-    reverted = [each for each in covered if each.has_earlier_values(stored, saved.bookkeeping)]
-    written = set(covered).difference(reverted)
-    numbers = {number for history in written for number in history.numbers}
-    places = _places(written)
-    narrowed = replace(
-        saved.with_changes(lambda _, number: number in numbers),
-        left=[each for each in saved.left if (each.table.root, each.id) in places],
-    )
-    return Extent(narrowed, stored, is_whole=False, covered=covered, reverted=reverted)
+def _narrowed(saved: Saved, histories: Collection[History]) -> Saved:
+    """Keep only the changes of these histories."""
+    numbers = {number for history in histories for number in history.numbers}
+    places = _places(histories)
+    left = [each for each in saved.left if (each.table.root, each.id) in places]
+    return replace(saved.with_changes(lambda _, number: number in numbers), left=left)

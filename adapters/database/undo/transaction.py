@@ -88,8 +88,6 @@ async def _preview(call: Call[Any, Database], catalog: Catalog, edits: list[Edit
         source = RowSource(session, catalog, overlay, sees_hidden=True)
         extent = await _load(source, call, document, parts)
         saved = extent.saved
-        if extent.reverted and _is_rollback(call):
-            raise Rejected(CHANGED_SINCE, "Someone has changed rows back after this command.")
         reversal = await plan_reversal(source, extent, Attribution(original, planned_effects), edits)
         salt = await page_salt(session, reversal.changes)
         scope = await undo_scope(source, events_of(reversal.changes))
@@ -334,4 +332,5 @@ async def _load(
     saved = await load(source, document)
     if parts and "side_effects" in parts:
         saved = replace(saved, side_effects=await decode(source, parts["side_effects"]))
-    return await find_extent(source, saved, parts, call.part)
+    # In a plan, the undo of an older command would go on to overwrite the value that someone has put back.
+    return await find_extent(source, saved, parts, call.part, skips_reverted=not call.plan_id)

@@ -131,7 +131,7 @@ async def test_a_row_that_already_has_its_earlier_values_is_no_conflict(db):
     assert dump(db) == before
 
 
-async def test_a_rollback_that_nobody_sees_skips_no_row(lite):
+async def test_an_undo_in_a_plan_skips_no_row(lite):
     writer = Writer(lite, ORDERS)
     undo = await (await writer.run(RAISE)).propose_undo()
     lite.sql("UPDATE orders SET total = 20 WHERE id = 2")
