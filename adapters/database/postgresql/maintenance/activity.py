@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import psycopg
 
+from adapters.database.postgresql.maintenance.functions import STATEMENTS, STATEMENTS_SCHEMA, remits_logins
 from adapters.database.postgresql.maintenance.redaction import without_values
 from adapters.database.postgresql.maintenance.sequences import Position, read_positions
 from adapters.database.postgresql.maintenance.server import Connection, Row, Server, rows_of
@@ -48,6 +49,11 @@ SELECT current_setting('server_version') AS version, pg_database_size(d.oid) AS 
   round(100.0 * blks_hit / nullif(blks_hit + blks_read, 0), 1)::float8 AS cache_hit_percent,
   age(datfrozenxid) AS transaction_id_age, date_trunc('second', stats_reset)::text AS counted_since
 FROM pg_database d JOIN pg_stat_database ON datid = d.oid WHERE d.datname = current_database()
+"""
+_STATEMENT_RIGHTS: Final = f"""
+SELECT schema, pg_has_role(proowner, 'pg_read_all_stats', 'USAGE') AS owner_sees_all,
+  pg_has_role('pg_read_all_stats', 'USAGE') AND has_schema_privilege(schema::regnamespace, 'USAGE') AS login_sees_all
+FROM pg_proc, (SELECT ({STATEMENTS_SCHEMA})) extension (schema) WHERE oid = $1::text::regproc
 """
 _NO_STATEMENTS: Final = (
     "Finished statements are not recorded, so only `sessions` shows slow ones while they run. An administrator can "
@@ -126,10 +132,9 @@ def _session_row(session: Session, statement: str, sessions: list[Session]) -> R
 
 
 async def _statements(request: _Request, connection: Connection) -> list[Row]:
-    query = f"SELECT * FROM {request.server.function('remit_statements')}()"
     try:
         async with connection.transaction():
-            rows = await rows_of(connection, query)
+            rows = await _slowest_statements(request, connection)
     except psycopg.errors.ObjectNotInPrerequisiteState:
         request.notes.append(_NO_STATEMENTS)
         return []
@@ -145,6 +150,20 @@ async def _statements(request: _Request, connection: Connection) -> list[Row]:
         }
         for row, statement in zip(rows, statements, strict=True)
     ]
+
+
+async def _slowest_statements(request: _Request, connection: Connection) -> list[Row]:
+    """Read them as the login if it sees those of all logins, and otherwise as the owner."""
+    server = request.server
+    settings = server.settings
+    function = server.function("remit_statements")
+    (rights,) = await rows_of(connection, _STATEMENT_RIGHTS, function)
+    if rights["schema"] and rights["login_sees_all"]:
+        logins = remits_logins(settings.marker_schema, settings.reader, settings.writer)
+        return await rows_of(connection, STATEMENTS % rights["schema"], logins)
+    if rights["schema"] and not rights["owner_sees_all"]:
+        request.notes.append(f"Only the owner's statements are listed. {grant_advice(settings.login)}")
+    return await rows_of(connection, f"SELECT * FROM {function}()")
 
 
 async def _tables(request: _Request, connection: Connection) -> list[Row]:

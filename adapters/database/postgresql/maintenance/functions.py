@@ -18,11 +18,21 @@ OWN_ERROR: Final = "RM001"
 """The SQLSTATE of the functions' own refusals, whose messages quote no value."""
 TABLE_LOCK: Final = 0x52454D54
 """With a table's OID, the advisory lock of maintenance on it. Waiting for the table itself could deadlock a build."""
-# These two also run outside the functions, if the login has rights that the owner lacks.
+# The public queries also run outside the functions, if the login has rights that the owner lacks.
 SESSIONS: Final = """
 SELECT pid, usename::text, application_name, state, wait_event_type, backend_type, backend_start, xact_start,
   query_start, backend_xid IS NOT NULL AS has_written, query
 FROM pg_stat_activity WHERE datname = current_database()
+"""
+STATEMENTS_SCHEMA: Final = (
+    "SELECT extnamespace::regnamespace::text FROM pg_extension WHERE extname = 'pg_stat_statements'"
+)
+# %s is that schema, and $1 has Remit's logins. A hidden statement has no ID.
+STATEMENTS: Final = """
+SELECT query AS statement, calls AS runs, total_exec_time AS total_ms, max_exec_time AS longest_ms, rows AS row_count
+FROM %s.pg_stat_statements JOIN pg_database d ON d.oid = dbid JOIN pg_roles r ON r.oid = userid
+WHERE datname = current_database() AND rolname <> ALL ($1::name[]) AND queryid IS NOT NULL
+ORDER BY total_exec_time DESC LIMIT 15
 """
 # One statement tests and terminates, so that a later transaction of the process is spared.
 TERMINATE: Final = """
@@ -43,16 +53,11 @@ JOIN pg_attribute ON attrelid = u.tab AND attnum = u.num
 JOIN pg_class c ON c.oid = attrelid AND relkind IN ('r', 'p') AND NOT relispartition
 JOIN pg_namespace n ON n.oid = relnamespace AND {USER_SCHEMAS}
 """.replace("{int2,int4,int8}", "{{int2,int4,int8}}")
-_STATEMENTS: Final = """
-DECLARE
-  source text := (SELECT extnamespace::regnamespace::text FROM pg_extension WHERE extname = 'pg_stat_statements');
-BEGIN {guard}
+_STATEMENTS: Final = f"""
+DECLARE source text := ({STATEMENTS_SCHEMA});
+BEGIN {{guard}}
   IF source IS NULL THEN RAISE object_not_in_prerequisite_state; END IF;
-  RETURN QUERY EXECUTE format('SELECT query, calls, total_exec_time, max_exec_time, rows FROM %s.pg_stat_statements '
-    'JOIN pg_database d ON d.oid = dbid JOIN pg_roles r ON r.oid = userid '
-    'WHERE datname = current_database() AND rolname <> ALL ($1) AND queryid IS NOT NULL '
-    'AND query !~ ''\\mremit_(sessions|statements|sequences|analyze)\\M'' '
-    'ORDER BY total_exec_time DESC LIMIT 15', source) USING {logins};
+  RETURN QUERY EXECUTE format({literal(STATEMENTS)}, source) USING {{logins}};
 END"""
 # A sequence is listed only if agents can read all columns that use it. Without row security, no maximum is too low.
 _SEQUENCES: Final = """
@@ -80,20 +85,23 @@ BEGIN {guard}
 END"""
 # ALTER SEQUENCE makes nextval wait, so that no value is handed out between the test and setval, and lets it roll back.
 _MOVE: Final = """
-DECLARE step bigint; state record;
+DECLARE step bigint; state record; is_past boolean;
 BEGIN {guard}
   SELECT seqincrement INTO step FROM pg_sequence JOIN pg_class c ON c.oid = seqrelid
     WHERE seqrelid = target AND seqincrement > 0 AND seqcache = 1 AND NOT seqcycle AND pg_has_role(relowner, 'USAGE');
-  IF step IS NULL OR NOT EXISTS (SELECT FROM {schema}.remit_sequences(ARRAY[target]) WHERE sequence_id = target) THEN
-    RAISE SQLSTATE '{own_error}' USING MESSAGE = 'Remit may not move this sequence.';
-  END IF;
-  EXECUTE format('ALTER SEQUENCE %s INCREMENT BY %s', target::regclass, step);
   SELECT * INTO state FROM {schema}.remit_sequences(ARRAY[target]) WHERE sequence_id = target;
   IF state.problem = 'locked' THEN RAISE lock_not_available; END IF;
+  IF step IS NULL OR state.next_value IS NULL THEN
+    RAISE SQLSTATE '{own_error}' USING MESSAGE = 'Remit may not move this sequence.';
+  END IF;
   IF state.next_value > wanted THEN RETURN false; END IF;
-  IF state.problem IS NOT NULL OR (wanted <= state.highest) IS NOT TRUE THEN
+  IF (wanted <= state.highest) IS NOT TRUE THEN
     RAISE SQLSTATE '{own_error}' USING MESSAGE = 'No row has the approved ID or a higher one any more.';
   END IF;
+  EXECUTE format('ALTER SEQUENCE %s INCREMENT BY %s', target::regclass, step);
+  EXECUTE format('SELECT last_value > $1 OR last_value = $1 AND is_called FROM %s', target::regclass)
+    INTO is_past USING wanted;
+  IF is_past THEN RETURN false; END IF;
   PERFORM setval(target::regclass, wanted);
   RETURN true;
 END"""

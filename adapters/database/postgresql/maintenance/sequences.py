@@ -5,15 +5,17 @@ The approval covers the value that each moves to. A sequence past it stays as it
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from decimal import Decimal
 from typing import Final
 
-from adapters.database.postgresql.maintenance.server import Connection, Server, rows_of, value_of
+from adapters.database.postgresql.maintenance.server import Connection, Locked, Server, rows_of, value_of
 from adapters.database.postgresql.maintenance.tables import find_table
 from adapters.database.postgresql.maintenance.tools import Tables
-from remit import Call, Change, ChangeAction, ChangeList, ErrorCode, Preview, Rejected, Result, Unavailable
+from remit import Call, Change, ChangeAction, ChangeList, ErrorCode, Pending, Preview, Rejected, Result
 
 _Call = Call[Tables, Server]
 _POSITIONS: Final = """
@@ -24,6 +26,8 @@ SELECT sequence_id AS oid, sequence_id::regclass::text AS name, highest, next_va
     FROM unnest(table_ids, column_names) u (t, c) JOIN pg_attribute ON attrelid = t AND attname = c)) AS last_possible
 FROM {function}($1::int8[]::oid[]) JOIN pg_sequence ON seqrelid = sequence_id ORDER BY sequence_id
 """
+_TRIES: Final = 4
+_PAUSE_S: Final = 1.0
 _WARNING: Final = "The skipped numbers are never given out. Inserts into these tables may wait a few seconds."
 
 
@@ -69,7 +73,15 @@ async def preview(call: _Call) -> Preview:
 
 
 async def apply(call: _Call) -> Result:
-    """Move all of them in one transaction."""
+    """Move all of them in one transaction. Between two tries, the inserts that have queued behind it go on."""
+    for _ in range(_TRIES - 1):
+        with suppress(Locked):
+            return await _move(call)
+        await asyncio.sleep(_PAUSE_S)
+    return await _move(call)
+
+
+async def _move(call: _Call) -> Result:
     query = f"SELECT {call.client.function('remit_move_sequence')}($1::int8::oid, $2::int8)"
     async with call.client.transaction(writes=True) as connection:
         for oid, highest in call.approved:
@@ -77,11 +89,13 @@ async def apply(call: _Call) -> Result:
     return Result("sequences")
 
 
-async def lookup(call: _Call) -> Result | None:
+async def lookup(call: _Call) -> Result | Pending | None:
     """Return the result if each is past its approved value."""
     approved = {oid: int(highest) for oid, highest in call.approved}
     async with call.client.transaction() as connection:
         positions = await read_positions(call.client, connection, list(approved))
+    if any(each.problem == "locked" for each in positions):
+        return Pending()
     moved = [each for each in positions if each.next_value is not None and each.next_value > approved[each.oid]]
     return Result("sequences") if len(moved) == len(approved) else None
 
@@ -99,7 +113,7 @@ async def _positions_of_tables(call: _Call) -> list[Position]:
 
 def _require_movable(position: Position) -> None:
     if position.problem == "locked":
-        raise Unavailable(message=f"Another transaction has locked {position.name} or its table.")
+        raise Locked
     if position.problem:
         problem = f"The login that ran setup cannot read {position.name}, or all rows of its table."
         raise Rejected(ErrorCode.PERMISSION_DENIED, problem)

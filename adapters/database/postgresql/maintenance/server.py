@@ -44,6 +44,17 @@ _OUTLIVING_CLIENT: Final = {
 _MISSING_FUNCTION: Final = ("42883", "3F000")
 
 
+class Locked(Rejected):
+    """A lock was in the way. Retries would pause the whole system, and with it the tool that ends the lock's holder."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            "table_locked",
+            "Another transaction holds a lock that this needs, and the activity shows which. When that has ended, "
+            "propose this again.",
+        )
+
+
 class Server:
     """One database, as the login for maintenance. `option` is the one that sets that login up."""
 
@@ -120,8 +131,8 @@ class Server:
         if error.sqlstate is None:
             return Unavailable(message="The connection to PostgreSQL was lost.")
         failure = PostgresqlErrors(self._database).classify(error)
-        if failure.is_contention:
-            return Unavailable(message="Another transaction holds a lock that this needs. The activity shows which.")
+        if isinstance(error, psycopg.errors.LockNotAvailable):
+            return Locked()
         if failure.code == ErrorCode.TIMEOUT:
             return Rejected(failure.code, "It did not finish in time, or was cancelled, so PostgreSQL stopped it.")
         message = (

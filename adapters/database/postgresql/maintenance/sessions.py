@@ -83,4 +83,5 @@ async def read_sessions(server: Server, connection: Connection) -> list[Session]
 
 def grant_advice(login: str) -> str:
     """Say how the login gets to see and end the sessions of other logins than the owner."""
-    return f"An administrator can allow that with: GRANT pg_read_all_stats, pg_signal_backend TO {quoted(login)};"
+    grant = f"GRANT pg_read_all_stats, pg_signal_backend TO {quoted(login)};"
+    return f"For those of all logins, an administrator can run: {grant}"

@@ -10,6 +10,7 @@ from adapters.database.postgresql.maintenance.server import Server, value_of
 from adapters.database.postgresql.maintenance.tables import (
     Table,
     claim_table,
+    claim_table_in_transaction,
     find_approved_table,
     find_table,
     require_owned,
@@ -34,7 +35,7 @@ async def analyze_apply(call: _Call) -> Result:
     server = call.client
     async with server.transaction(call.timeout_s - _MARGIN_S, writes=True) as connection:
         table = await find_approved_table(connection, server.settings, call.args.table, call.approved)
-        await claim_table(connection, table.oid, in_transaction=True)
+        await claim_table_in_transaction(connection, table.oid)
         await value_of(connection, f"SELECT {server.function('remit_analyze')}($1::int8::oid)", table.oid)
     return Result(str(table.oid))
 

@@ -7,7 +7,7 @@ from typing import Final
 
 from adapters.database.postgresql.column_types import USER_SCHEMAS
 from adapters.database.postgresql.maintenance.functions import TABLE_LOCK
-from adapters.database.postgresql.maintenance.server import Connection, rows_of, value_of
+from adapters.database.postgresql.maintenance.server import Connection, Locked, rows_of, value_of
 from adapters.database.postgresql.maintenance.settings import MaintenanceSettings
 from adapters.database.settings import quoted
 from remit import ErrorCode, Rejected, Unavailable
@@ -74,8 +74,13 @@ def require_owned(table: Table, settings: MaintenanceSettings) -> None:
         raise Rejected(ErrorCode.PERMISSION_DENIED, problem)
 
 
-async def claim_table(connection: Connection, oid: int, *, in_transaction: bool = False) -> None:
-    """Keep other maintenance off the table until the session or transaction ends. Raises Unavailable if it is on."""
-    function = "pg_try_advisory_xact_lock" if in_transaction else "pg_try_advisory_lock"
-    if not await value_of(connection, f"SELECT {function}({TABLE_LOCK}, $1::int8::oid::int4)", oid):
+async def claim_table(connection: Connection, oid: int) -> None:
+    """Keep other maintenance off the table until the session ends. Raises Unavailable if some is running."""
+    if not await value_of(connection, f"SELECT pg_try_advisory_lock({TABLE_LOCK}, $1::int8::oid::int4)", oid):
         raise Unavailable(message="Other maintenance of this table is still running.")
+
+
+async def claim_table_in_transaction(connection: Connection, oid: int) -> None:
+    """Like `claim_table`, until the transaction ends. Raises Locked."""
+    if not await value_of(connection, f"SELECT pg_try_advisory_xact_lock({TABLE_LOCK}, $1::int8::oid::int4)", oid):
+        raise Locked

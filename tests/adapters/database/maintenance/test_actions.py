@@ -28,7 +28,7 @@ from tests.adapters.database.maintenance.shop import (
     waiting_pids,
 )
 from tests.adapters.database.wrapping import doctors_warnings, section
-from tests.support.connectors import connected, message
+from tests.support.connectors import call, connected, message
 from tests.testbeds.postgres_cluster import private_postgres
 
 pytestmark = pytest.mark.services
@@ -267,8 +267,17 @@ async def test_finished_statements_are_listed_without_their_values(postgres, des
         await set_up(desk, pg, maintainer=False)
         pg.sql(f"SELECT pg_sleep(0.6) /* {SECRET} */ FROM orders WHERE id = 4 OR note = '{SECRET}'")
         pg.sql(f"DO $$ BEGIN PERFORM pg_sleep(0.3), '{SECRET}'; END $$")
+        with holding(other_login(pg)[1], "SELECT pg_sleep(0.3), version()"):
+            pass
+        own = f"{section(desk)['marker_schema']}_maintenance"
         async with connected(desk) as agent:
+            pg.sql(f"REVOKE pg_read_all_stats FROM {own}", as_superuser=True)
+            of_owner = await activity(agent, "statements")
+            pg.sql(f"GRANT pg_read_all_stats TO {own}", as_superuser=True)
             listed = (await activity(agent, "statements"))["statements"]
+    assert "Only the owner's" in " ".join(of_owner["notes"])
+    assert "DO ?" in [each["statement"] for each in of_owner["statements"]]
+    assert "SELECT pg_sleep(?), version()" in [each["statement"] for each in listed]
     statements = [each["statement"] for each in listed]
     assert "SELECT pg_sleep(?) FROM orders WHERE id = ? OR note = ?" in statements
     assert "DO ?" in statements
@@ -290,3 +299,25 @@ async def test_a_rule_approves_only_analyze_and_vacuum(pg, desk):
             calls = {END: await transaction_of(agent, connection), MOVE: {"tables": ["orders"]}, INDEX: BY_EMAIL}
             for tool, arguments in calls.items():
                 assert (await agent.propose(tool, arguments))["approval"]["state"] == "PENDING"
+
+
+async def test_a_lock_refuses_other_maintenance_and_leaves_its_holder_within_reach(pg, desk):
+    await set_up(desk, pg, maintainer=False)
+    pg.sql("INSERT INTO orders (id) VALUES (500)")
+    calls = {MOVE: {"tables": ["orders"]}, ANALYZE: {"table": "orders"}}
+    async with connected(desk) as agent:
+        with holding(pg.owner_url, "LOCK orders IN SHARE MODE; SELECT nextval('orders_id_seq')") as connection:
+            for tool, arguments in calls.items():
+                assert (await agent.run(tool, arguments))["error_code"] == "table_locked"
+            assert (await agent.run(END, await transaction_of(agent, connection)))["state"] == "SUCCESS"
+        for tool, arguments in calls.items():
+            assert (await agent.run(tool, arguments))["state"] == "SUCCESS"
+
+
+async def test_one_approval_covers_a_plan_of_several_jobs(pg, desk):
+    await set_up(desk, pg)
+    by_state = {"table": "orders", "columns": [{"name": "state"}]}
+    async with connected(desk) as agent:
+        calls = (call(INDEX, **BY_EMAIL), call(INDEX, **by_state), call(ANALYZE, table="orders"))
+        assert (await agent.ended(await agent.run_plan(*calls)))["state"] == "SUCCESS"
+    assert [is_valid for _, is_valid in remits_indexes(pg)] == [True, True]

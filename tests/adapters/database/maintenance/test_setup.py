@@ -163,3 +163,13 @@ async def test_what_restricts_the_database_restricts_its_maintenance(pg, desk):
     settings = config.settings.model_copy(update={"intent": risky})
     assert risk_minimum_of(settings, "default", "shop_maintenance").risk is RiskClass.HIGH
     assert ConfiguredSizeLimits(config).current()["shop"].site_intents == both
+
+
+async def test_a_pooler_carries_maintenance_but_no_maintainer(pg, desk):
+    pg.sql(SHOP)
+    with pg.pooled() as url:
+        await wrapped(desk, pg, "--maintenance", url=url)
+        refused = await wrap(desk, pg, "--maintainer", pg.owner, url=url)
+        assert "pooler" in refused.document["error"]["message"]
+        async with connected(desk) as agent:
+            assert (await agent.run(ANALYZE, {"table": "orders"}))["state"] == "SUCCESS"
