@@ -36,6 +36,7 @@ from adapters.database.reads.results import (
     with_notes,
 )
 from adapters.database.reads.whole_results import ROW_CHARS_MAX, ValueKind, row_too_long, whole_rows
+from adapters.database.settings import Settings
 from adapters.database.statement.text import tokenize, tokenize_request
 from remit import ErrorCode, Export, Rejected
 
@@ -94,7 +95,7 @@ class PostgresqlReader(Reader):
             else:
                 described, _ = await both(session, _screened_columns(session, sql), require_no_effects(session, sql))
                 if self.is_export:
-                    return await _whole_result(session, sql, described)
+                    return await _whole_result(session, sql, described, self.settings)
                 bounded = _bounded_query(sql, len(described.columns), self.settings.read_rows_max + 1)
                 await session.defer(f"DECLARE bounded NO SCROLL CURSOR FOR {bounded}")
                 found, narrowed, restricted = await session.finish(
@@ -114,7 +115,7 @@ async def _screened_columns(session: Session, sql: str) -> Rows:
     return described
 
 
-async def _whole_result(session: Session, sql: str, described: Rows) -> Result:
+async def _whole_result(session: Session, sql: str, described: Rows, settings: Settings) -> Result:
     """Stream the rows, because the server would compute all those of a FETCH before it sends the first."""
 
     async def source() -> AsyncGenerator[Row, None]:
@@ -128,7 +129,7 @@ async def _whole_result(session: Session, sql: str, described: Rows) -> Result:
     narrowed, restricted = await session.finish([NARROWED, RESTRICTED_VIEWS])
     kinds = [_KINDS.get(each, ValueKind.TEXT) for each in described.type_ids]
     result = {"columns": described.columns, "rows": rows, "kinds": kinds}
-    return with_notes(result, [*row_security_notes(narrowed), *statistics_notes(restricted)])
+    return with_notes(result, [*row_security_notes(narrowed), *statistics_notes(restricted, settings)])
 
 
 def _whole_query(sql: str, type_ids: Sequence[int]) -> str:
