@@ -18,7 +18,7 @@ Value = str | Decimal | date | bool | None
 _NO_BREAK_SPACE: Final = re.compile("[\u00a0\u202f]")
 _SURROGATE: Final = re.compile("[\0\ud800-\udfff]")
 _NUMBER_CHARS_MAX: Final = 60
-_NUMBERS: Final = {
+_NUMBERS: Final[dict[str | None, re.Pattern[str]]] = {
     None: re.compile(r"(?P<whole>\d*)(?:\.(?P<fraction>\d+))?(?P<exponent>[eE][-+]?\d\d?)?", re.A),
     **{
         mark: re.compile(

@@ -58,8 +58,8 @@ def _outline(content: bytes, count: int) -> dict[str, Any]:
         book = Workbook(content, None)
         sheets: dict[str, Any] = dict.fromkeys(book.sheets)
         for sheet in book.sheets[:_SHEETS_MAX]:
-            lines = ((line.number, " | ".join(map(text_of, line.cells))) for line in book.lines(sheet))
-            sheets[sheet] = _ends(lines, count)
+            rows = ((line.number, " | ".join(map(text_of, line.cells))) for line in book.lines(sheet))
+            sheets[sheet] = _ends(rows, count)
         return {"sheets": sheets}
     outline: dict[str, Any] = {}
     try:

@@ -42,7 +42,7 @@ async def written_values(call: Call[Any, Database]) -> list[WrittenValue]:
 
 def _undone_rows(saved: Saved, commands: Mapping[int, str]) -> dict[str, str]:
     """Return the command that has put back each row, if that was a part of an undo."""
-    found = {}
+    found: dict[str, str] = {}
     for step, numbers in zip(saved.steps, saved.numbers, strict=True):
         for change, number in zip(step, numbers, strict=True):
             if number in commands:

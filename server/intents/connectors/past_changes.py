@@ -127,7 +127,7 @@ def _has_name(change: Change, name: str) -> bool:
 
 async def _readable(
     readable_changes: Callable[[Any], object],
-    call: Call[_Wanted, Any],
+    call: Call[Any, Any],
     objects: Sequence[ChangedObject],
     written: WrittenRows,
 ) -> AsyncIterator[tuple[int, Change]]:

@@ -57,7 +57,7 @@ def _words(text: Fragment, token: Token) -> list[str]:
 
 
 def _redacted(text: Fragment, known: Collection[str]) -> str:
-    pieces = []
+    pieces: list[str] = []
     position = 0
     for token in text.tokens:
         if pieces and token.start > position:

@@ -99,7 +99,8 @@ class Server:
                 yield connection
 
     async def _connect(self) -> Connection:
-        parameters = login_parameters(self._database, is_writer=True) | {"application_name": APPLICATION}
+        parameters = login_parameters(self._database, is_writer=True)
+        parameters["application_name"] = APPLICATION
         return await Connection.connect(
             autocommit=True, row_factory=dict_row, cursor_factory=psycopg.AsyncRawCursor, **parameters
         )
