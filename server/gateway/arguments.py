@@ -510,7 +510,7 @@ class QueryCommandStatus(StrictArguments):
     changes: Annotated[Link, BeforeValidator(lambda given: ALL_CHANGES if given is True else given)] | None = Field(
         default=None,
         description=(
-            "Who changed a row, from what to what, and who approved. A table, `item 41`, a SKU, or `*` with an ID."
+            "Who changed a row, from what to what, and who approved. `item 41`, a SKU or table; `*` with command_id."
         ),
     )
     post: Annotated[Link, BeforeValidator(lambda given: str(given) if type(given) is int else given)] | None = Field(

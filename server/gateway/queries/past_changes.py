@@ -46,7 +46,8 @@ _ONLY_OWN: Final = (
     "This token does not see other agents' commands, so tell the user that `remit history` may have more."
 )
 _NOT_FOUND: Final = (
-    "No change was found. If you gave a row's name, query its key and try the table and the key, as in `product 41`."
+    "No change was found. A name finds only its own row, and a value such as a price may be in another table. Query "
+    "the key of the row that has the value, and give that row's table and key, as in `prices 41`."
 )
 _NOT_SEARCHED: Final = "Erased and archived commands, triggers' changes and changes outside Remit are not listed."
 _INCOMPLETE: Final = "Not all commands could be searched. Give a narrower name, or ask again in a few minutes."
