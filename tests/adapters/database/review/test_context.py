@@ -134,7 +134,7 @@ async def test_several_rows_say_where_they_differ(any_db):
 
 
 async def test_counted_rows_are_compared_in_their_sample_and_have_no_total(any_db, monkeypatch):
-    async def too_many(derivation, rows):
+    async def too_many(derivation, rows, *, is_ceiling):
         raise prediction.TooManyRows
 
     monkeypatch.setattr(prediction, "list_rows", too_many)
