@@ -188,7 +188,7 @@ async def _sequences(request: _Request, connection: Connection) -> list[Row]:
         each for each in positions if oids or each.is_lagging or each.problem or _used(each) >= _NEARLY_USED_PERCENT
     ]
     if len(listed) < len(positions):
-        request.notes.append(f"{len(positions) - len(listed):,} sequences are neither lagging nor nearly used up.")
+        request.notes.append("Sequences that are neither lagging nor nearly used up are not listed.")
     rows = [
         {
             "sequence": each.name,
