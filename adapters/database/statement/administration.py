@@ -26,6 +26,10 @@ _NEW_COLUMN: Final = (
     "Adding a column is the job of a migration, so that the application's code and its other databases get it too. "
     f"Write one with the application's migration tool. {GIVE_SQL_TO_PERSON}"
 )
+_DROPPED_INDEX: Final = (
+    "Dropping an index is the job of a migration, or of the database's owner. Remit drops only an index that it has "
+    f"created, as the undo of that command. {GIVE_SQL_TO_PERSON}"
+)
 _CONSTRAINT_WORDS: Final = ("constraint", "primary", "unique", "foreign", "check", "exclude", "index", "key")
 ADMINISTRATION: Final = {
     **dict.fromkeys(
@@ -42,6 +46,8 @@ def about_administration(text: Fragment) -> str:
     """Return the advice for such a statement, or an empty string for any other."""
     if advice := advice_on_statement(text):
         return f"This tool runs no maintenance statements. {advice}"
+    if (text.at(0), text.at(1)) == ("drop", "index"):
+        return _DROPPED_INDEX
     if (text.at(0), text.at(1)) == ("alter", "table"):
         addition = text[text.find("add") :]
         if addition and addition.at(1) not in _CONSTRAINT_WORDS:

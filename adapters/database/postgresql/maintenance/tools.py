@@ -64,7 +64,11 @@ def _steps(module: str, prefix: str = "") -> dict[str, Any]:
 
 
 def _index_title(args: Index, _: MaintenanceSettings) -> str:
-    return f"Create an index on {args.table} ({', '.join(column.name for column in args.columns)})"
+    keys = []
+    for column in args.columns:
+        key = f"{column.function}({column.name})" if column.function else column.name
+        keys.append(f"{key} DESC" if column.descending else key)
+    return f"Create an index on {args.table} ({', '.join(keys)})"
 
 
 maintenance: Final = Connector(

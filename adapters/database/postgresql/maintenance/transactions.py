@@ -64,7 +64,8 @@ async def preview(call: _Call) -> Preview:
     }
     change = Change(
         kind="transaction",
-        name=f"process {session.pid}",
+        name=f"process {session.pid} ({session.application_name or session.usename})",
+        key=f"process {session.pid}",
         action=ChangeAction.DELETE,
         before={name: value for name, value in details.items() if value},
         irreversible="A transaction that was rolled back cannot be resumed.",

@@ -175,6 +175,7 @@ async def test_writers_go_on_during_a_build_and_its_obstacle_can_be_ended(pg, de
     async with connected(desk) as agent:
         with holding(pg.owner_url) as old:
             proposed = await agent.propose(INDEX, BY_EMAIL)
+            assert "orders (lower(email), id DESC)" in proposed["say_to_user"]
             assert "Your migrations do not know this index" in await agent.page(proposed)
             await desk.approve(proposed)
             (builder,) = await until(lambda: waiting_pids(pg, "CREATE INDEX"))

@@ -44,8 +44,9 @@ async def test_a_refusal_names_the_command_and_then_the_tool(pg, desk):
             for said in await refusals(agent, sql):
                 assert "`remit wrap shop --database" in said, said
                 assert f"{option}`" in said
-        for said in await refusals(agent, "ALTER TABLE orders ADD COLUMN gift boolean"):
-            assert "job of a migration" in said
+        for sql in ("ALTER TABLE orders ADD COLUMN gift boolean", "DROP INDEX orders_pkey"):
+            for said in await refusals(agent, sql):
+                assert "job of a migration" in said
         assert "remit wrap shop" in str(await agent.send("query_shop_sql", {"sql": "TABLE pg_stat_activity"}))
     await wrapped(desk, pg, "--maintainer", pg.owner)
     async with connected(desk) as agent:
