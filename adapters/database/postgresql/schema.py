@@ -49,7 +49,7 @@ SELECT json_strip_nulls(json_build_object(
       ORDER BY contype <> 'p', conname)
     FROM pg_constraint WHERE conrelid = c.oid AND contype IN ('p', 'u', 'f', 'c', 'x') AND conparentid = 0),
   'unique_indexes', (SELECT json_agg(substring(pg_get_indexdef(indexrelid, 0, true) FROM ' USING \\w+ (.*)'))
-    FROM pg_index WHERE indrelid = c.oid AND indisunique
+    FROM pg_index WHERE indrelid = c.oid AND indisvalid AND indisunique
       AND NOT EXISTS (SELECT FROM pg_constraint WHERE conindid = indexrelid AND contype IN ('p', 'u'))),
   'indexes', (SELECT json_agg(left(substring(pg_get_indexdef(indexrelid, 0, true) FROM ' USING (?:btree )?(.*)'),
       {TEXT_CHARS_MAX}) ORDER BY indexrelid)

@@ -3,6 +3,9 @@
 import asyncio
 import json
 
+import psycopg
+import pytest
+
 from adapters.database.reads.results import RESULT_BYTES_MAX
 from tests.adapters.database.conftest import on_all_databases
 from tests.support.database.reads import COUNTING, USERS, endless, query, refusal, schema
@@ -194,6 +197,14 @@ async def test_the_postgresql_schema_has_keys_and_comments(pg):
     assert ticket["name"] == '"Ticket"'
     assert ticket["columns"][1] == "state mood ('open', 'closed') DEFAULT 'open'::mood"
     assert ticket["constraints"][1] == "FOREIGN KEY (owner) REFERENCES users(id) ON DELETE CASCADE"
+
+
+async def test_the_schema_leaves_out_a_unique_index_whose_build_failed(pg):
+    pg.sql("CREATE TABLE buyer (id int PRIMARY KEY, email text); INSERT INTO buyer VALUES (1, 'a'), (2, 'A')")
+    with pytest.raises(psycopg.errors.UniqueViolation):
+        pg.sql("CREATE UNIQUE INDEX CONCURRENTLY ON buyer (lower(email))")
+    (buyer,) = (await schema(pg.connect()))["tables"]
+    assert "unique_indexes" not in buyer
 
 
 async def test_the_sqlite_schema_has_keys_and_comments(lite):
