@@ -48,7 +48,7 @@ def without_rows(effects: Sequence[TableEffect], places: Collection[Place]) -> l
 
 def _with_rows(effect: TableEffect, rows: Sequence[RowChange]) -> TableEffect:
     """`rows` lacks some of the effect's updates."""
-    return replace(effect, rows=rows, counts=effect.counts - Counter[Action](update=len(effect.rows) - len(rows)))
+    return replace(effect, rows=rows, counts=effect.counts - Counter[Action]({"update": len(effect.rows) - len(rows)}))
 
 
 def remaining_effects(
@@ -60,7 +60,7 @@ def remaining_effects(
         updates = {change.id: change for change in part.changes("update")}
         rows = [_remaining_change(dialect, change, updates.get(change.id)) for change in write.rows]
         effect = _with_rows(write, [each for each in rows if each.action != "update" or each.written])
-        counts = effect.counts + Counter[Action](insert=part.counts["insert"], delete=part.counts["delete"])
+        counts = effect.counts + Counter[Action]({"insert": part.counts["insert"], "delete": part.counts["delete"]})
         remaining.append(replace(effect, counts=counts))
     return remaining
 
