@@ -35,13 +35,15 @@ class FileTable(BaseModel):
     no_break_spaces: Literal["keep", "replace"] | None = None
 
 
+_OPEN_OBJECT: Final = {"type": "object", "additionalProperties": True}
+"""A client in strict mode closes an object that does not say so."""
 # Every conversation pays for the tool list, so SHOW FILES and the refusals explain the other options.
 _SHORT_SCHEMA: Final = {
     "type": "array",
     "description": "Tables from files. See SHOW FILES.",
     "items": {
-        "type": "object",
-        "properties": {"name": {"type": "string"}, "ref": {"type": "string"}, "columns": {"type": "object"}},
+        **_OPEN_OBJECT,
+        "properties": {"name": {"type": "string"}, "ref": {"type": "string"}, "columns": _OPEN_OBJECT},
     },
 }
 FileTables = Annotated[list[FileTable], Field(max_length=_FILES_MAX), WithJsonSchema(_SHORT_SCHEMA)]
