@@ -119,6 +119,7 @@ async def test_an_agent_uploads_a_file_within_its_quota(agent, at, desk):
 async def test_the_console_gives_only_the_signed_file_and_shows_its_name_as_text(agent, at, desk):
     visitor = Visitor(console_app(at))
     await visitor.logs_in()
+    assert 'href="/files"' in (await visitor.get("/passkeys")).text
     csrf = forms(await visitor.get("/files"))[-1].fields["csrf"]
 
     async def upload(content, to="agent:writer", path="/files/content"):
