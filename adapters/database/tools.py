@@ -6,7 +6,7 @@ from typing import Annotated, Any, Final, Literal, Self
 
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 
-from adapters.database.files.options import FileTables
+from adapters.database.file_tables import FileTables
 from adapters.database.loading import deferred, load
 from remit import Read, Undo, Write
 

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from execution.core.exported_file import EXPORTED_ROWS, ExportedFile
 from execution.ports import Ports
 
 DEFAULT_SCOPE: Final = "default"
@@ -16,7 +17,6 @@ PARTS_SCOPE: Final = "parts"
 """Adds a site's patterns, templates, menus, widgets and terms. An edit needs a read, so it also allows editing them."""
 RESULT_BYTES_MAX: Final = 1_048_576
 BASE_VERSION: Final = "base_version"
-EXPORTED_ROWS: Final = "exported_rows"
 AS_PRINTED: Final = "as_printed"
 """A key in the read of a post. An agent gets its members in place of the stored values, which an edit starts from."""
 
@@ -30,15 +30,6 @@ class ReadFailed(Exception):
         self.detail = detail
         self.retryable = retryable
         self.retry_after_s = retry_after_s
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ExportedFile:
-    """A CSV file for the agent's person."""
-
-    content: bytes
-    rows: int
-    note: str
 
 
 class ExportResult(dict[str, Any]):

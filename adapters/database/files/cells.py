@@ -11,8 +11,8 @@ from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Final
 
+from adapters.database.file_tables import ColumnType, FileTable
 from adapters.database.files.lines import Cell, StoredValue, option, quoted_cell, text_of, unreadable
-from adapters.database.files.options import ColumnType, FileTable
 
 Value = str | Decimal | date | bool | None
 _NO_BREAK_SPACE: Final = re.compile("[\u00a0\u202f]")

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from adapters.database.connection.client import Database
+from adapters.database.file_tables import FileTable
 from adapters.database.files.lines import option, too_large, unreadable
 from adapters.database.files.literals import FileLiterals
-from adapters.database.files.options import FileTable
 from adapters.database.files.table import CELLS_MAX, FileRows, plain_name, read_table
 from adapters.database.rows.dialect import Dialect
 from adapters.database.rows.source import open_catalog

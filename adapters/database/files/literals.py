@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from decimal import Decimal
 
 from adapters.database.connection.session import Session
+from adapters.database.file_tables import ColumnType
 from adapters.database.files.cells import Value
-from adapters.database.files.options import ColumnType
 from adapters.database.files.table import FileRows
 from adapters.database.parts import Part
 from adapters.database.settings import literal

@@ -9,10 +9,10 @@ from dataclasses import dataclass, replace
 from itertools import chain, islice
 from typing import Final
 
+from adapters.database.file_tables import ColumnType, FileTable
 from adapters.database.files.cells import FileColumn, Value
 from adapters.database.files.csv_lines import DELIMITERS, csv_lines, decoded
 from adapters.database.files.lines import Line, option, quoted_cell, text_of, too_large, unreadable
-from adapters.database.files.options import ColumnType, FileTable
 from adapters.database.files.workbook_lines import Workbook, is_workbook
 from adapters.database.tools import LISTED_ROWS_MAX
 from remit import Rejected

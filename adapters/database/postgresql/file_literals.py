@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from adapters.database.file_tables import ColumnType
 from adapters.database.files.literals import FileLiterals
-from adapters.database.files.options import ColumnType
 from adapters.database.postgresql.clock import SPECIAL_INPUT
 from adapters.database.settings import literal
 

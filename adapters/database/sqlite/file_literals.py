@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from adapters.database.file_tables import ColumnType
 from adapters.database.files.cells import Value
 from adapters.database.files.literals import FileLiterals
-from adapters.database.files.options import ColumnType
 
 
 class SqliteFileLiterals(FileLiterals):

@@ -11,8 +11,8 @@ from functools import partial
 from typing import Final
 
 from adapters.database.connection.client import Database
+from adapters.database.file_tables import FileTable
 from adapters.database.files.joining import with_files
-from adapters.database.files.options import FileTable
 from adapters.database.preview.clock import Clock, read_moment, reads_clock
 from adapters.database.reads.query import result_of
 from adapters.database.reads.results import Result

@@ -18,7 +18,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from adapters.database.files.options import FileTable
+from adapters.database.file_tables import FileTable
 from adapters.database.preview.sequence import Requested
 from adapters.database.rows.dialect import Dialect
 from adapters.database.statement.clauses import Statement

@@ -14,9 +14,9 @@ from numbers import Number
 from typing import ClassVar, Final
 
 from execution.core.calls.changes import DecimalText
+from execution.core.exported_file import ExportedFile
 from execution.intents.model import Rejected
 from execution.intents.redaction import contains_secret, mask_secrets
-from execution.ports.reads import ExportedFile
 from execution.text.spreadsheet import inert_text, is_rounded
 
 _NUMBER: Final = re.compile(r"(?P<whole>-?(?:0|[1-9][0-9]*+))(?:\.[0-9]++)?(?:e[+-]?[0-9]{1,3})?", re.IGNORECASE)

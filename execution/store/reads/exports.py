@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, delete, func, insert, select, update
 
-from execution.ports.reads import ExportedFile
+from execution.core.exported_file import ExportedFile
 from execution.store.commands import artifacts
 from execution.store.reads.reads import DAY_MS, PURGE_BATCH
 from execution.store.schema import READ_EXPORTS, READS

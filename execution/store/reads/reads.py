@@ -17,8 +17,8 @@ from typing import Any, Final, NamedTuple
 from sqlalchemy import Connection, and_, bindparam, delete, func, insert, literal_column, select, text, update
 
 from capabilities.reads import read_resource
+from execution.core.exported_file import EXPORTED_ROWS
 from execution.core.states import State
-from execution.ports.reads import EXPORTED_ROWS
 from execution.store.commands import artifacts
 from execution.store.schema import READS
 from execution.store.sql.statements import CompiledQuery

@@ -9,8 +9,8 @@ from decimal import Decimal
 
 import pytest
 
+from adapters.database.file_tables import FileTable
 from adapters.database.files import table, workbook_lines
-from adapters.database.files.options import FileTable
 from remit import Rejected
 from tests.support.database.files import ANY_REF, price_list, workbook
 
