@@ -74,7 +74,7 @@ def _with_parts(view: CommandView, undos: Sequence[SagaState]) -> CommandView:
         parts.append(UndonePart(command_id=undo.root.command_id, count=part_size(undo.root), rows=rows))
     listed = ", ".join(f"{count_of(part.count, 'row')} by {part.command_id}" for part in parts)
     view = view.with_outcome("was carried out, and partly undone later", f"Put back: {listed}.", "The rest stands.")
-    return replace(view, undone_parts=tuple(parts), live=False)
+    return replace(view, undone_parts=tuple(parts))
 
 
 def _note_of(undo: SagaState) -> str:

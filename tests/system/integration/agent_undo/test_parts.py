@@ -76,6 +76,7 @@ async def test_parts_run_once_after_a_lost_response_and_the_last_one_undoes_the_
         retried = await bot.propose("shop_sql", RAISE)
         assert retried["command_id"] == done["command_id"]
         assert "undone_by" not in retried
+        assert (await bot.installation.status.view(done["command_id"])).live
         assert "to_repeat" not in retried
         assert "partly undone" in retried["say_to_user"]
         assert [each["rows"] for each in retried["undone_parts"]] == [["orders 1", "orders 2"], ["orders 3"]]
