@@ -22,7 +22,7 @@ RECORDED = $(BIN)/python -m pytest -n $(JOBS) --record=build/passed
 # What can differ between releases: SQL, logins and backups. CI runs races, faults and random histories only on Debian's.
 POSTGRESQL_TESTS := \
   $(addprefix tests/adapters/database/connection/test_,connection.py silent_connections.py) \
-  $(addprefix tests/adapters/database/maintenance/test_,actions.py faults.py setup.py) \
+  $(addprefix tests/adapters/database/postgresql/maintenance/test_,actions.py faults.py setup.py) \
   $(addprefix tests/adapters/database/setup/test_,setup.py setup_roles.py) \
   $(addprefix tests/adapters/database/write/test_,write_postgresql.py write_statements.py) \
   $(addprefix tests/adapters/database/reads/test_,effects.py reads.py) \

@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
+from functools import partial
 from typing import Final
 
 from adapters.database.file_tables import ColumnType, FileTable
@@ -34,7 +35,7 @@ _MAY_BE_THOUSANDS: Final = re.compile(r"\D*[1-9]\d{0,2}\.\d{3}\D*")
 _AROUND_NUMBER: Final = re.compile(r"^[^\d(+.,-]+|[^\d).,-]+$")
 _ISO_DATE: Final = re.compile(r"\d{4}-\d\d-\d\d\b|\d{4}-\d\d-\d\dT", re.A)
 _SERIAL: Final = re.compile(r"\d{3,6}(\.\d+)?", re.A)
-_EPOCHS: Final = {"serial": datetime(1899, 12, 30), "serial1904": datetime(1904, 1, 1)}  # noqa: DTZ001
+_EPOCHS: Final = {"serial": datetime(1899, 12, 30), "serial1904": datetime(1904, 1, 1)}  # noqa: DTZ001 (a cell has no zone)
 _DAY_FORMATS: Final = (
     *("%d/%m/%Y", "%m/%d/%Y", "%d.%m.%Y", "%d-%m-%Y", "%m-%d-%Y", "%Y/%m/%d", "%Y%m%d"),
     *("%d/%m/%y", "%m/%d/%y", "%d.%m.%y", "%d %b %Y", "%d-%b-%Y", "%d %B %Y", "%b %d, %Y", "%B %d, %Y"),
@@ -161,14 +162,14 @@ class FileColumn:
         readers: dict[str, Callable[[Cell], object]] = {}
         if self.type in ("date", "timestamp"):
             for each in _SUGGESTED_FORMATS:
-                readers[option("date_format", each)] = lambda cell, each=each: _moment(text_of(cell), each)  # type: ignore[misc]
+                readers[option("date_format", each)] = partial(_moment_of_cell, date_format=each)
         elif self.type != "boolean":
             around = _AROUND_NUMBER.findall(text_of(cell))
             units = [*self.options.units, around[0].strip()] if len(around) == 1 else self.options.units
             for mark in dict.fromkeys((self.options.decimal, ".", ",")):
                 changed = [option("decimal", mark)] if mark != self.options.decimal else []
                 changed += [option("units", units)] if units != self.options.units else []
-                readers[" and ".join(changed)] = lambda cell, mark=mark: _number(cell, mark, units)  # type: ignore[misc]
+                readers[" and ".join(changed)] = partial(_number, mark=mark, units=units)
         filled = [each for each in self.cells if text_of(each) not in ("", *self.options.nulls)]
         fitting = [name for name, read in readers.items() if name and _reads_all(read, [cell])]
         fitting = [name for name in fitting if _reads_all(readers[name], filled)] or fitting
@@ -212,6 +213,10 @@ def _number(cell: Cell, mark: str | None, units: Sequence[str]) -> Decimal:
         raise _Misfit("is not a plain number")
     whole = re.sub(r"\D", "", found["whole"])
     return Decimal(f"{'-' if negative else ''}0{whole}.{found['fraction'] or ''}{found['exponent'] or ''}")
+
+
+def _moment_of_cell(cell: Cell, date_format: str) -> datetime:
+    return _moment(text_of(cell), date_format)
 
 
 def _moment(text: str, date_format: str | None, *, is_stored: bool = False) -> datetime:

@@ -66,12 +66,12 @@ def _run_reader(content: bytes, sheet: str | None) -> bytes:
     # -P keeps this folder's modules from hiding those of the standard library.
     command = [sys.executable, "-P", str(_PROGRAM), json.dumps(sheet)]
     try:
-        done = subprocess.run(command, input=content, capture_output=True, timeout=_READ_S_MAX, check=False)  # noqa: S603
+        done = subprocess.run(command, input=content, capture_output=True, timeout=_READ_S_MAX, check=False)  # noqa: S603 (Remit's own program)
     except subprocess.TimeoutExpired:
         raise too_large(f"It could not be read in {_READ_S_MAX} seconds. {_SAVE_LESS}") from None
     if done.returncode == _EXIT_DAMAGED:
         raise unreadable(_DAMAGED)
-    if done.returncode == 1:  # Python's own status, after a failed import or a panic of the library
+    if done.returncode == 1:  # Python's own status, after a failed import or an unforeseen error
         raise unreadable("Remit's reader of workbooks failed. Ask the user to save the sheet as CSV.")
     if done.returncode:
         raise too_large(f"Its cells need too much memory, perhaps because one is far from the others. {_SAVE_LESS}")

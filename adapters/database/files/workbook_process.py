@@ -13,18 +13,20 @@ import re
 import resource
 import sys
 import zipfile
+import zlib
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import date, datetime, time, timedelta
 from typing import Any, Final
 from xml.etree import ElementTree
 
-from python_calamine import CalamineSheet, CalamineWorkbook, CellError, SheetTypeEnum, SheetVisibleEnum
+from python_calamine import CalamineError, CalamineSheet, CalamineWorkbook, CellError, SheetTypeEnum, SheetVisibleEnum
 
 _MEMORY_BYTES_MAX: Final = 512 * 2**20
 _OUTPUT_CHARS_MAX: Final = 32 * 2**20
 _EXIT_TOO_LARGE: Final = 3
 _EXIT_DAMAGED: Final = 4
+_DAMAGE: Final = (CalamineError, zipfile.BadZipFile, zlib.error, EOFError, ElementTree.ParseError, KeyError, ValueError)
 _FORMULA_WITHOUT_RESULT: Final = re.compile(
     rb'<c r="([A-Z]+)(\d+)"(?![^>]*t="str")[^>]*><f\b[^>]*(?:/>|>[^<]*</f>)(?:<v ?/>|<v></v>)?</c>'
 )
@@ -43,7 +45,7 @@ def main() -> None:
                 sys.exit(_EXIT_TOO_LARGE)
     except MemoryError:
         sys.exit(_EXIT_TOO_LARGE)
-    except Exception as error:  # noqa: BLE001 (three libraries read the file, each with its own errors)
+    except _DAMAGE as error:
         sys.exit(_EXIT_TOO_LARGE if "limit exceeded" in str(error) else _EXIT_DAMAGED)
 
 
@@ -72,7 +74,8 @@ def _sheet_parts(archive: zipfile.ZipFile) -> dict[str, str]:
     relations = ElementTree.fromstring(archive.read("xl/_rels/workbook.xml.rels"))  # noqa: S314 (memory is limited)
     targets = {each.attrib["Id"]: posixpath.join("/xl", each.attrib["Target"]) for each in relations}
     parts = {}
-    for sheet in ElementTree.fromstring(archive.read("xl/workbook.xml")).iterfind("{*}sheets/*"):  # noqa: S314
+    workbook = ElementTree.fromstring(archive.read("xl/workbook.xml"))  # noqa: S314 (memory is limited)
+    for sheet in workbook.iterfind("{*}sheets/*"):
         relation = next(value for key, value in sheet.items() if key.endswith("}id"))
         parts[sheet.attrib["name"]] = posixpath.normpath(targets[relation]).lstrip("/")
     return parts

@@ -15,7 +15,7 @@ from adapters.database.connection.rounds import ask_all, both
 from adapters.database.connection.session import Row, Rows, Session
 from adapters.database.postgresql.effects import require_no_effects
 from adapters.database.postgresql.hidden_statistics import RESTRICTED_VIEWS, statistics_notes
-from adapters.database.postgresql.read_policies import NARROWED, naming_failed_policies, row_security_notes
+from adapters.database.postgresql.row_security.read_policies import NARROWED, naming_failed_policies, row_security_notes
 from adapters.database.postgresql.secret_columns import planning, secrets_in_plan
 from adapters.database.privacy.screening import refuse_secrets, require_screened
 from adapters.database.privacy.secret_names import looks_secret

@@ -10,9 +10,14 @@ from functools import cached_property
 
 from adapters.database.connection.rounds import together
 from adapters.database.postgresql.cascade_order import first_failure
+from adapters.database.postgresql.row_security.undo_policies import UndoPolicies, policy_reads
+from adapters.database.postgresql.row_security.write_policies import (
+    filter_notes,
+    judge,
+    missing_policy,
+    naming_failed_policies,
+)
 from adapters.database.postgresql.session_values import null_from_session
-from adapters.database.postgresql.undo_policies import UndoPolicies, policy_reads
-from adapters.database.postgresql.write_policies import filter_notes, judge, missing_policy, naming_failed_policies
 from adapters.database.postgresql.writer_rights import Gap, WriterRights
 from adapters.database.preview.deletion_order import check_deletion_order
 from adapters.database.preview.prediction import Effect, Mode

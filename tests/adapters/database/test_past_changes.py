@@ -230,3 +230,4 @@ async def test_an_old_value_from_history_is_no_stale_read(shop, lite):
         await ask(agent, "MUG-1")
         lite.sql("UPDATE product SET cents = 5656 WHERE id = 1")
         await run(agent, "UPDATE product SET cents = 6767 WHERE id = 1")
+    assert lite.sql("SELECT cents FROM product WHERE id = 1") == [(6767,)]

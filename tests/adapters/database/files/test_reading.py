@@ -115,7 +115,7 @@ def test_an_empty_or_damaged_file_is_refused(content):
 
 
 def test_a_workbook_keeps_its_types_and_merged_cells():
-    moment = datetime(2026, 2, 1, 10, 30)  # noqa: DTZ001
+    moment = datetime(2026, 2, 1, 10, 30)  # noqa: DTZ001 (a cell has no zone)
     rows = (["code", "at", "ok", "n"], [4006381333931, moment, True, 0.1 + 0.2], [None, None, False, None])
     content = workbook(*rows, edit=lambda book: book.active.merge_cells("A2:A3"))
     found = rows_of(content, {"code": "text", "at": "timestamp", "ok": "boolean", "n": "number"})

@@ -1,6 +1,6 @@
 """Injects a fault around the statement that has a maintenance action's effect.
 
-`python -m tests.adapters.database.maintenance.killing HOME POINT` runs a worker that kills itself.
+`python -m tests.adapters.database.postgresql.maintenance.killing HOME POINT` runs a worker that kills itself.
 """
 
 import asyncio

@@ -10,7 +10,7 @@ from adapters.database.postgresql.maintenance.tools import maintainer
 from server.configuration.loader import load_config
 from server.intents.places import validated_places
 from tests.adapters.database.beds import PostgresqlBed
-from tests.adapters.database.maintenance.shop import (
+from tests.adapters.database.postgresql.maintenance.shop import (
     ANALYZE,
     BY_EMAIL,
     END,

@@ -9,8 +9,8 @@ import sys
 import psycopg
 import pytest
 
-from tests.adapters.database.maintenance.killing import AFTER, DURING, POINTS, fault_at
-from tests.adapters.database.maintenance.shop import (
+from tests.adapters.database.postgresql.maintenance.killing import AFTER, DURING, POINTS, fault_at
+from tests.adapters.database.postgresql.maintenance.shop import (
     BY_EMAIL,
     END,
     INDEX,
@@ -83,7 +83,13 @@ class Faults:
         assert waiting_pids(self.pg, "(CREATE|DROP) INDEX") == [orphan]
 
     async def _kill_worker(self):
-        command = [sys.executable, "-m", "tests.adapters.database.maintenance.killing", self.desk.home, self.point]
+        command = [
+            sys.executable,
+            "-m",
+            "tests.adapters.database.postgresql.maintenance.killing",
+            self.desk.home,
+            self.point,
+        ]
         ended = await asyncio.to_thread(subprocess.run, command, cwd=ROOT, capture_output=True, timeout=120)
         assert ended.returncode == -signal.SIGKILL, ended.stderr
 

@@ -11,7 +11,15 @@ from server.configuration.policy import risk_minimum_of
 from server.intents.places import validated_places
 from server.permissions.size_limits import ConfiguredSizeLimits
 from tests.adapters.database.beds import OWNER_PASSWORD
-from tests.adapters.database.maintenance.shop import ANALYZE, BY_EMAIL, HIDDEN, INDEX, SHOP, other_login, set_up
+from tests.adapters.database.postgresql.maintenance.shop import (
+    ANALYZE,
+    BY_EMAIL,
+    HIDDEN,
+    INDEX,
+    SHOP,
+    other_login,
+    set_up,
+)
 from tests.adapters.database.wrapping import change, rows_as, section, traces, unwrap, wrap, wrapped
 from tests.support.connectors import ConnectorAgent, connected, message
 

@@ -1,0 +1,1 @@
+"""What row security policies do to reads, writes and undos."""
