@@ -110,7 +110,7 @@ def test_long_lists_of_options_have_sections_that_name_real_flags():
 @pytest.mark.parametrize("example", EXAMPLES)
 def test_the_parser_accepts_each_example(example: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    for name in ("article.md", "picture.png"):
+    for name in ("article.md", "picture.png", "prices.csv", "prices.xlsx"):
         (tmp_path / name).touch()
     verb, words, context = parser, shlex.split(example), None
     while commands := getattr(verb, "commands", {}):
