@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from execution.core.calls.footprint import FieldUse, Footprint
     from execution.core.calls.refusals import CREDENTIAL_MASK
     from execution.core.calls.risk_kinds import RiskKind
+    from execution.core.calls.wording import WordedChange, WordedItem
     from execution.core.calls.written_values import WrittenValue
     from execution.core.outcomes import (
         Absent,
@@ -183,6 +184,8 @@ __all__ = [
     "Unprepared",
     "UnreadableResponse",
     "Unsent",
+    "WordedChange",
+    "WordedItem",
     "Write",
     "WrittenValue",
     "client_tls_context",
@@ -213,6 +216,7 @@ _MODULES = (
     "execution.intents.previews.compare",
     "execution.intents.connectors.definition",
     "execution.core.calls.changes",
+    "execution.core.calls.wording",
     "execution.core.calls.findings",
     "execution.core.calls.choices",
     "execution.core.calls.written_values",

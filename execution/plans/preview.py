@@ -126,7 +126,15 @@ async def preview_calls(
             if not isinstance(found, Preview):
                 return found
             previews.append(found)
+    reasons = list(map(_why_needless, previews))
+    if stage == "proposal" and reasons and all(reasons):
+        return CallRefusal(1, "nothing_to_change", reasons[0])
     return previews
+
+
+def _why_needless(preview: Preview) -> str:
+    reasons = (PreviewData.of(each.data).why_needless for each in preview.receipts.values())
+    return next(filter(None, reasons), "")
 
 
 class CallPreviewer:

@@ -23,17 +23,25 @@ from execution.core.calls.changes import (
     field_json,
 )
 from execution.core.calls.list_summary import Item, is_irregularity, is_total, recognizable, summarize_items
+from execution.core.calls.wording import WordedChange, parse_wording
+from execution.text.diffs.line_diff import collapse_whitespace
 
 _HIGHLIGHTS_MAX: Final = 10
 _TOTALS_MAX: Final = 6
 _COMPARED_GROUPS_MAX: Final = 50
 _VALUES_MAX: Final = 20
 _STORED_CHARS_MAX: Final = 40_000
+_WORDING_CHARS_MAX: Final = 200_000
 
 
-def context_json(changes: ChangeList, listed_max: int, mask: Callable[[str], str]) -> str | None:
-    """Return the text to store for the first `listed_max` changes. None if there is nothing to store."""
-    found = list(_summaries(changes))
+def context_json(
+    changes: ChangeList, listed_max: int, mask: Callable[[str], str], wording: Sequence[Mapping[str, Any]] = ()
+) -> str | None:
+    """Return the text to store for the first `listed_max` changes. None if there is nothing to store.
+
+    `wording` is the result of `stored_wording`.
+    """
+    found = [] if wording else list(_summaries(changes))
     sentences = list(dict.fromkeys([*filter(is_irregularity, found), *changes.highlights, *found]))
     totals = list(filter(is_total, sentences))[:_TOTALS_MAX]
     others = [text for text in sentences if not is_total(text)][: _HIGHLIGHTS_MAX - min(len(totals), 1)]
@@ -54,9 +62,18 @@ def context_json(changes: ChangeList, listed_max: int, mask: Callable[[str], str
         if change.identifiers:
             entry["identifiers"] = _masked(change.identifiers, mask)
         entries.append(entry)
-    if not (highlights or any(entries)):
+    if not (highlights or any(entries) or wording):
         return None
-    return json.dumps({"highlights": highlights, "changes": entries}, separators=(",", ":"))
+    document: dict[str, Any] = {"highlights": highlights, "changes": entries}
+    if wording:
+        document["wording"] = wording
+    return json.dumps(document, separators=(",", ":"))
+
+
+def stored_wording(wording: Sequence[WordedChange], mask: Callable[[str], str]) -> list[dict[str, Any]]:
+    """Mask a wording. One that is too long is left out whole, so that the page shows fields instead of a cut text."""
+    stored = [_all_masked(asdict(each), lambda text: collapse_whitespace(mask(text))) for each in wording]
+    return stored if len(json.dumps(stored, ensure_ascii=False)) <= _WORDING_CHARS_MAX else []
 
 
 def _entry(change: Change, mask: Callable[[str], str]) -> dict[str, Any]:
@@ -87,6 +104,8 @@ def _masked(texts: Mapping[str, str], mask: Callable[[str], str]) -> dict[str, s
 def _all_masked(value: Any, mask: Callable[[str], str]) -> Any:
     if isinstance(value, list | tuple):
         return [_all_masked(each, mask) for each in value]
+    if isinstance(value, dict):
+        return {name: _all_masked(each, mask) for name, each in value.items()}
     return mask(value) if isinstance(value, str) else value
 
 
@@ -110,7 +129,8 @@ def with_context(listed: ChangeList, text: str | None) -> ChangeList:
             values["plain_values"] = _parsed_values(values["plain_values"])
         if values:
             changes[index] = replace(changes[index], **values)
-    return replace(listed, changes=tuple(changes), highlights=tuple(document["highlights"]))
+    wording = parse_wording(document.get("wording", ()))
+    return replace(listed, changes=tuple(changes), highlights=tuple(document["highlights"]), wording=wording)
 
 
 def _parsed_values(stored: Mapping[str, Sequence[str]]) -> dict[str, list[Any]]:

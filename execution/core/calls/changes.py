@@ -9,6 +9,7 @@ from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import Any, Final
 
+from execution.core.calls.wording import WordedChange
 from execution.core.events import canonical
 
 ChangeValue = str | Mapping[str, Any] | None
@@ -148,6 +149,8 @@ class ChangeList:
         repeats: How many of the changes edit an object that an earlier one has edited. A sum counts each object once.
         altered: The tables in which unlisted effects can update or delete rows, and a phrase for each cause whose
             tables are not known. A rule approves only those that it lists.
+        wording: All the changes in the connector's own words, for approvers only. Pages and rows then show these, and
+            fold the fields. Like a change's `context`, it may differ later without stopping the write.
     """
 
     changes: tuple[Change, ...] = ()
@@ -162,6 +165,7 @@ class ChangeList:
     highlights: tuple[str, ...] = field(default=(), compare=False, repr=False)
     repeats: int = 0
     altered: tuple[str, ...] = ()
+    wording: tuple[WordedChange, ...] = field(default=(), compare=False, repr=False)
 
     def to_json(self) -> str:
         """Return the text that is stored and signed. Empty fields are left out."""

@@ -95,6 +95,8 @@ TIMEOUT_FIELD: Final = "remit_timeout_s"
 """The seconds that a connector's preview asked for its write, if they exceed the write's own timeout."""
 DIFFERENCE_FIELD: Final = "remit_difference"
 """In a repeated preview of a connector, a sentence that says what has changed since the first."""
+NEEDLESS_FIELD: Final = "remit_needless"
+"""Why the call of a connector changes nothing. A plan that has only such calls is refused."""
 VALUES_FIELD: Final = "remit_values"
 """The values that the write changes, as compressed digests. They explain a difference to the agent's later writes."""
 RECORD_FIELD: Final = "remit_record"
@@ -200,6 +202,7 @@ class PreviewData:
     cumulative_digests: str | None = _stored_as(CUMULATIVE_FIELD)
     timeout_s: int | None = _stored_as(TIMEOUT_FIELD)
     is_in_batches: bool | None = _stored_as(BATCHES_FIELD)
+    why_needless: str | None = _stored_as(NEEDLESS_FIELD)
 
     others: Mapping[str, Any] = field(default_factory=dict)
 

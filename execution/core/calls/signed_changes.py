@@ -61,6 +61,7 @@ def join_lists(own: Iterable[ChangeList | None], *, sets_fields: bool = False) -
         reach=lists[0].reach if len(lists) == 1 else None,
         highlights=tuple(sentence for each in lists for sentence in each.highlights),
         repeats=sum(each.repeats for each in lists),
+        wording=lists[0].wording if len(lists) == 1 else (),
     )
 
 

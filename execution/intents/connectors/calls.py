@@ -84,6 +84,7 @@ from execution.intents.undo.notes import mask_notes, note_changes
 from execution.intents.user_code import UserCodeError, call_user_code, catch_user_errors
 from execution.intents.watch import for_journal
 from execution.ports import Ports
+from execution.text.titles import shorten_title
 
 STEP: Final = "call"
 UNDO_STEP: Final = f"undo_{STEP}"
@@ -299,7 +300,11 @@ class ConnectorBinding(BoundIntent):
             # Only a page needs the list of all changes, which takes long to mask and compress.
             preview = replace(preview, changes=replace(preview.changes, all_changes=()))
         note_changes(call, self.intent.name, preview.changes)
-        return self._preview_result(call, preview).receipt()
+        result = self._preview_result(call, preview)
+        is_single_proposal = call.memo is None and not call.plan_id
+        if is_single_proposal and (reason := PreviewData.of(result.data).why_needless):
+            raise Unprepared(FailureClass.BUSINESS, "nothing_to_change", message=reason)
+        return result.receipt()
 
     async def _preview(self, call: Call[Any, Any]) -> Any:
         health_check = self.connector.check
@@ -317,6 +322,7 @@ class ConnectorBinding(BoundIntent):
         """Convert a preview to the result that the journal stores and the approver sees."""
         secrets = secrets_of(call.settings)
         data = PreviewData(
+            title=shorten_title(mask_secrets(preview.title, secrets)) or None,
             state_digest=Reading.of(preview.state).digest,
             # The write needs the exact state, so it is not masked. `_preview_problem` has refused one with a secret.
             state_json=canonical(preview.state),
@@ -346,7 +352,8 @@ class ConnectorBinding(BoundIntent):
             data = replace(data, timeout_s=math.ceil(preview.timeout_s))
         changes = preview.changes
         if not changes.changes and changes.is_complete and not preview.is_provisional:
-            data = replace(data, outlook_json=_NO_EFFECT)
+            reason = mask_secrets(preview.if_unchanged, secrets)
+            data = replace(data, outlook_json=_NO_EFFECT, why_needless=reason or None)
         elif self._has_undo and not any(change.irreversible for change in changes.changes):
             note = f"{LIMITED} {mask_secrets(preview.undo_limits, secrets)}" if preview.undo_limits else ""
             data = replace(data, outlook_json=canonical(asdict(UndoOutlook(kind="undoable", note=note))))

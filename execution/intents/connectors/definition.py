@@ -134,6 +134,10 @@ class Preview:
             with this advice for the agent.
         choices: In an undo, what the system changes by itself. If `apply` meets such a change that the page did not
             show, it rolls back and raises `Rejected("choice_needed")`. Remit then previews the undo and asks again.
+        title: Replaces the write's `title`, for example to give the name of an object whose ID the call has. Agents and
+            alerts get it too.
+        if_unchanged: Set it if nobody should be asked to approve a call without changes. Its proposal is then refused
+            with `nothing_to_change` and this message. A plan is refused only if that holds for all its calls.
     """
 
     changes: ChangeList
@@ -157,6 +161,8 @@ class Preview:
     cumulative_effects: Sequence[str] = field(default=(), repr=False)
     if_cut: str = ""
     choices: Sequence[Choice] = field(default=(), repr=False)
+    title: str = ""
+    if_unchanged: str = ""
 
     def __post_init__(self) -> None:
         added = [each.text for each in self.findings if each.is_warning and each.text not in self.warning]

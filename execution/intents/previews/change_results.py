@@ -37,7 +37,7 @@ def show_changes(ctx: Context[Any, Any], changes: ChangeList, *, fields: Mapping
         changes: What the call will do.
         fields: More fields for the result's `data`.
     """
-    from execution.core.calls.change_context import context_json  # only a worker's preview needs it
+    from execution.core.calls.change_context import context_json, stored_wording  # only a worker's preview needs them
     from execution.intents.previews.lossy_writes import lost_text_fields_of  # only workers get here
 
     secrets = secrets_of(ctx.settings)
@@ -47,12 +47,15 @@ def show_changes(ctx: Context[Any, Any], changes: ChangeList, *, fields: Mapping
     if changes.all_changes and not is_whole:
         packed = pack(changes.all_changes, _masker(secrets)) or None
     all_count = len(changes.all_changes) if packed else 0
+    wording = stored_wording(changes.wording, _masker(secrets))
     data = replace(
         lost_text_fields_of(changes, secrets),
         diff=diff,
         packed_changes=packed,
         changes_json=stored_changes(replace(changes, all_count=all_count), secrets),
-        change_context_json=context_json(changes, LISTED_CHANGES_MAX, cache(lambda text: _shown(text, secrets))),
+        change_context_json=context_json(
+            changes, LISTED_CHANGES_MAX, cache(lambda text: _shown(text, secrets)), wording
+        ),
         others={"digest": _digest(ctx.key, changes)},
     )
     if reason := next((change.irreversible for change in changes.changes if change.irreversible), ""):

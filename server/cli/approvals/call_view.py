@@ -13,6 +13,7 @@ from rich.padding import Padding
 from rich.table import Table
 
 from execution.core.calls.changes import Change, ChangeAction, ChangeList
+from execution.core.calls.wording import WordedChange
 from execution.text.invisible_chars import escape_invisible
 from server.cli.output import render_fields, text_line
 from server.cli.quoting import DIFF_STYLES, quote_untrusted
@@ -31,7 +32,12 @@ _CONTEXT_MAX: Final = 6
 
 
 def diff_with_context(lines: Sequence[str], listed: ChangeList) -> list[str]:
-    """Return a signed diff with each object's fuller name, and below its values what helps to recognize it."""
+    """Return a signed diff with each object's fuller name, and below its values what helps to recognize it.
+
+    A connector's own wording stands in for the diff.
+    """
+    if listed.wording:
+        return [line for each in listed.wording for line in _worded_lines(each)]
     entries: defaultdict[str, deque[Change]] = defaultdict(deque)
     for change in listed.changes:  # objects can share a name, as new rows do
         if change.action is not ChangeAction.MOVE:
@@ -50,6 +56,19 @@ def diff_with_context(lines: Sequence[str], listed: ChangeList) -> list[str]:
         else:
             shown.append(line)
     return [*shown, *pending]
+
+
+def _worded_lines(worded: WordedChange) -> Iterator[str]:
+    """Each line of an object's text has a mark, so that it cannot imitate another object."""
+    yield worded.heading
+    yield from (f"  {note}" for note in worded.notes)
+    for item in worded.items:
+        yield f"  * {item.name}  {item.detail}".rstrip()
+        if item.quotation:
+            yield f"    ({item.quotation})"
+        yield from (f"    > {line}" for line in item.text.split("\n") if item.text)
+    if worded.unlisted:
+        yield f"  and {worded.unlisted:,} more"
 
 
 def _heading(change: Change, name: str) -> str:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from execution.core.calls.risk_kinds import WARNING_HEADING, Risk, RiskKind
+from execution.core.calls.wording import notes_in
 from execution.proposal import CallView
 from server.operations.approvals.call_screen import CustomApprovalScreen
 from server.operations.approvals.call_summary import summarize_call
@@ -81,7 +82,7 @@ def notes_of(request: RequestScreen) -> list[str]:
     else:
         risks = request.risks()
         if isinstance(request, CustomApprovalScreen):
-            above = summarize_call(request).overview
+            above = [*summarize_call(request).overview, *notes_in(request.listed_changes().wording)]
     notes = [risk for risk in risks if not risk.gravity.is_warning and risk.kind not in _HAS_OWN_PLACE]
     sentences = [risk.text for risk in notes if not risk.heading and risk.text not in above]
     return sentences + [f"{heading}: {'; '.join(texts)}" for heading, texts in by_heading(notes).items()]

@@ -12,6 +12,7 @@ from itertools import groupby
 from typing import Any, Final, NamedTuple
 
 from execution.core.calls.changes import ChangeList
+from execution.core.calls.wording import WordedChange
 from execution.intents.previews.compare import is_unpredicted
 from execution.text.invisible_chars import escape_invisible
 from server.console.layout.field_tables import FieldTable, ObjectDiff, field_tables, is_list_of_changes
@@ -67,6 +68,8 @@ class Change:
     descriptions: Mapping[str, str] = field(default_factory=dict)
     mail: Mail | None = None
     """The same arguments as an email, which a page shows in their place."""
+    wording: Sequence[WordedChange] = ()
+    """The connector's own words. A page shows them, and folds all else."""
 
     def description(self, *path: str) -> str:
         """Return the description of a number among the arguments, or an empty string."""
@@ -94,10 +97,11 @@ def change_of(
     repeated = _repeated_parts(others, fields, [line for diff in diffs for line in diff.lines])
     rest = [part for part in others if part not in repeated]
     objects = sum(len(part.objects) for part in shown if isinstance(part, FieldTable))
+    wording = listed.wording if listed else ()
     if objects > _FEW_OBJECTS and _is_short_text(rest):
         # A statement says how the rows were chosen, which their values cannot. Many rows would push it out of view.
-        return Change(fields=fields, parts=[*rest, *shown], folded=repeated)
-    return Change(fields=fields, parts=[*shown, *rest], folded=repeated)
+        return Change(fields=fields, parts=[*rest, *shown], folded=repeated, wording=wording)
+    return Change(fields=fields, parts=[*shown, *rest], folded=repeated, wording=wording)
 
 
 def _is_short_text(parts: Sequence[Diff | ArgumentBlock]) -> bool:

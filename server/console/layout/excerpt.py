@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from execution.core.calls.wording import WordedChange
 from server.console.layout.change import Change, Diff, DiffLine
 from server.console.layout.changed_words import around_difference, cut_middle, cut_text
 from server.console.layout.field_tables import Cell, FieldTable, ObjectDiff
@@ -25,7 +26,14 @@ def excerpt_of(change: Change) -> Change:
     others = [part for part in change.parts if not isinstance(part, ArgumentBlock)]
     parts = [_table(part) if isinstance(part, FieldTable) else _diff(part) for part in others[:_PARTS_MAX]]
     fields = [(name, cut_middle(text, _CHARS_MAX)) for name, text in change.fields[:_FIELDS_MAX]]
-    return replace(change, fields=fields, parts=[*parts, *map(_block, blocks[:_PARTS_MAX])], folded=(), mail=None)
+    kept = [*parts, *map(_block, blocks[:_PARTS_MAX])]
+    wording = list(map(_worded, change.wording[:_PARTS_MAX]))
+    return replace(change, fields=fields, parts=kept, folded=(), mail=None, wording=wording)
+
+
+def _worded(worded: WordedChange) -> WordedChange:
+    items = [replace(each, text=cut_text(each.text, _CHARS_MAX)) for each in worded.items[:_EXAMPLES]]
+    return replace(worded, items=items)
 
 
 def _table(table: FieldTable) -> FieldTable:

@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from execution.core.calls.list_summary import is_irregularity, is_total
 from execution.core.calls.risk_kinds import LOSS_HEADING, WARNING_HEADING, Risk
+from execution.core.calls.wording import WordedChange, added_up
 from execution.proposal import CallView
 from execution.views.results.change_lists import changes_of
 from server.console.layout.change import Change, change_of
@@ -78,7 +79,7 @@ class Row:
 
 def row_of_call(shown: CustomApprovalScreen, change: Change, summary: CallSummary, risks: Sequence[Risk]) -> Row:
     """Return the row of a single call."""
-    subjects = subjects_of(shown.listed_changes(), change, shown.title)
+    subjects = _worded_subjects(change.wording) or subjects_of(shown.listed_changes(), change, shown.title)
     row = _row(subjects, _warning(risks) or _irregularity(summary.highlights))
     if not row.values and not summary.target:  # an undo without a diff has no arguments either
         return replace(row, values=[RowValue(plain=text) for _, text in shown.sections()["Steps"]])
@@ -87,19 +88,21 @@ def row_of_call(shown: CustomApprovalScreen, change: Change, summary: CallSummar
 
 def row_of_plan(calls: Sequence[CallView], summary: PlanSummary) -> Row:
     """Return the row of a plan. The values are those of its first calls."""
+    worded = _worded_subjects([each for call in calls for each in changes_of(call).wording])
+    others = [call for call in calls if not (worded and changes_of(call).wording)]
     subjects = []
-    for index, call in enumerate(calls):
+    for index, call in enumerate(others):
         listed = changes_of(call)
         is_laid_out = index < _LAID_OUT_CALLS_MAX
         change = change_of({} if call.diff else call.arguments, [call.diff], listed) if is_laid_out else None
         subjects.append((call, subjects_of(listed, change, call.title)))
     flag = _warning(risk for call in calls for risk in call.risks) or _irregularity(summary.comparisons)
-    row = _row(merged_over_calls(subjects), flag)
-    if unread := max(len(calls) - _LAID_OUT_CALLS_MAX, 0):
+    row = _row([*merged_over_calls(subjects), *worded], flag)
+    if unread := max(len(others) - _LAID_OUT_CALLS_MAX, 0):
         row = replace(row, values=[*row.values, *[RowValue()] * unread])
     said = ("Deletes ", CASCADES.capitalize())
-    others = (each.reasons for each in summary.highlights if each.is_risk and not each.reasons.startswith(said))
-    if row.flag is None and (reasons := next(others, "")):
+    risks = (each.reasons for each in summary.highlights if each.is_risk and not each.reasons.startswith(said))
+    if row.flag is None and (reasons := next(risks, "")):
         row = replace(row, flag=Flag(_briefly(reasons)))
     return _with_totals(row, summary.comparisons)
 
@@ -130,6 +133,22 @@ def row_of_arguments(arguments: Mapping[str, Any]) -> Row:
     """Return the row of a review, in which the arguments tell one call from another."""
     is_wrapped = arguments.keys() == {"arguments"} and isinstance(arguments["arguments"], Mapping)
     return Row(values=argument_values(change_of(arguments["arguments"] if is_wrapped else arguments)))
+
+
+def _worded_subjects(wording: Sequence[WordedChange]) -> list[Subject]:
+    """Each has its objects as values, and the first also has the consequences."""
+    joined = added_up(wording)
+    consequences = [RowValue(plain=each.heading, is_loss=each.is_removal) for each in joined if each.is_consequence]
+    subjects: list[Subject] = []
+    for each in joined:
+        if each.is_consequence:
+            continue
+        texts = [f"{item.name}: {item.text}" if item.text else f"{item.name} {item.detail}" for item in each.items]
+        values = [RowValue(plain=cut_text(" ".join(text.split()), _NOTE_CHARS_MAX)) for text in texts]
+        if consequences and not subjects:
+            values = [*values, *consequences]
+        subjects.append(Subject(verb=each.verb, names=[each.objects], values=values))
+    return subjects
 
 
 def _row(subjects: Sequence[Subject], flag: Flag | None) -> Row:

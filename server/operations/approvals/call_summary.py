@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from execution.core.calls.changes import Change, ChangeAction
 from execution.core.calls.check_fields import PreviewData
 from execution.core.calls.signed_changes import UNKNOWN, is_exception
+from execution.core.calls.wording import worded_sum
 from execution.views.results.change_lists import count_changes
 from server.operations.approvals.call_screen import CustomApprovalScreen
 from server.operations.approvals.step_text import condition_sentences
@@ -57,7 +58,7 @@ def summarize_call(shown: CustomApprovalScreen) -> CallSummary:
     is_plain = listed == UNKNOWN or (is_single and not listed.target)  # an agent may have written a connector's title
     return CallSummary(
         is_known=listed != UNKNOWN,
-        counts="" if is_plain else count_changes([listed]),
+        counts="" if is_plain else worded_sum(listed.wording) or count_changes([listed]),
         lines=[row for change in changes if change.name for row in _rows(change)],
         target=listed.target,
         patterns=[text for text in listed.summary if not _is_about_bookkeeping(text, changes)],
@@ -66,7 +67,7 @@ def summarize_call(shown: CustomApprovalScreen) -> CallSummary:
         diff="\n".join(shown.signed_diffs()),
         has_deleted_copy=any(PreviewData.of(data).packed_deleted_copy for data in results),
         highlights=[
-            *(listed.highlights or argument_highlights(shown.arguments)),
+            *(listed.highlights or (() if listed.wording else argument_highlights(shown.arguments))),
             *condition_sentences(shown.subject["steps"], shown.step_conditions),
         ],
     )

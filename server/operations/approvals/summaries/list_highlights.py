@@ -45,7 +45,7 @@ def compare_calls(calls: Sequence[CallView]) -> list[str]:
         listed = changes_of(call)
         own = [*listed.highlights, *(() if call.diff else argument_highlights(call.arguments))]
         sentences += [f"{text} (Call {call.position})" for text in own if is_irregularity(text)]
-        if call.undoes:
+        if call.undoes or listed.wording:
             continue
         if not call.diff or (not listed.target and listed.changes[:1] and _is_new(listed.changes[0])):
             groups["calls", call.tool].append(Item(f"call {call.position}", flattened(call.arguments)))

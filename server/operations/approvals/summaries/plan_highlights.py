@@ -9,9 +9,10 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from execution.core.calls.risk_kinds import Gravity, Risk, RiskKind, risks_of_kind
+from execution.core.calls.wording import notes_in
 from execution.proposal import CallView
 from execution.text.plurals import plural
-from execution.views.results.change_lists import is_undo
+from execution.views.results.change_lists import changes_of, is_undo
 from server.operations.approvals.call_screen import argument_risks
 from server.operations.approvals.summaries.unusual_calls import unusual_calls
 
@@ -68,7 +69,10 @@ def plan_highlights(calls: Sequence[CallView], folder: str) -> list[Highlight]:
 
 def _risks_to_point_out(calls: Sequence[CallView], folder: str) -> Iterator[Risk]:
     for call in calls:
+        worded_notes = notes_in(changes_of(call).wording)
         for risk in risks_in_plan(call):
+            if risk.kind is RiskKind.NOTE and risk.text in worded_notes:
+                continue
             is_repeated_undo = risk.kind is RiskKind.REPEAT and call.undoes
             if risk.gravity is not Gravity.LABEL and not is_repeated_undo:
                 yield replace(risk, text=_BRIEFLY.get(risk.kind, risk.text))

@@ -17,8 +17,9 @@ from capabilities.details import GrantAction
 from execution.core.calls.call_risks import counted, unit_of
 from execution.core.calls.changes import Change, ChangeAction
 from execution.core.calls.list_summary import is_irregularity
+from execution.core.calls.wording import worded_sum
 from execution.proposal import CallView
-from execution.text.plurals import count_of
+from execution.text.plurals import count_of, list_first
 from execution.text.titles import shorten_title
 from execution.views.results.change_lists import (
     PAST,
@@ -75,16 +76,36 @@ class PlanSummary:
 def summarize_plan(calls: Sequence[CallView]) -> PlanSummary:
     """Sum up a plan's calls."""
     folder = _common_folder([change for call in calls for change in changes_of(call).changes])
+    worded = [call for call in calls if changes_of(call).wording]
+    others = [call for call in calls if not changes_of(call).wording]
     return PlanSummary(
-        counts=count_plan_changes(calls),
+        counts=_sum_of_plan(worded, others),
         reversibility=describe_reversibility(calls),
         is_undo=is_undo(calls),
         highlights=plan_highlights(calls, folder),
-        lines=_summary_lines(calls, folder),
+        lines=[*_summary_lines(others, folder), *(line for call in worded for line in _worded_lines(call))],
         folder=folder,
         targets=list(dict.fromkeys(filter(None, (changes_of(call).target for call in calls)))),
         comparisons=compare_calls(calls),
     )
+
+
+def _sum_of_plan(worded: Sequence[CallView], others: Sequence[CallView]) -> str:
+    own_words = worded_sum(each for call in worded for each in changes_of(call).wording)
+    if own_words and not any(changes_of(call).changes for call in others):
+        return own_words
+    return f"{count_plan_changes(others)} {own_words}".rstrip()
+
+
+def _worded_lines(call: CallView) -> list[SummaryLine]:
+    lines = []
+    for each in changes_of(call).wording:
+        if not each.is_consequence:
+            action = ChangeAction.DELETE if each.is_removal else ChangeAction.CHANGE
+            names = [shorten_title(item.name, _EXCERPT_CHARS_MAX) for item in each.items]
+            detail = list_first(names, NAMED_MAX)
+            lines.append(SummaryLine(action=action, text=each.heading, detail=detail, position=call.position))
+    return lines
 
 
 def _summary_lines(calls: Sequence[CallView], folder: str) -> list[SummaryLine]:
