@@ -2,22 +2,29 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from adapters.upkeep.comment_wording import (
+    MAIL_NOTE,
+    Comment,
+    StatusChange,
+    gone_note,
+    moderation_wording,
+    post_name,
+    reply_wording,
+)
 from adapters.upkeep.guarded import CHANGED_SINCE, Found, SiteCall
 from remit import Change, ChangeAction, ChangeList, Finding, Preview, Rejected, RiskKind
 
-Comment = Mapping[str, Any]
 _STATUSES: Final = ("pending", "approved", "spam", "trash")
 _APPROVED: Final = "approved"
-_PUBLIC: Final = "becomes public"
 _TOO_LONG: Final = (
     "The approval page cannot show all the text that would become public. Approve fewer comments in each call, and "
     "a very long one in a call of its own. A plan can have several calls."
 )
-_MAIL_NOTE: Final = "WordPress or a plugin may email the post's author or subscribers. An undo recalls no mail."
 
 
 @dataclass
@@ -48,36 +55,72 @@ class _Planned:
 
 
 def describe_moderation(call: SiteCall, found: Found, statuses: Mapping[int, str]) -> Preview:
-    """Describe giving each comment its status."""
-    _require_comments(found, "unknown_comment")
+    """Describe giving each comment its status. One that has been deleted for good is left out."""
+    gone = found.get("gone", [])  # version 1.6 of the plugin has these among the missing ones
+    is_own_proposal = call.original is None and call.memo is None and not call.plan_id
+    _require_comments(found, "unknown_comment", may_be_gone=bool(found["comments"]) or not is_own_proposal)
     planned = _Planned.of(call)
-    comments = {comment["id"]: comment for comment in found["comments"]}
     versions = dict(found["versions"])
     changed = []
-    for comment_id, new in statuses.items():
-        comment = comments[comment_id]
+    for comment in found["comments"]:
+        comment_id = comment["id"]
         old = planned.status(comment)
+        new = statuses[comment_id]
         versions[f"status {comment_id}"] = old
         versions[f"replies {comment_id}"] = str(planned.count_replies(comment))
         if old != new:
             _require_possible(found, comment_id, old, new)
-            changed.append((comment, old, new))
+            changed.append(StatusChange(comment, old, new))
     for comment, _, new in changed:
         planned.set_status(comment, new)
-    hidden_replies = sum(planned.count_replies(comment) for comment, old, _ in changed if old == _APPROVED)
+    versions = _as_approved(versions, remembered(call, "versions"), found)
+    parents = {comment["id"]: comment["parent_id"] for comment in found["comments"] if comment["parent_id"]}
+    remaining_replies = sum(planned.count_replies(comment) for comment, old, _ in changed if old == _APPROVED)
     publishes = any(new == _APPROVED for _, _, new in changed)
+    notes = [*([MAIL_NOTE] if publishes else []), *([gone_note(gone)] if gone else [])]
+    wording = tuple(moderation_wording(changed, gone, is_undo=call.original is not None))
+    unchanged = "Each comment already has that status, so no action is needed." if found["comments"] else ""
     return Preview(
-        ChangeList(tuple(_status_change(*each) for each in changed), notes=(_MAIL_NOTE,) if publishes else ()),
+        ChangeList(tuple(_status_change(*each) for each in changed), notes=tuple(notes), wording=wording),
         state=versions,
         facts={
             "comments": len(changed),
             "old_status": sorted({old for _, old, _ in changed}),
             "new_status": sorted({new for _, _, new in changed}),
         },
+        memo={"versions": json.dumps(versions), "parents": json.dumps(parents)},
         has_lasting_harm=publishes,
         if_cut=_TOO_LONG if publishes and call.original is None else "",
-        findings=_hidden_replies(hidden_replies),
+        if_unchanged=f"{unchanged} {gone_note(gone) if gone else ''}".strip() or "The write changed no comment.",
+        findings=_remaining_replies(remaining_replies, is_nested=found.get("nests_comments", True)),
     )
+
+
+def remembered(call: SiteCall, name: str) -> dict[str, Any]:
+    """Return a value from the memo of the preview that the approver sees."""
+    return dict(json.loads((call.memo or {}).get(name, "{}")))
+
+
+def result_notice(result: Found) -> str:
+    """Name the comments that a write or its undo has left out, and those that the site has deleted in response."""
+    sentences = [gone_note(result["gone"])] if "gone" in result else []
+    if deleted := ", ".join(map(str, result.get("deleted_by_site", ()))):
+        sentences.append(
+            f"A plugin of the site has deleted these comments for good, so no undo restores them: {deleted}."
+        )
+    return " ".join(sentences)
+
+
+def _as_approved(versions: Mapping[str, str], approved: Mapping[str, str], found: Found) -> dict[str, str]:
+    """Keep the approved versions that only a deletion has changed. The plugin's write ignores the same differences."""
+    kept = dict(versions)
+    for comment_id in found.get("gone", ()):
+        names = (f"{aspect} {comment_id}" for aspect in ("comment", "status", "replies"))
+        kept |= {name: approved[name] for name in names if name in approved}
+    for comment in found["comments"]:
+        name = f"replies {comment['id']}"
+        kept[name] = max(kept[name], approved.get(name, "0"), key=int)
+    return kept
 
 
 def describe_moderation_undo(call: SiteCall, found: Found) -> Preview:
@@ -107,12 +150,13 @@ def describe_reply(call: SiteCall, found: Found) -> Preview:
         name=f"to comment {comment['id']}",
         action=ChangeAction.CREATE,
         after={name: value for name, value in fields.items() if value},
-        caution=_PUBLIC,
+        caution="the reply becomes public",
         irreversible="" if found["has_trash"] else "The site has no trash to which an undo could move the reply.",
-        context={"comment": comment["text"], "comment by": comment["author"], "post": _post_name(comment)},
+        context={"comment": comment["text"], "comment by": comment["author"], "post": post_name(comment)},
     )
+    worded = reply_wording(comment, found["account"], found["account_website"], call.args.text)
     return Preview(
-        ChangeList((change,), notes=(_MAIL_NOTE,)),
+        ChangeList((change,), notes=(MAIL_NOTE,), wording=(worded,)),
         state={**found["versions"], f"status {comment['id']}": status, "same reply": "0"},
         has_lasting_harm=True,
         if_cut="The reply is too long for the approval page. Shorten it.",
@@ -126,13 +170,14 @@ def describe_reply_undo(call: SiteCall, found: Found) -> Preview:
     return describe_moderation(call, found, {reply_id: "trash"})
 
 
-def _require_comments(found: Found, code: str) -> None:
-    if missing := ", ".join(map(str, found["missing"])):
+def _require_comments(found: Found, code: str, *, may_be_gone: bool = False) -> None:
+    gone = () if may_be_gone else found.get("gone", ())
+    if missing := ", ".join(map(str, [*found["missing"], *gone])):
         raise Rejected(code, f"The site has no comment that Remit's account may moderate with the ID {missing}.")
 
 
 def _require_as_written(call: SiteCall, found: Found, written: Mapping[int, tuple[str, str]]) -> None:
-    _require_comments(found, CHANGED_SINCE)
+    _require_comments(found, CHANGED_SINCE, may_be_gone=True)
     for comment in found["comments"]:
         status, digest = written[comment["id"]]
         present = _Planned.of(call).status(comment)
@@ -154,7 +199,7 @@ def _require_possible(found: Found, comment_id: int, old: str, new: str) -> None
 def _status_change(comment: Comment, old: str, new: str) -> Change:
     """What becomes public goes in `after`, because a page cuts `context`."""
     content = {name: comment[name] for name in ("author", "website", "text") if comment[name]}
-    post = {"post": _post_name(comment)}
+    post = {"post": post_name(comment)}
     publishes = new == _APPROVED
     return Change(
         kind="comment",
@@ -162,19 +207,18 @@ def _status_change(comment: Comment, old: str, new: str) -> Change:
         action=ChangeAction.CHANGE,
         before={"status": old},
         after={"status": new, **(content if publishes else {})},
-        caution=_PUBLIC if publishes else "",
+        caution="what commenters wrote becomes public" if publishes else "",
         context=post if publishes else {**content, **post},
     )
 
 
-def _post_name(comment: Comment) -> str:
-    name = comment["post_title"] or f"post {comment['post_id']}"
-    return str(name) if comment["post_is_public"] else f"{name} (not public)"
-
-
-def _hidden_replies(count: int) -> list[Finding]:
+def _remaining_replies(count: int, *, is_nested: bool) -> list[Finding]:
+    """A post's page omits the replies to a hidden comment only if the site nests comments."""
     if not count:
         return []
     replies = "1 published reply" if count == 1 else f"{count} published replies"
-    text = f"Hiding a comment also hides its thread from readers. This affects {replies}, and any replies below."
+    places = "on the post's page, in comment feeds and in the REST API"
+    if is_nested:
+        places = "in comment feeds and in the REST API, but the post's page stops showing the thread"
+    text = f"What is hidden has {replies}. Replies stay public {places}. To hide them everywhere, moderate them too."
     return [Finding(RiskKind.UNLISTED_CHANGES, text, count)]

@@ -105,10 +105,14 @@ _MODERATE: Final = GuardedWrite(
     "moderate_comments",
     describe=lambda call, found: previews.describe_moderation(call, found, call.args.statuses()),
     describe_undo=previews.describe_moderation_undo,
-    request=lambda args: {"statuses": args.statuses()},
+    request=lambda call: {"statuses": call.args.statuses(), "parents": previews.remembered(call, "parents")},
+    notice=previews.result_notice,
 )
 _REPLY: Final = GuardedWrite(
-    "reply_to_comment", describe=previews.describe_reply, describe_undo=previews.describe_reply_undo
+    "reply_to_comment",
+    describe=previews.describe_reply,
+    describe_undo=previews.describe_reply_undo,
+    notice=previews.result_notice,
 )
 
 TOOLS: Final = (

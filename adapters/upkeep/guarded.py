@@ -22,14 +22,16 @@ class GuardedWrite:
     """One kind of change, which the plugin has registered under `name`.
 
     `describe` and `describe_undo` turn what the plugin has found into a preview. Its `state` holds the versions that
-    the plugin must find again when it writes. `request` returns the arguments that the plugin gets.
+    the plugin must find again when it writes. `request` returns the arguments that the plugin gets, and `notice`
+    what the status says of the plugin's result.
     """
 
     name: str
     _: KW_ONLY
     describe: Describe
     describe_undo: Describe
-    request: Callable[[Any], Mapping[str, Any]] = lambda args: args.model_dump(mode="json")
+    request: Callable[[SiteCall], Mapping[str, Any]] = lambda call: call.args.model_dump(mode="json")
+    notice: Callable[[Found], str] = lambda result: ""
 
     def functions(self) -> dict[str, Any]:
         """Return the options of its `remit.Write`."""
@@ -37,7 +39,7 @@ class GuardedWrite:
         return {"preview": self._preview, "apply": self._write, "lookup": self._look_up, "undo": undo}
 
     async def _preview(self, call: SiteCall) -> Preview:
-        found = await call.client.ask(f"{self.name}/preview", {"args": self.request(call.args)})
+        found = await call.client.ask(f"{self.name}/preview", {"args": self.request(call)})
         return await _awaited(self.describe(call, found))
 
     async def _preview_undo(self, call: SiteCall) -> Preview:
@@ -46,7 +48,7 @@ class GuardedWrite:
         return await _awaited(self.describe_undo(call, found))
 
     async def _write(self, call: SiteCall) -> Result:
-        return await self._send(call, "write", {"args": self.request(call.args)}, ErrorCode.CURRENT_VALUE_CHANGED)
+        return await self._send(call, "write", {"args": self.request(call)}, ErrorCode.CURRENT_VALUE_CHANGED)
 
     async def _undo(self, call: SiteCall) -> Result:
         assert call.original is not None
@@ -60,11 +62,15 @@ class GuardedWrite:
             if error.code != "stale":
                 raise
             raise Rejected(stale_code, error.message) from None
-        return _result(call, response["result"])
+        return self._result(call, response["result"])
 
     async def _look_up(self, call: SiteCall) -> Result | None:
         response = await call.client.ask(f"{self.name}/receipt", {"receipt": _receipt_id(call)})
-        return None if response["result"] is None else _result(call, response["result"])
+        return None if response["result"] is None else self._result(call, response["result"])
+
+    def _result(self, call: SiteCall, result: Found) -> Result:
+        data = {name: value for name, value in result.items() if name != "url"}
+        return Result(_receipt_id(call), url=result.get("url", ""), data=data, notice=self.notice(result))
 
 
 async def _awaited(preview: Preview | Awaitable[Preview]) -> Preview:
@@ -74,8 +80,3 @@ async def _awaited(preview: Preview | Awaitable[Preview]) -> Preview:
 def _receipt_id(call: SiteCall) -> str:
     """After a restore of the journal, a new command can have the key of a lost one."""
     return hashlib.sha256(f"{call.key} {call.command_id}".encode()).hexdigest()[:32]
-
-
-def _result(call: SiteCall, result: Mapping[str, Any]) -> Result:
-    data = {name: value for name, value in result.items() if name != "url"}
-    return Result(_receipt_id(call), url=result.get("url", ""), data=data)

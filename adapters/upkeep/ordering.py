@@ -16,6 +16,7 @@ def ordered_preview(
     changed: Collection[str],
     used: Collection[str] = (),
     facts: Mapping[str, str | int],
+    title: str = "",
 ) -> Preview:
     """`changed` names the objects that the call changes, and `used` those that it only depends on.
 
@@ -31,4 +32,11 @@ def ordered_preview(
         call.planned.setdefault(name, False)
     call.planned.update(dict.fromkeys(changed, True))
     state = {"restores": found["versions"]["restores"]} if follows and call.original else found["versions"]
-    return Preview(changes, state=state, facts=facts, is_provisional=follows)
+    return Preview(
+        changes,
+        state=state,
+        facts=facts,
+        is_provisional=follows,
+        title="" if call.original else title,
+        if_unchanged="The site is already as this call would leave it, so no action is needed.",
+    )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Annotated, Any, Final
 
 from pydantic import BaseModel, Field
@@ -10,7 +10,7 @@ from pydantic import BaseModel, Field
 from adapters.upkeep.guarded import Found, GuardedWrite, SiteCall
 from adapters.upkeep.ordering import ordered_preview
 from adapters.upkeep.visits import Visit, visit_all
-from remit import Change, ChangeAction, ChangeList, Preview, Read, Write
+from remit import Change, ChangeAction, ChangeList, Preview, Read, WordedChange, WordedItem, Write
 
 Url = Annotated[str, Field(min_length=1, max_length=2_000)]
 _REDIRECTS_MAX: Final = 50
@@ -57,9 +57,26 @@ async def _describe(call: SiteCall, found: Found) -> Preview:
             visits[each["from"]].require_dead()
             visits[each["after"]].require_live()
     notes = (_HOW_IT_APPLIES,) if any(each["after"] for each in redirects) else ()
-    changes = ChangeList(tuple(_change(each, visits) for each in redirects), notes=notes)
+    wording = tuple(_wording(redirects, visits))
+    changes = ChangeList(tuple(_change(each, visits) for each in redirects), notes=notes, wording=wording)
     changed = [f"redirect {each['location']}" for each in found["redirects"]]
     return ordered_preview(call, found, changes, changed=changed, facts={"redirects": len(redirects)})
+
+
+def _wording(redirects: Sequence[Found], visits: Mapping[str, Visit]) -> Iterator[WordedChange]:
+    items: dict[str, list[WordedItem]] = {"Add": [], "Replace": [], "Remove": []}
+    for each in redirects:
+        before, after = each["before"], each["after"]
+        verb = "Remove" if not after else "Replace" if before else "Add"
+        target = after or before
+        detail = f"to {target}, instead of {before}" if verb == "Replace" else f"to {target}"
+        if each["is_archive"]:
+            detail += ", with its pages and feed"
+        answers = f"It now answers with {visits[each['from']]}, and the target with {visits[target]}."
+        items[verb].append(WordedItem(name=each["from"], detail=detail, text=answers))
+    for verb, own in items.items():
+        if own:
+            yield WordedChange(verb=verb, noun="redirect", count=len(own), items=own, is_removal=verb == "Remove")
 
 
 def _change(redirect: Found, visits: Mapping[str, Visit]) -> Change:

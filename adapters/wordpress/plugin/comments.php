@@ -18,10 +18,11 @@ register_read('comments', 'moderate_comments', 'Remit\list_comments');
 register_change('moderate_comments', [
     'capability' => 'moderate_comments',
     'tables' => ['comments', 'commentmeta', 'posts'],
-    'inspect' => fn($args) => inspect_comments(array_keys($args['statuses'] ?? [])),
+    'inspect' => fn($args) => inspect_comments(array_keys($args['statuses'] ?? []), $args['parents'] ?? []),
     'write' => 'Remit\moderate_comments',
-    'inspect_undo' => fn($saved) => inspect_comments(array_keys($saved)) + ['written' => (object) $saved],
+    'inspect_undo' => 'Remit\inspect_written_comments',
     'undo' => 'Remit\restore_comments',
+    'still_binding' => 'Remit\versions_of_remaining',
     'forget' => fn($args) => forget_comments(array_keys($args['statuses'] ?? [])),
 ]);
 
@@ -30,22 +31,24 @@ register_change('reply_to_comment', [
     'tables' => ['comments', 'commentmeta', 'posts'],
     'inspect' => 'Remit\inspect_reply',
     'write' => 'Remit\write_reply',
-    'inspect_undo' => fn($saved) => inspect_comments([$saved['id']]) + ['written' => $saved],
+    'inspect_undo' => fn($saved) => ['written' => $saved] + inspect_written_comments([$saved['id'] => $saved]),
     'undo' => function ($saved) {
-        set_comment_status($saved['id'], 'trash');
-        return ['result' => ['reply_id' => $saved['id'], 'status' => 'trash']];
+        $outcome = set_comment_status($saved['id'], 'trash') ? ['status' => 'trash'] : ['gone' => [$saved['id']]];
+        return ['result' => ['reply_id' => $saved['id']] + $outcome];
     },
+    'still_binding' => 'Remit\versions_of_remaining',
     'forget' => fn($args, $saved) => forget_comments([$args['comment_id'] ?? 0, $saved['id'] ?? 0]),
 ]);
 
 function list_comments($args) {
     global $wpdb;
     $is_single = !empty($args['comment_id']);
-    $where = IS_PUBLIC_TYPE;
-    $where .= $is_single ? '' : $wpdb->prepare(' AND comment_approved = %s', COMMENT_STATUSES[$args['status'] ?? ''] ?? '0');
+    $where = $is_single ? 'TRUE' : $wpdb->prepare('comment_approved = %s', COMMENT_STATUSES[$args['status'] ?? ''] ?? '0');
     foreach (['comment_id' => 'comment_ID', 'post_id' => 'comment_post_ID', 'parent_id' => 'comment_parent'] as $name => $column) {
         $where .= empty($args[$name]) ? '' : $wpdb->prepare(" AND $column = %d", $args[$name]);
     }
+    $not_listed = other_types_note($where);
+    $where .= ' AND ' . IS_PUBLIC_TYPE;
     $limit = max(1, min(COMMENTS_MAX, (int) ($args['limit'] ?? COMMENTS_MAX)));
     $older = empty($args['before_id']) ? '' : $wpdb->prepare('AND comment_ID < %d', $args['before_id']);
     $rows = $wpdb->get_results("SELECT * FROM $wpdb->comments WHERE $where $older ORDER BY comment_ID DESC LIMIT " . ($limit + 1));
@@ -54,7 +57,15 @@ function list_comments($args) {
         'total' => (int) $wpdb->get_var("SELECT COUNT(*) FROM $wpdb->comments WHERE $where"),
         'comments' => array_map(fn($row) => comment_for_agent($row, $is_single), array_values(array_filter($page, 'Remit\may_moderate'))),
         'next_before_id' => count($rows) > $limit ? (int) end($page)->comment_ID : null,
-    ];
+    ] + ($not_listed === '' ? [] : ['not_listed' => $not_listed]);
+}
+
+function other_types_note($where) {
+    global $wpdb;
+    $count = "SELECT comment_type, COUNT(*) AS count FROM $wpdb->comments WHERE $where AND NOT " . IS_PUBLIC_TYPE . ' GROUP BY 1 ORDER BY 1';
+    $counts = array_map(fn($group) => "$group->count of the type $group->comment_type", $wpdb->get_results($count));
+    $reason = 'Remit cannot tell whether such types are public, so a person must moderate them in WordPress.';
+    return $counts ? 'Not listed or counted: ' . implode(', ', $counts) . ". $reason" : '';
 }
 
 /** People also type their address as their name or in their text. Empty fields are left out. */
@@ -79,6 +90,12 @@ function comment_for_agent($row, $is_whole) {
 function comment_row($id) {
     global $wpdb;
     return $wpdb->get_row($wpdb->prepare("SELECT * FROM $wpdb->comments WHERE comment_ID = %d AND " . IS_PUBLIC_TYPE, $id));
+}
+
+/** Whether no comment of any type has this ID. A failed read proves nothing. */
+function is_gone($id) {
+    global $wpdb;
+    return $wpdb->get_var($wpdb->prepare("SELECT COUNT(*) FROM $wpdb->comments WHERE comment_ID = %d", $id)) === '0';
 }
 
 function may_moderate($row) {
@@ -110,24 +127,59 @@ function comment_digest($row) {
     return digest([$row->comment_post_ID, $row->comment_parent, $row->comment_author, $row->comment_author_url, $row->comment_content]);
 }
 
-function inspect_comments($ids) {
-    if (!$ids || count($ids) > COMMENTS_MAX) {
-        throw new Refusal('invalid_arguments', 'Name 1 to ' . COMMENTS_MAX . ' comments.', 400);
+/**
+ * `gone` has the IDs that no longer exist, and `missing` those that the account may not moderate.
+ *
+ * $parents has the earlier parent of each comment. WordPress gives the replies to a deleted comment another one, and that is no edit.
+ */
+function inspect_comments($ids, $parents = []) {
+    if (count($ids) > COMMENTS_MAX) {
+        throw new Refusal('invalid_arguments', 'Name at most ' . COMMENTS_MAX . ' comments.', 400);
     }
-    $found = ['versions' => [], 'comments' => [], 'missing' => [], 'has_trash' => (bool) EMPTY_TRASH_DAYS];
+    $found = ['versions' => [], 'comments' => [], 'missing' => [], 'gone' => [], 'has_trash' => (bool) EMPTY_TRASH_DAYS];
+    $found['nests_comments'] = (bool) get_option('thread_comments');
     foreach ($ids as $id) {
         $row = comment_row($id);
         if (!$row || !may_moderate($row)) {
-            $found['missing'][] = (int) $id;
+            $found[is_gone($id) ? 'gone' : 'missing'][] = (int) $id;
             continue;
         }
-        $comment = describe_comment($row);
+        if (!empty($parents[$id]) && is_gone($parents[$id])) {
+            $row->comment_parent = (string) (int) $parents[$id];
+        }
+        $comment = describe_comment($row) + ['parent' => describe_parent($row)];
         $found['comments'][] = $comment;
         $found['versions']["comment $id"] = comment_digest($row);
         $found['versions']["status $id"] = $comment['status'];
         $found['versions']["replies $id"] = (string) count($comment['reply_ids']);
     }
     return $found;
+}
+
+function describe_parent($row) {
+    $parent = $row->comment_parent ? comment_row($row->comment_parent) : null;
+    return $parent && may_moderate($parent) ? ['author' => $parent->comment_author, 'text' => $parent->comment_content] : null;
+}
+
+function inspect_written_comments($saved) {
+    $parents = array_map(fn($written) => $written['parent'] ?? 0, $saved);
+    return inspect_comments(array_keys($saved), $parents) + ['written' => (object) $saved];
+}
+
+/** A comment that has been deleted for good stops no other. Nor do fewer published replies than the approver was told of. */
+function versions_of_remaining($approved, $found) {
+    if (isset($approved['same reply'])) { // a reply needs its comment
+        return $approved;
+    }
+    foreach ($found['gone'] as $id) {
+        unset($approved["comment $id"], $approved["status $id"], $approved["replies $id"]);
+    }
+    foreach ($found['comments'] as ['id' => $id]) {
+        if (isset($approved["replies $id"])) {
+            $approved["replies $id"] = (string) min((int) $approved["replies $id"], (int) $found['versions']["replies $id"]);
+        }
+    }
+    return $approved;
 }
 
 function moderate_comments($args, $found) {
@@ -137,35 +189,50 @@ function moderate_comments($args, $found) {
     }
     $saved = [];
     $counts = [];
-    foreach ($found['comments'] as ['id' => $id, 'status' => $before]) {
+    $gone = $found['gone'];
+    foreach ($found['comments'] as ['id' => $id, 'status' => $before, 'parent_id' => $parent]) {
         $after = $args['statuses'][$id];
         if ($after === $before) {
             continue;
         }
         $find = "SELECT * FROM $wpdb->commentmeta WHERE comment_id = %d AND meta_key IN " . TRASH_META;
         $meta = $wpdb->get_results($wpdb->prepare($find, $id), ARRAY_A);
-        set_comment_status($id, $after);
-        $saved[$id] = ['before' => $before, 'after' => $after, 'meta' => $meta, 'digest' => $found['versions']["comment $id"]];
+        if (!set_comment_status($id, $after)) {
+            $gone[] = $id;
+            continue;
+        }
+        $digest = $found['versions']["comment $id"];
+        $saved[$id] = ['before' => $before, 'after' => $after, 'meta' => $meta, 'digest' => $digest, 'parent' => $parent];
         $counts[$after] = ($counts[$after] ?? 0) + 1;
     }
-    return ['result' => $counts, 'saved' => $saved];
+    $deleted = array_values(array_filter(array_keys($saved), 'Remit\is_gone'));
+    return ['result' => $counts + array_filter(['gone' => $gone, 'deleted_by_site' => $deleted]), 'saved' => $saved];
 }
 
 function restore_comments($saved) {
     global $wpdb;
     add_filter('notify_post_author', '__return_false', PHP_INT_MAX); // a restored comment is not new
+    $gone = [];
     foreach ($saved as $id => $written) {
-        set_comment_status($id, $written['before']);
+        if (!set_comment_status($id, $written['before'])) {
+            $gone[] = $id;
+        }
+        if (is_gone($id)) {
+            continue;
+        }
         $wpdb->query($wpdb->prepare("DELETE FROM $wpdb->commentmeta WHERE comment_id = %d AND meta_key IN " . TRASH_META, $id));
         foreach ($written['meta'] as $row) {
             $wpdb->insert($wpdb->commentmeta, $row);
         }
     }
-    return ['result' => ['restored' => count($saved)]];
+    return ['result' => ['restored' => count($saved) - count($gone)] + array_filter(['gone' => $gone])];
 }
 
-/** Use the functions of wp-admin's buttons, so that spam filters learn and "Restore" works. */
+/** Use the functions of wp-admin's buttons, so that spam filters learn and "Restore" works. Return false if the comment was gone. */
 function set_comment_status($id, $status) {
+    if (is_gone($id)) {
+        return false;
+    }
     if (!isset(COMMENT_STATUSES[$status])) {
         throw new Refusal('invalid_arguments', 'That is no status of a comment.', 400);
     }
@@ -181,9 +248,11 @@ function set_comment_status($id, $status) {
     } else {
         checked(wp_set_comment_status($id, $status === 'approved' ? 'approve' : 'hold', true));
     }
-    if ((comment_row($id)->comment_approved ?? null) !== COMMENT_STATUSES[$status]) {
+    $is_discarded = in_array($status, ['spam', 'trash'], true) && is_gone($id); // some spam filters delete at once
+    if (!$is_discarded && (comment_row($id)->comment_approved ?? null) !== COMMENT_STATUSES[$status]) {
         throw new Refusal('refused_by_wordpress', "Another plugin kept comment $id from getting that status. Nothing was written.");
     }
+    return true;
 }
 
 function inspect_reply($args) {
@@ -230,7 +299,7 @@ function write_reply($args, $found) {
     }
     return [
         'result' => ['reply_id' => $id, 'url' => get_comment_link($id)],
-        'saved' => ['id' => $id, 'digest' => comment_digest($row)],
+        'saved' => ['id' => $id, 'digest' => comment_digest($row), 'parent' => $parent['id']],
     ];
 }
 

@@ -37,6 +37,7 @@ class Refusal extends \Exception {
  *   write          fn($args, $found): 'result' for Remit, and 'saved' for the undo. $found comes from inspect.
  *   inspect_undo   fn($saved): like inspect.
  *   undo           fn($saved, $found): 'result'.
+ *   still_binding  Optional. fn($approved, $found): the approved versions, as far as they must still be found.
  *   forget         fn($args, $saved): removes its objects from the object cache. $saved is null before the write.
  */
 function register_change($name, $kind) {
@@ -103,7 +104,7 @@ function preview_change($kind, $args) {
 function write_change($name, $kind, $body) {
     $args = $body['args'] ?? [];
     return write_once($kind, $body, $args, null, function () use ($name, $kind, $body, $args) {
-        $found = require_versions($kind['inspect']($args), $body);
+        $found = require_versions($kind, $kind['inspect']($args), $body);
         return ['kind' => $name, 'args' => $args] + $kind['write']($args, $found);
     });
 }
@@ -112,7 +113,7 @@ function undo_change($name, $kind, $body) {
     $original = read_receipt($body['original'] ?? null);
     return write_once($kind, $body, $original['args'] ?? [], $original['saved'] ?? null, function () use ($name, $kind, $body) {
         $original = undoable_receipt($name, $body);
-        $found = require_versions($kind['inspect_undo']($original['saved']), $body);
+        $found = require_versions($kind, $kind['inspect_undo']($original['saved']), $body);
         $undone = $kind['undo']($original['saved'], $found);
         store_receipt($body['original'], ['is_undone' => true] + $original);
         return ['result' => $undone['result'] ?? []];
@@ -178,9 +179,12 @@ function mark_cache_clean($needs_flush) {
     $wpdb->delete($wpdb->options, ['option_name' => UNCLEAN_CACHE]);
 }
 
-function require_versions($found, $body) {
+function require_versions($kind, $found, $body) {
     $present = (array) $found['versions'];
     $approved = (array) ($body['versions'] ?? null);
+    if (isset($kind['still_binding'])) {
+        $approved = $kind['still_binding']($approved, $found);
+    }
     ksort($present, SORT_STRING);
     ksort($approved, SORT_STRING);
     if ($present !== $approved) {

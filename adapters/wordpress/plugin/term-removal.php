@@ -10,6 +10,7 @@ namespace Remit;
 
 defined('ABSPATH') || exit;
 
+const LISTED_POSTS_MAX = 20;
 const TERM_POSTS_MAX = 20000; // keeps the receipt below the 4 MB that older databases allow for a statement
 
 foreach (['merge_terms', 'delete_term'] as $remit_kind) {
@@ -59,6 +60,24 @@ function count_posts($post_ids) {
     $count = "SELECT post_type AS type, post_status AS status, COUNT(*) AS count FROM $wpdb->posts
         WHERE ID IN (" . id_list($post_ids) . ') GROUP BY post_type, post_status ORDER BY post_type, post_status';
     return array_map(fn($group) => ['count' => (int) $group['count']] + $group, $wpdb->get_results($count, ARRAY_A));
+}
+
+/** A post that visitors cannot see links to its row in wp-admin, which runs nothing of its content. */
+function list_posts($post_ids, $gaining_ids) {
+    global $wpdb;
+    $find = "SELECT * FROM $wpdb->posts WHERE ID IN (" . id_list($post_ids) . ') ORDER BY post_date DESC, ID DESC LIMIT ' . LISTED_POSTS_MAX;
+    return array_map(function ($row) use ($gaining_ids) {
+        $post = new \WP_Post(sanitize_post($row, 'raw'));
+        $in_admin = ['post_type' => $post->post_type, 'post_status' => $post->post_status, 'p' => $post->ID];
+        return [
+            'id' => $post->ID,
+            'title' => $post->post_title,
+            'type' => $post->post_type,
+            'status' => $post->post_status,
+            'url' => is_post_publicly_viewable($post) ? get_permalink($post) : add_query_arg($in_admin, admin_url('edit.php')),
+            'is_gaining' => in_array($post->ID, $gaining_ids, true),
+        ];
+    }, $wpdb->get_results($find));
 }
 
 function menu_item_ids($row) {
@@ -130,7 +149,10 @@ function plan_removal($args, $is_merge) {
     $object_ids = array_keys($memberships);
     $post_ids = existing_posts($object_ids);
     $provided = $is_merge ? posts_with_term($post_ids, $heir) : posts_with_other_term($post_ids, $row);
-    $menu_item_ids = limited(menu_item_ids($row), 'menu items');
+    $url = archive_paths($taxonomy, [$row['term_id']])[$row['term_id']];
+    $will_redirect = $is_merge || isset($args['redirect_to']);
+    $menu_item_ids = limited(array_values(array_unique([...menu_item_ids($row), ...($will_redirect ? [] : custom_item_ids($url))])), 'menu items');
+    $menu_changes = $is_merge ? [] : plan_menu_changes($row, $url, $menu_item_ids, $will_redirect);
     $children = term_rows($taxonomy, 'parent = %d', [$row['term_id']]);
     $new_parent = $is_merge ? $heir['term_id'] : $row['parent'];
     $moved_children = array_map(fn($child) => array_replace($child, ['parent' => $new_parent]), $children);
@@ -153,10 +175,10 @@ function plan_removal($args, $is_merge) {
         'children' => $children,
         'new_parent' => $new_parent,
         'moves' => $moves,
-        'url' => archive_paths($taxonomy, [$row['term_id']])[$row['term_id']],
+        'url' => $url,
         'redirect_to' => isset($args['redirect_to']) ? site_path($args['redirect_to']) : '',
         'former_archives' => limited(redirects_to_term($row['term_id']), 'former URLs'),
-    ];
+    ] + array_filter(['menu_changes' => $menu_changes]); // without any, the version is the one that earlier releases computed
 }
 
 /** Return the entry that each location gets, or null if it will not redirect. */
@@ -208,7 +230,23 @@ function inspect_removal($args, $is_merge) {
     }
     // Which posts have the heir already is left out, so that a plan can merge several terms into one.
     $rows = [array_diff_key($plan, ['gaining_ids' => true]), stored_redirects_at(array_keys($entries))];
-    return term_findings($plan['term']['taxonomy'], $shown, $rows);
+    if (isset($plan['menu_changes'])) { // the other blocks of a menu may change, as they do if a plan deletes two terms
+        $rows[0]['menu_changes'] = $plan['menu_changes']['shown'];
+    }
+    $found = term_findings($plan['term']['taxonomy'], $shown, $rows) + unversioned_details($plan, $plan['object_ids']);
+    if ($is_merge || $plan['redirect_to'] !== '') {
+        $found['menu_links']['kept'] = redirecting_links($plan['term'], $plan['url']);
+    }
+    return $found;
+}
+
+/** A post's new title must not stop the change. */
+function unversioned_details($plan, $post_ids) {
+    return [
+        'listed_posts' => list_posts($post_ids, $plan['gaining_ids']),
+        'menu_links' => $plan['menu_changes']['shown'] ?? ['removed' => [], 'raised' => []],
+        'menu_ids' => changed_menu_ids($plan['menu_changes'] ?? []),
+    ];
 }
 
 function redirects_to_path($path) {
@@ -256,6 +294,7 @@ function remove_term($plan) {
         repoint($plan['references'], $row, $heir);
     }
     set_parent($plan['children'], $plan['new_parent']);
+    write_menu_changes($plan['menu_changes'] ?? [], false);
     forget_removal([], $plan); // WordPress looks for the term's menu items through its cache, and deletes them
     foreach ($plan['deleted_rows']['posts'] as $menu_item) {
         wp_delete_post((int) $menu_item['ID'], true);
@@ -292,6 +331,9 @@ function forget_removal($args, $saved) {
     }
     foreach ($saved['deleted_rows']['posts'] as $menu_item) {
         clean_post_cache(new \WP_Post((object) (['ID' => (int) $menu_item['ID'], 'filter' => 'raw'] + $menu_item)));
+    }
+    foreach (changed_menu_ids($saved['menu_changes'] ?? []) as $post_id) {
+        clean_post_cache($post_id);
     }
     if ($menus = menus_of($saved)) {
         clean_term_cache($menus);
@@ -335,7 +377,7 @@ function menus_obstacle($saved) {
     if (array_diff($menus, ids_from("SELECT term_taxonomy_id FROM $wpdb->term_taxonomy WHERE term_taxonomy_id IN (" . id_list($menus) . ')'))) {
         return 'A menu that linked to the term has been deleted since.';
     }
-    return '';
+    return block_menus_obstacle($saved['menu_changes'] ?? []);
 }
 
 /** A post that got the heir from this merge must keep it while a later merge into the same term relies on that. */
@@ -353,7 +395,8 @@ function inspect_removal_undo($saved) {
     $post_ids = existing_posts(array_diff($saved['object_ids'], $saved['orphan_ids']));
     $shown = describe_removal($saved, $post_ids);
     $shown['gaining'] = count(array_intersect($saved['gaining_ids'], $post_ids));
-    return undo_findings(term_findings($saved['term']['taxonomy'], $shown, $post_ids), $saved, removal_obstacle($saved, $post_ids));
+    $found = term_findings($saved['term']['taxonomy'], $shown, $post_ids) + unversioned_details($saved, $post_ids);
+    return undo_findings($found, $saved, removal_obstacle($saved, $post_ids));
 }
 
 function undo_removal($saved, $found) {
@@ -376,6 +419,7 @@ function undo_removal($saved, $found) {
         repoint($saved['references'], $heir, $row);
     }
     set_parent($saved['children'], $row['term_id']);
+    write_menu_changes($saved['menu_changes'] ?? [], true);
     restore_redirects($saved['redirects']);
     forget_removal([], $saved);
     return ['result' => term_result(save_term($row))]; // the save tells SEO and cache plugins that the term is back

@@ -21,7 +21,7 @@ async def test_one_plan_merges_tags_moves_a_category_and_repairs_urls(site, ids,
         call("blog_upkeep_add_redirects", redirects=REPAIRS),
     )
     page = await agent.page(plan)
-    assert all(text in page for text in ("1 draft post", "/category/beans/brews/mocha/", *DEAD))
+    assert all(text in page for text in ("post in the status draft", "/category/beans/brews/mocha/", *DEAD))
     assert "Duplicate" not in page
     done = await agent.approve(plan)
     assert done["state"] == "SUCCESS", done

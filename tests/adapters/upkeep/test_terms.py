@@ -75,7 +75,7 @@ async def test_a_moved_category_keeps_its_description_and_its_former_archives_re
     before = tables(site)
     step = await tools.preview("change_term", kind="category", term="brews", parent=0)
     assert shown(step) == {
-        f"category {ids['brews']} (Brews)": (
+        "Brews": (
             {"parent": "Drinks", "url": BREWS},
             {"parent": "(top level)", "url": "/category/brews/"},
         ),
@@ -110,15 +110,15 @@ async def test_a_merge_moves_posts_of_every_kind_with_children_and_menu_items(si
     before = tables(site)
     step = await tools.preview("merge_terms", **WRITES["merge_terms"])
     page = shown(step)
-    assert page.pop(f"category {ids['brews']} (Brews)")[1] is None
+    assert page.pop("Brews")[1] is None
     refiled = ({"category": "Brews"}, {"category": "Beans"})
     assert page == {
-        "1 draft post": refiled,
-        "2 published posts": refiled,
-        "1 published post of the type recipe": refiled,
+        "in the status draft": refiled,
+        "in the status published": refiled,
+        "in the status published, of the type recipe": refiled,
         BREWS: (None, {"to": "/category/beans/"}),
         '"Brews" in the menu "Cups"': ({"links_to": "Brews"}, {"links_to": "Beans"}),
-        f"category {ids['mocha']} (Mocha)": ({"parent": "Drinks > Brews"}, {"parent": "Beans"}),
+        "Mocha": ({"parent": "Drinks > Brews"}, {"parent": "Beans"}),
         f"{BREWS}mocha/": ({"url": f"{BREWS}mocha/"}, {"url": "/category/beans/mocha/"}),
     }
     done = await tools.apply(step)
