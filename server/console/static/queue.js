@@ -6,15 +6,18 @@ const rowsOf = (root) => [...root.querySelectorAll("#proposals [data-id]")];
 const boxOf = (row) => row.querySelector(".pick input");
 const isSelected = (row) => boxOf(row).checked;
 const signed = (row) => boxOf(row).dataset.message ?? row.dataset.id;
+const isGone = (row) => row.classList.contains("gone");
+// A row that was only changed still has a proposal in its place, on which later calls may depend.
+const waitingRows = () => rowsOf(document).filter((row) => !row.classList.contains("decided"));
 const seenIds = new Set(rowsOf(document).map((row) => row.dataset.id));
 
-// "Select all" stops a sequence at the first call that needs its own page or was held, so that no later call overtakes it.
+// "Select all" stops a sequence at the first call that needs its own page, was held or has changed, so that no later call overtakes it.
 function planSelectAll() {
   const [included, stops] = [[], new Map()];
-  for (const row of rowsOf(document)) {
+  for (const row of waitingRows()) {
     const sequence = row.dataset.sequence || row.dataset.id;
     const { message, held } = boxOf(row).dataset;
-    if (!stops.has(sequence) && (!message || held !== undefined)) stops.set(sequence, row);
+    if (!stops.has(sequence) && (!message || held !== undefined || isGone(row))) stops.set(sequence, row);
     if (!stops.has(sequence)) included.push(row);
   }
   return { included, stops: [...stops.values()] };
@@ -29,8 +32,10 @@ function select(row, checked) {
 function selectionWarning(rows) {
   const own = rows.find((row) => isSelected(row) && !boxOf(row).dataset.message);
   if (own) return `“${own.dataset.title}” can be rejected here, but must be approved on its own page.`;
+  const gone = rows.find((row) => isSelected(row) && isGone(row));
+  if (gone) return `“${gone.dataset.title}” was decided or changed meanwhile. While it is selected, calls that follow it are skipped.`;
   const skipped = new Map();
-  for (const row of rows.filter((each) => each.dataset.sequence)) {
+  for (const row of waitingRows().filter((each) => each.dataset.sequence)) {
     const earlier = skipped.get(row.dataset.sequence);
     if (isSelected(row) && earlier) return `“${row.dataset.title}” would run before “${earlier.dataset.title}”, which was proposed first.`;
     if (!isSelected(row) && !earlier) skipped.set(row.dataset.sequence, row);
@@ -54,13 +59,18 @@ function showSelection(note = "") {
   byId("selection-note").hidden = !byId("selection-note").textContent;
 }
 
+function whyNotSelected(row) {
+  if (isGone(row)) return "has changed";
+  return "held" in boxOf(row).dataset ? "was held after an error" : "needs its own page";
+}
+
 function selectAll(checked) {
   const { included, stops } = planSelectAll();
   const rows = rowsOf(document);
   for (const row of rows) select(row, checked && included.includes(row));
   if (!checked || !stops.length) return showSelection();
-  const left = rows.length - included.length;
-  const why = "held" in boxOf(stops[0]).dataset ? "was held after an error" : "needs its own page";
+  const left = waitingRows().length - included.length;
+  const why = whyNotSelected(stops[0]);
   showSelection(`${left} not selected: “${stops[0].dataset.title}” ${why}${left > stops.length ? ", and later calls may depend on it" : ""}.`);
 }
 
@@ -103,8 +113,12 @@ document.addEventListener("refreshed", showArrivals);
 // For the same reason, a row that was decided or replaced meanwhile keeps its place and is only marked.
 function markDepartures() {
   if (!latestPage.getElementById("proposals")) return; // live.js has moved the newest list into this page
-  const waiting = new Set(rowsOf(latestPage).map(signed));
-  for (const row of rowsOf(document)) row.classList.toggle("gone", !waiting.has(signed(row)));
+  const waiting = new Map(rowsOf(latestPage).map((row) => [row.dataset.id, signed(row)]));
+  for (const row of rowsOf(document)) {
+    row.classList.toggle("gone", waiting.get(row.dataset.id) !== signed(row));
+    row.classList.toggle("decided", !waiting.has(row.dataset.id));
+  }
+  if (rowsOf(document).some((row) => isSelected(row) && isGone(row))) showSelection();
 }
 document.addEventListener("refreshed", markDepartures);
 
@@ -112,7 +126,7 @@ byId("arrived").addEventListener("click", () => {
   const selected = rowsOf(document).filter(isSelected).map(signed);
   update(byId("proposals"), latestPage.getElementById("proposals"), true);
   for (const row of rowsOf(document)) if (selected.includes(signed(row))) select(row, true);
-  showArrivals();
+  document.dispatchEvent(new Event("refreshed"));
   showSelection();
   rowsOf(document).findLast((row) => row.classList.contains("new"))?.scrollIntoView({ block: "center" });
 });

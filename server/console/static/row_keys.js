@@ -3,8 +3,10 @@
 
 const ROW_STEPS = { j: 1, k: -1 };
 
+const rowLinks = () => [...document.querySelectorAll("a.row")];
+
 function moveFocus(current, step) {
-  const links = [...document.querySelectorAll("a.row")];
+  const links = rowLinks();
   const link = links[current ? links.indexOf(current) + step : 0];
   link?.focus({ preventScroll: true });
   link?.scrollIntoView({ block: "nearest" });
@@ -20,3 +22,16 @@ document.addEventListener("keydown", (event) => {
   else return;
   event.preventDefault();
 });
+
+// Back returns to the row that was opened. If that was decided meanwhile, it returns to the one in its place.
+document.addEventListener("click", ({ target }) => {
+  const link = target.closest("a.row");
+  if (link) history.replaceState({ href: link.href, position: rowLinks().indexOf(link) }, "");
+});
+
+function restoreFocus({ href, position }) {
+  const links = rowLinks();
+  const link = links.find((each) => each.href === href) ?? links[position] ?? links.at(-1);
+  link?.focus({ preventScroll: true });
+}
+if (history.state?.href) restoreFocus(history.state);
