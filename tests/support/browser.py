@@ -57,6 +57,9 @@ class Browser:
         self._ask("POST", f"/element/{self._found(selector)}/value", {"text": text})
 
     def click(self, selector: str) -> None:
+        """Wait until the element's page accepts decisions, and click."""
+        self._found(selector)
+        self._found("html:not([data-just-opened])")
         self._on_element("POST", selector, "click", {})
 
     def run(self, script: str) -> Any:
@@ -75,6 +78,24 @@ class Browser:
         """Type wherever the focus is, over the selection."""
         keys = [{"type": kind, "value": key} for key in text for kind in ("keyDown", "keyUp")]
         self._ask("POST", "/actions", {"actions": [{"type": "key", "id": "keyboard", "actions": keys}]})
+
+    def double_click(self, selector: str) -> None:
+        move = {"type": "pointerMove", "origin": {ELEMENT: self._found(selector)}, "x": 0, "y": 0}
+        self._found("html:not([data-just-opened])")
+        clicks = [{"type": kind, "button": 0} for kind in ("pointerDown", "pointerUp") * 2]
+        self._ask("POST", "/actions", {"actions": [{"type": "pointer", "id": "mouse", "actions": [move, *clicks]}]})
+
+    def back(self) -> None:
+        self._ask("POST", "/back", {})
+
+    def run_in_new_pages(self, script: str) -> str:
+        """Run a script before those of each later page. Return an ID for `stop_running`."""
+        command = {"cmd": "Page.addScriptToEvaluateOnNewDocument", "params": {"source": script}}
+        return str(self._ask("POST", "/goog/cdp/execute", command)["identifier"])
+
+    def stop_running(self, script_id: str) -> None:
+        command = {"cmd": "Page.removeScriptToEvaluateOnNewDocument", "params": {"identifier": script_id}}
+        self._ask("POST", "/goog/cdp/execute", command)
 
     def tabs(self) -> list[str]:
         return list(self._ask("GET", "/window/handles"))

@@ -212,10 +212,17 @@ async function submit(form, work) {
 // Handlers by form ID. Other forms use act().
 const formHandlers = new Map([["login", () => logIn(enteredKey)], ["upload", upload]]);
 
+// The second half of a double click can land on the next page, whose button is in the same place. So a page that has
+// just opened signs nothing.
+const DOUBLE_CLICK_MS = 500;
+const pageState = document.documentElement.dataset;
+document.addEventListener("DOMContentLoaded", () => setTimeout(() => delete pageState.justOpened, DOUBLE_CLICK_MS));
+
 document.addEventListener("submit", (event) => {
   const form = event.target;
   if (form.method !== "post") return;
   event.preventDefault();
+  if ("justOpened" in pageState && form.matches("[data-sign], [data-signs-batch], [data-sign-at-once]")) return;
   submit(form, () => (formHandlers.get(form.id) ?? act)(form));
 });
 

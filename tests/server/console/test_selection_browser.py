@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import sqlite3
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 import tomlkit
@@ -14,10 +14,19 @@ from server.console.app import console_app
 from server.endpoints.http_server import bind, serve
 from server.operations.approvals import recheck
 from tests.support.connectors import connected, connector_home
-from tests.support.console.browsing import BROWSER_MARKS, check_page
+from tests.support.console.browsing import BROWSER_MARKS, browsing, check_page
 
 pytestmark = BROWSER_MARKS
 CUSTOMERS = (1, 2, 3, 4)
+APPROVE = ".decide button.main"
+CLICK_AT_ONCE = """
+document.addEventListener("DOMContentLoaded", () => {
+  const button = document.querySelector(".decide button.main");
+  button.click();
+  document.body.dataset.click = button.disabled ? "accepted" : "ignored";
+});
+"""
+"""A further click, on a machine that has shown the next page by then."""
 MARKS = (
     "return [...document.querySelectorAll('.proposals > li')].map((row) => row.querySelector('.outcome')?.textContent)"
 )
@@ -170,3 +179,42 @@ async def test_a_console_that_stops_leaves_a_report_that_outlives_the_session(sh
     for each in tickets[:2]:
         await agent.ended(each)
     assert credits_in(shop) == [5, 5, 0, 0]
+
+
+async def test_a_double_click_approves_one_proposal(shop, agent, tickets, window, authenticator):
+    first, second, third, _ = tickets
+    async with browsing(agent.desk, window) as url:
+        await window.open(f"{url}/approvals/{first['command_id']}")
+        signatures = await asyncio.to_thread(authenticator)
+        script_id = await window.run_in_new_pages(CLICK_AT_ONCE)
+        try:
+            await window.double_click(APPROVE)
+            await window.find(f'[data-click] form[action="/approvals/{second["command_id"]}"]')
+        finally:
+            await window.stop_running(script_id)
+        assert await window.run("return document.body.dataset.click") == "ignored"
+        assert (await agent.settled(first))["state"] == "SUCCESS"
+        assert await asyncio.to_thread(authenticator) == signatures + 1
+        assert credits_in(shop) == [5, 0, 0, 0]
+
+        await window.press(APPROVE)
+        await window.find(f'form[action="/approvals/{third["command_id"]}"]')
+        assert (await agent.settled(second))["state"] == "SUCCESS"
+        assert credits_in(shop) == [5, 5, 0, 0]
+
+
+async def test_select_all_leaves_out_a_row_that_was_withdrawn(shop, agent, tickets, console, window):
+    withdrawn, *others = tickets
+    assert (await agent.propose_undo(withdrawn))["done"]
+    await window.find(".gone :checked")
+    assert "decided or changed meanwhile" in await window.text("#selection-note")
+    await window.press("#select-all")
+    await window.press("#select-all")
+    assert await window.text("#approve-selection") == "Approve 3"
+    assert await window.run("return document.getElementById('selection-note').hidden")
+
+    console.after_step = AsyncMock(return_value=True)
+    await window.press("#approve-selection")
+    assert "Approved 3 of 3" in await window.text(".told")
+    assert [(await agent.settled(each))["state"] for each in others] == ["SUCCESS"] * 3
+    assert credits_in(shop) == [0, 5, 5, 5]
