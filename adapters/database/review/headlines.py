@@ -193,6 +193,8 @@ class _Rows:
             groups = sorted(column.groups().items(), key=lambda item: -item[1].count)
             if name not in readable_columns(self._table) or (len(groups) > 1 and len(self._rows) <= _RULE_ROWS_MIN):
                 continue
+            if groups[0][0] is None and len(groups) == 1:  # the values of the first rows say more
+                continue
             texts = [self._rule_text(name, rule, group) for rule, group in groups]
             if len(groups) > 1 and self._patterns.all.count > len(self._rows) * self._is_sample:
                 texts = [f"{text} ({group.count:,})" for text, (_, group) in zip(texts, groups, strict=True)]
@@ -206,9 +208,12 @@ class _Rows:
 
     def _rule_text(self, name: str, rule: Rule | None, group: Group) -> str:
         example = group.examples[0]
-        if rule is not None and rule.kind == "value" and (text := self._value(name, example.row)):
+        if rule is None:
+            texts = [self._value(name, each.row) or "…" for each in group.examples[:_NAMES_MAX]]
+            return " / ".join(texts) + (" / …" if group.count > len(texts) else "")
+        if rule.kind == "value" and (text := self._value(name, example.row)):
             return text
-        if self._key_of(name) and rule is not None and rule.kind in ("amount", "percent"):  # IDs are no quantities
+        if self._key_of(name) and rule.kind in ("amount", "percent"):  # IDs are no quantities
             names = list(dict.fromkeys(self._value(name, row) for row in self._new_rows))
             return ", ".join(names) if all(names) and len(names) <= _NAMES_MAX else "various"
         text = describe_rule(rule, name, group, self._relatives.labels)
@@ -349,12 +354,14 @@ class _OneRow(_Rows):
 
     @cached_property
     def _distinction(self) -> list[_Fact]:
-        """The first value in which the row differs from its siblings. A row without a name is known by its date."""
+        """The first value that tells the row from its siblings, or its key. A row without a name has its date."""
         row = self._rows[0]
         if self._action == "insert":
             return []
         if self._siblings:
             names = [name for name in self._columns if all(each.get(name) != row.get(name) for each in self._siblings)]
+            if not names and name_columns(self._table, row):
+                return [(name, self._text(name, row)) for name in self._table.visible_key]
         elif not self._relatives.labels.page_label(self._table, row):
             names = [name for name, kind in self._columns.items() if kind is Kind.DATE]
         else:

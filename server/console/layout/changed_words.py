@@ -13,12 +13,15 @@ from server.operations.approvals.diff import CONTINUED
 from server.operations.approvals.html_text import readable_lines
 
 VALUE_CHARS_MAX: Final = 48
-_WHOLE_CHARS_MAX: Final = 30
+"""About how much of one text a line has room for."""
+SENT_CHARS_MAX: Final = 400
+"""How much of one text the browser gets. `row_fit.js` cuts it to the width of the screen."""
 _CONTEXT_CHARS: Final = 14
 _COMPARED_CHARS_MAX: Final = 600
 _PASSAGES_MAX: Final = 5
 _BLOCK_END: Final = re.compile(r"\n|(?<=</p>)|(?<=</li>)")
 _STORED_PICTURE: Final = re.compile(r"artifact://[\w/]+")
+_UNUSUAL_SPACES: Final = re.compile(r"^ +| +$| {2,}")
 _FIELD_NAME: Final = re.compile(r'([^\s:"]{1,60}): ')
 
 
@@ -31,18 +34,24 @@ class _Passage(NamedTuple):
 
 
 class RowValue(NamedTuple):
-    """A part of a row's second line. `plain` is unchanged text before the change, or a value that has no old one."""
+    """A part of a row's second line. `plain` is unchanged text before the change, or a value that has no old one.
+
+    `owner` names its object among several. A note is an unchanged value, which fills spare room.
+    """
 
     name: str = ""
     old: str = ""
     new: str = ""
     plain: str = ""
     is_loss: bool = False
+    owner: str = ""
+    is_note: bool = False
 
     @property
     def width(self) -> int:
         """About how many characters it takes, with its gaps."""
-        return sum(len(text) + 2 for text in self[:4] if text) + 1
+        lengths = [len(text) for text in (self.owner, self.name, self.plain, self.old, self.new) if text]
+        return sum((length if self.is_note else min(length, VALUE_CHARS_MAX)) + 2 for length in lengths) + 1
 
 
 def cut_text(text: str, chars_max: int) -> str:
@@ -50,7 +59,7 @@ def cut_text(text: str, chars_max: int) -> str:
     return text if len(text) <= chars_max else f"{text[: chars_max - 1]}…"
 
 
-def cut_middle(text: str, chars_max: int = VALUE_CHARS_MAX) -> str:
+def cut_middle(text: str, chars_max: int = SENT_CHARS_MAX) -> str:
     """Keep both ends, because paths and URLs differ at either."""
     half = chars_max // 2
     return text if len(text) <= chars_max else f"{text[: half - 1]}…{text[-half:]}"
@@ -60,12 +69,12 @@ def _common_length(old: str, new: str) -> int:
     return sum(takewhile(bool, map(str.__eq__, old, new)))
 
 
-def around_difference(old: str, new: str) -> tuple[str, str]:
-    """Cut both values so that they start just before their first difference."""
+def around_difference(old: str, new: str, chars_max: int = SENT_CHARS_MAX) -> tuple[str, str]:
+    """Cut long values so that they start just before their first difference."""
     start = _common_length(old, new) - _CONTEXT_CHARS
-    if start > 1 and max(len(old), len(new)) > _WHOLE_CHARS_MAX:
+    if start > 1 and max(len(old), len(new)) > chars_max:
         old, new = f"…{old[start:]}", f"…{new[start:]}"
-    return cut_text(old, VALUE_CHARS_MAX), cut_text(new, VALUE_CHARS_MAX)
+    return cut_text(old, chars_max), cut_text(new, chars_max)
 
 
 def changed_value(name: str, old: str, new: str) -> list[RowValue]:
@@ -110,12 +119,28 @@ def _words_of_passages(passages: Sequence[_Passage], *, is_html: bool = False) -
     found = []
     for removed, added, name in ordered[:_PASSAGES_MAX]:
         old, new = (_as_text(lines[:_PASSAGES_MAX], is_html=is_html) for lines in (removed, added))
-        if old == new:
-            old, new = ("↵".join(lines[:_PASSAGES_MAX]) for lines in (removed, added))
-        found += [value._replace(name=name) for value in _changed_words(old, new)]
+        if old != new:
+            values = _changed_words(old, new)
+        else:
+            values = _changed_source(removed[:_PASSAGES_MAX], added[:_PASSAGES_MAX])
+        found += [value._replace(name=name) for value in values]
         found += [RowValue()] * (max(len(removed), len(added)) - _PASSAGES_MAX)
     found.sort(key=lambda value: (not (value.old or value.new), bool(value.new)))
     return found + [RowValue()] * (len(ordered) - _PASSAGES_MAX)
+
+
+def _changed_source(removed: Sequence[str], added: Sequence[str]) -> Iterator[RowValue]:
+    """These lines read the same. If only their spaces differ, they are shown whole, because a space names no place."""
+    if [line.split() for line in removed] != [line.split() for line in added]:
+        yield from _changed_words("↵".join(removed), "↵".join(added))
+        return
+    for old, new in zip(removed, added, strict=True):
+        if old != new:
+            yield RowValue("", *around_difference(_with_visible_spaces(old), _with_visible_spaces(new)))
+
+
+def _with_visible_spaces(line: str) -> str:
+    return _UNUSUAL_SPACES.sub(lambda found: "␣" * len(found[0]), line)
 
 
 def _as_text(lines: Sequence[str], *, is_html: bool) -> str:

@@ -7,7 +7,7 @@ from typing import Final
 
 from execution.core.calls.wording import WordedChange
 from server.console.layout.change import Change, Diff, DiffLine
-from server.console.layout.changed_words import around_difference, cut_middle, cut_text
+from server.console.layout.changed_words import VALUE_CHARS_MAX, around_difference, cut_middle, cut_text
 from server.console.layout.field_tables import Cell, FieldTable, ObjectDiff
 from server.console.layout.word_diff import DiffSpan
 from server.operations.approvals.argument_layout import ArgumentBlock
@@ -43,7 +43,7 @@ def _table(table: FieldTable) -> FieldTable:
 
 def _object(found: ObjectDiff) -> ObjectDiff:
     fields = {
-        name: Cell(*around_difference(*cell)) if max(map(len, cell)) > _CHARS_MAX else cell
+        name: Cell(*around_difference(*cell, VALUE_CHARS_MAX)) if max(map(len, cell)) > _CHARS_MAX else cell
         for name, cell in (found.fields or {}).items()
     }
     return replace(found, fields=fields)

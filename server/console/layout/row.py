@@ -26,6 +26,9 @@ from server.operations.approvals.summaries.plan_summary import PlanSummary
 _WIDE_CHARS_MAX: Final = 135
 _NARROW_CHARS_MAX: Final = 46
 _NOTE_CHARS_MAX: Final = 70
+_NARROW_LINES: Final = 2
+_OWNED_LINES: Final = 3
+"""On a narrow screen, each of three objects can have a line for its values."""
 _FLAG_CHARS_MAX: Final = 56
 _OPENING_CHARS_MAX: Final = 1_000
 _SUBJECTS_MAX: Final = 3
@@ -67,14 +70,30 @@ class Row:
         values = [value for value in self.values if any(value)]
         if len(values) == len(self.values):
             for name, text in self.notes:
-                note = RowValue(name, plain=cut_text(text, _NOTE_CHARS_MAX))
+                note = RowValue(name, plain=cut_text(text, _NOTE_CHARS_MAX), is_note=True)
                 if sum(value.width for value in (*values, note)) <= _WIDE_CHARS_MAX:
                     values.append(note)
-        widths = list(accumulate(value.width for value in values))
-        wide, narrow = (max(sum(each <= room for each in widths), 1) for room in (_WIDE_CHARS_MAX, _NARROW_CHARS_MAX))
+        narrow = _narrow_count(values)
+        widths = accumulate(value.width for value in values)
+        wide = max(sum(width <= _WIDE_CHARS_MAX for width in widths), narrow)
         changes = sum(map(any, self.values))
         omitted, narrow_omitted = (len(self.values) - min(count, changes) for count in (wide, narrow))
         return Line(values[:wide], narrow, omitted, narrow_omitted)
+
+
+def _narrow_count(values: Sequence[RowValue]) -> int:
+    """Count the values that fit the lines of a narrow screen. A note starts no line."""
+    lines_max = _OWNED_LINES if any(value.owner for value in values) else _NARROW_LINES
+    lines = 1
+    used = 0
+    for index, value in enumerate(values):
+        if used and used + value.width > _NARROW_CHARS_MAX:
+            if value.is_note or lines == lines_max:
+                return index
+            lines += 1
+            used = 0
+        used += value.width
+    return len(values)
 
 
 def row_of_call(shown: CustomApprovalScreen, change: Change, summary: CallSummary, risks: Sequence[Risk]) -> Row:
@@ -153,6 +172,7 @@ def _worded_subjects(wording: Sequence[WordedChange]) -> list[Subject]:
 
 def _row(subjects: Sequence[Subject], flag: Flag | None) -> Row:
     """The flags for which there is no room become the first facts."""
+    subjects = [each.in_shared_folder() for each in subjects]
     flags = [each.flag for each in subjects if each.flag]
     if flag is None and flags:
         flag = Flag(flags.pop(0))

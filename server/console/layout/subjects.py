@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain, takewhile
 from typing import Final
 
 from execution.core.calls import changes as signed
@@ -15,6 +17,7 @@ from execution.text.plurals import plural
 from execution.views.results.change_lists import Repeats, repeated_edits
 from server.console.layout.change import Change, Diff
 from server.console.layout.changed_words import (
+    SENT_CHARS_MAX,
     VALUE_CHARS_MAX,
     RowValue,
     changed_value,
@@ -36,7 +39,6 @@ _VERBS: Final = {
 _EDIT: Final = _VERBS[ChangeAction.CHANGE]
 _NAMED_MAX: Final = 3
 _FACTS_MAX: Final = 3
-_NAME_CHARS_MAX: Final = 60
 _DIFFS_MAX: Final = 3
 _LACKING: Final = ("", "null")
 """A headline's field that a new object lacks. It comes first, because the title will not mention it."""
@@ -84,10 +86,23 @@ class Subject:
 
     @property
     def examples(self) -> str:
-        """The names of a few objects, or the one that they share."""
-        if self.count == 1:
+        """The names of a few objects, or the one that they share. Empty if the values name them all."""
+        if self.count in (1, len({value.owner for value in self.values if value.owner})):
             return ""
         return ", ".join(self.names[:_NAMED_MAX]) + (", …" if len(self.names) > _NAMED_MAX else "")
+
+    def in_shared_folder(self) -> Subject:
+        """Say the folder of several paths once, among the facts, which leaves room for the names of the files."""
+        levels = zip(*(name.rstrip("/").split("/")[:-1] for name in self.names), strict=False)
+        folder = "".join(f"{level[0]}/" for level in takewhile(lambda level: len(set(level)) == 1, levels))
+        if len(self.names) == 1 or not folder.strip("/") or not self.verb:
+            return self
+        return replace(
+            self,
+            names=[name.removeprefix(folder) for name in self.names],
+            facts=[("in", folder), *self.facts],
+            values=[value._replace(owner=value.owner.removeprefix(folder)) for value in self.values],
+        )
 
 
 def subjects_of(listed: ChangeList, change: Change | None, title: str) -> list[Subject]:
@@ -144,10 +159,25 @@ def _joined(group: Sequence[Subject], *, is_counted: bool) -> Subject:
         names=names if all(each.names for each in group) else (),
         flag=next(filter(None, (each.flag for each in group)), ""),
         facts=[fact for fact in first.facts if all(fact in each.facts for each in group)],
-        values=list(dict.fromkeys(value for each in group for value in (*each.parents, *each.values))),
+        values=_joined_values(group),
         parents=(),
         notes=(),
     )
+
+
+def _joined_values(group: Sequence[Subject]) -> list[RowValue]:
+    """Edits that differ say whose they are. The fields of many objects need not, because their names explain them."""
+    own = [[*each.parents, *each.values] for each in group]
+    are_alike = all(values == own[0] for values in own) or all(each.names == group[0].names for each in group)
+    if group[0].verb != _EDIT or are_alike:
+        return list(dict.fromkeys(chain.from_iterable(own)))
+    owned = []
+    for each, values in zip(group, own, strict=True):
+        owner = each.names[0] if len(each.names) == 1 else ""
+        for value in values:
+            needs_owner = any(value) and not value.owner and (len(group) <= _NAMED_MAX or not value.name)
+            owned.append(value._replace(owner=owner) if needs_owner else value)
+    return list(dict.fromkeys(owned))
 
 
 def _groups(listed: ChangeList) -> Iterator[list[signed.Change]]:
@@ -193,15 +223,14 @@ def _subject(entries: Sequence[signed.Change], change: Change | None, title: str
         facts = [(name, cut_text(text, VALUE_CHARS_MAX)) for name, text in unnamed_context(first).items()][:_FACTS_MAX]
     names = [headline.name] if headline.name else []
     if first.headline and not names and count == 1:
-        found = _LABEL.match(first.name.removeprefix(f"{headline.noun} "))
-        names = [found[2] or found[1]] if found else []
+        names = [_label(first.name.removeprefix(f"{headline.noun} "))]
     elif first.headline is None:
         names = [(each.full_name or each.name).removeprefix(f"{headline.noun} ") for each in entries if each.count == 1]
     return Subject(
         verb=_VERBS[first.action],
         noun="" if headline.noun == PLAIN_KIND and count == 1 else headline.noun,
         count=count,
-        names=[cut_middle(_STATED_LENGTH.sub("", name), _NAME_CHARS_MAX) for name in names if name != "(new)"],
+        names=[cut_middle(_STATED_LENGTH.sub("", name)) for name in names if name != "(new)"],
         flag=headline.flag,
         facts=facts,
         values=values,
@@ -228,17 +257,65 @@ def _values(entries: Sequence[signed.Change], headline: Headline, change: Change
     own = set(map(id, entries))
     tables = [part for part in change.parts if isinstance(part, FieldTable)]
     objects = [each for table in tables for each in table.objects if id(each.listed) in own]
+    count = max(headline.count, sum(entry.count for entry in entries))
+    if first.action is ChangeAction.CHANGE and len(objects) > 1 and count <= _NAMED_MAX:
+        return list(_values_of_each(objects, headline))
     if objects:
         return list(_field_values(objects, first, headline))
     diffs = [part for part in change.parts if isinstance(part, Diff)]
     named = [part for part in diffs if any(each.name and each.name in part.heading for each in entries[:_DIFFS_MAX])]
-    words = [value for part in (named or ([] if tables else diffs))[:_DIFFS_MAX] for value in words_of_diff(part.lines)]
+    words = list(_diff_values(named or ([] if tables else diffs), entries))
     if first.action is ChangeAction.UNKNOWN:
         return [*words, *argument_values(change)]
     given = _given_values(headline)
     if given and headline.count > 1:
         return given
     return [*given, *words] or ([] if first.headline else argument_values(change))
+
+
+def _diff_values(diffs: Sequence[Diff], entries: Sequence[signed.Change]) -> Iterator[RowValue]:
+    """Among several objects, the changed words say whose they are."""
+    names = [each.name for each in entries] if len(entries) > 1 else []
+    for diff in diffs[:_DIFFS_MAX]:
+        owner = max((name for name in names if diff.heading.endswith(f" {name}")), key=len, default="")
+        for value in words_of_diff(diff.lines):
+            yield value._replace(owner=cut_middle(owner)) if any(value) else value
+
+
+def _values_of_each(objects: Sequence[ObjectDiff], headline: Headline) -> Iterator[RowValue]:
+    """A few objects show each old and new value. What is the same in all of them is shown once."""
+    owners = _owners(objects, headline)
+    for name in dict.fromkeys(name for each in objects for name in each.fields or ()):
+        own = [_own_values(each, name) for each in objects]
+        if all(values == own[0] for values in own):
+            yield from own[0]
+            continue
+        for owner, values in zip(owners, own, strict=True):
+            yield from (value._replace(owner=owner) for value in values)
+
+
+def _own_values(found: ObjectDiff, name: str) -> list[RowValue]:
+    cell = (found.fields or {}).get(name)
+    if cell is None or name in found.listed.minor_fields:
+        return []
+    return _cell_values(name, cell, found.listed.value_notes)
+
+
+def _owners(objects: Sequence[ObjectDiff], headline: Headline) -> list[str]:
+    """Return the label of each object, with its key if another has the same label. One object needs none."""
+    names = [each.listed.name.removeprefix(f"{headline.noun} ") for each in objects]
+    distinct = set(names)
+    if len(distinct) == 1:
+        return [""] * len(names)
+    labels = {name: _label(name) if objects[0].listed.kind == "row" else name for name in distinct}
+    uses = Counter(labels.values())
+    return [cut_middle(labels[name] if uses[labels[name]] == 1 else name) for name in names]
+
+
+def _label(name: str) -> str:
+    """Return the label in a row's name, or else its key."""
+    found = _LABEL.match(name)
+    return (found[2] or found[1]) if found else name
 
 
 def _field_values(objects: Sequence[ObjectDiff], first: signed.Change, headline: Headline) -> Iterator[RowValue]:
@@ -264,7 +341,7 @@ def _field_values(objects: Sequence[ObjectDiff], first: signed.Change, headline:
             for index, cell in enumerate(cells):
                 yield from _cell_values("" if index else name, cell, {}) if index < _NAMED_MAX else [RowValue()]
         else:
-            texts = [cut_text(_unquoted(cell.after), VALUE_CHARS_MAX // 2) for cell in cells[: _NAMED_MAX + 1]]
+            texts = [cut_middle(_unquoted(cell.after), VALUE_CHARS_MAX) for cell in cells[: _NAMED_MAX + 1]]
             yield RowValue(name, new=", ".join(texts) + (", …" if len(cells) > len(texts) else ""))
 
 
@@ -296,7 +373,14 @@ def argument_values(change: Change) -> list[RowValue]:
         values.append(RowValue(name, plain=cut_middle(_unquoted(text)) + quote))
     for part in change.parts:
         if isinstance(part, ArgumentBlock) and part.lines:
-            values.append(RowValue(part.path, plain=cut_text(" ".join(part.lines[:_NAMED_MAX]), 2 * VALUE_CHARS_MAX)))
+            values.append(RowValue(part.path, plain=cut_text(" ".join(part.lines), SENT_CHARS_MAX)))
         elif isinstance(part, ArgumentBlock):
-            values.append(RowValue(part.path, plain=f"{len(part.rows):,} {plural('item', len(part.rows))}"))
+            values.append(RowValue(part.path, plain=_records(part.rows)))
     return values
+
+
+def _records(rows: Sequence[Sequence[str]]) -> str:
+    """Return the values of a few records, or the count of many."""
+    if len(rows) > _NAMED_MAX:
+        return f"{len(rows):,} items…"
+    return cut_text("; ".join(", ".join(_unquoted(cell) for cell in row if cell) for row in rows), SENT_CHARS_MAX)

@@ -17,7 +17,7 @@ def test_a_removal_comes_before_an_earlier_replacement():
 
 
 def test_a_change_of_indentation_is_visible():
-    assert sides(words_of_diff(diff_lines(["-  c: 2", "+    c: 2"]))) == [("", "␣␣")]
+    assert sides(words_of_diff(diff_lines(["-  c: 2", "+    c: 2"]))) == [("␣␣c: 2", "␣␣␣␣c: 2")]
 
 
 def test_a_long_text_shows_its_changed_word_after_its_context():

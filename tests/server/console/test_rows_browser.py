@@ -8,12 +8,15 @@ from tests.support.console.busy_home import KINDS, busy_home
 
 pytestmark = BROWSER_MARKS
 LONG_NAME = "Hubert Blaine Wolfeschlegelsteinhausenbergerdorff of the Northern Marches"
+SCREENS = ((390, 844, 5), (1280, 800, 6))
+"""The width, the height, and how many rows must fit."""
 WHOLE_ROWS = """
 const bottom = document.querySelector('.decide').getBoundingClientRect().top;
 const rows = [...document.querySelectorAll('.proposals > li')];
 return rows.filter((row) => row.getBoundingClientRect().bottom <= bottom).length;
 """
 OVERFLOWS = "const page = document.documentElement; return page.scrollWidth > page.clientWidth"
+LINK_TOPS = "return [...document.querySelectorAll('%s a')].map((link) => link.offsetTop)"
 STATES = """
 return [...document.querySelectorAll('.proposals > li')].slice(0, 3).map((row) =>
   [row.contains(document.activeElement), row.querySelector('.peek').open, row.querySelector('input').checked]);
@@ -27,11 +30,13 @@ async def test_six_rows_fit_a_laptop_and_five_a_phone_and_the_keys_work(tmp_path
         async with home.agent() as agent:
             command_ids = [await home.propose(agent, KINDS[number % 4], number + 1, number + 1) for number in range(20)]
         async with browsing(home.desk, window, "--operator", "olivia") as url:
-            for width, height, count in ((390, 844, 5), (1280, 800, 6)):
+            for width, height, count in SCREENS:
                 await window.resize(width, height)
                 await window.open(url)
                 assert await window.run(WHOLE_ROWS) >= count
                 assert not await window.run(OVERFLOWS)
+                await window.run("document.getElementById('count').textContent = 200")
+                assert len(set(await window.run(LINK_TOPS % ".bar nav"))) == 1
                 await check_page(window, "rows", ".proposals")
 
             await window.press_keys("j jjkx")
@@ -39,3 +44,16 @@ async def test_six_rows_fit_a_laptop_and_five_a_phone_and_the_keys_work(tmp_path
             assert await window.text("#approve-selection") == "Approve 1"
             await window.press_keys("\ue007")  # Enter
             await window.find(f'form[action="/approvals/{command_ids[1]}"]')
+
+            await window.back()
+            await window.find(f"[data-id={command_ids[1]}] > a:focus")
+            await window.press_keys("j")
+            assert [has_focus for has_focus, *_ in await window.run(STATES)] == [False, False, True]
+
+
+async def test_the_tabs_of_the_settings_fit_on_one_line_of_a_phone(tmp_path, window, authenticator):
+    async with busy_home(tmp_path) as home, browsing(home.desk, window, "--operator", "olivia") as url:
+        await window.open(f"{url}/passkeys")
+        await check_page(window, "tabs", ".tabs")
+        assert len(set(await window.run(LINK_TOPS % ".tabs"))) == 1
+        assert not await window.run(OVERFLOWS)
