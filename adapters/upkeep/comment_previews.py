@@ -207,7 +207,7 @@ def _status_change(comment: Comment, old: str, new: str) -> Change:
         action=ChangeAction.CHANGE,
         before={"status": old},
         after={"status": new, **(content if publishes else {})},
-        caution="what commenters wrote becomes public" if publishes else "",
+        caution="approved comments become public" if publishes else "",
         context=post if publishes else {**content, **post},
     )
 

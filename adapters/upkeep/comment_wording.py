@@ -18,7 +18,7 @@ _OUTCOMES: Final = {
     "spam": WordedChange(verb="Mark", noun="comment", result="as spam", notes=(_UNDO_NOTE,)),
     "trash": WordedChange(verb="Move", noun="comment", result="to the trash", notes=(_UNDO_NOTE,)),
 }
-_PRESENT: Final = {"approved": "now public", "spam": "now in spam", "trash": "now in the trash"}
+_PRESENT: Final = {"approved": "public until now", "spam": "spam until now", "trash": "in the trash until now"}
 _HIDDEN_CHARS_MAX: Final = 500
 _QUOTED_CHARS_MAX: Final = 300
 

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, Final
 
-from execution.text.plurals import count_of
+from execution.text.plurals import count_of, list_first
+
+_SUMMED_MAX: Final = 6
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -77,7 +79,7 @@ def parse_wording(stored: Iterable[Mapping[str, Any]]) -> tuple[WordedChange, ..
 
 
 def added_up(wording: Iterable[WordedChange]) -> list[WordedChange]:
-    """Join the outcomes that differ only in their objects."""
+    """Join the outcomes that differ only in their objects, and put removals first."""
     joined: dict[tuple[str, str, str], WordedChange] = {}
     for each in wording:
         key = (each.verb, each.noun, each.result)
@@ -87,7 +89,7 @@ def added_up(wording: Iterable[WordedChange]) -> list[WordedChange]:
             continue
         count = earlier.count + each.count
         joined[key] = replace(earlier, count=count, name="", items=[*earlier.items, *each.items])
-    return list(joined.values())
+    return sorted(joined.values(), key=lambda each: not each.is_removal)
 
 
 def worded_sum(wording: Iterable[WordedChange]) -> str:
@@ -96,7 +98,7 @@ def worded_sum(wording: Iterable[WordedChange]) -> str:
     if not headings:
         return ""
     later = [f"{text[:1].lower()}{text[1:]}" for text in headings[1:]]
-    return f"{', '.join([headings[0], *later])}."
+    return f"{list_first([headings[0], *later], _SUMMED_MAX)}."
 
 
 def notes_in(wording: Iterable[WordedChange]) -> set[str]:

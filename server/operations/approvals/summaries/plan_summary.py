@@ -84,7 +84,7 @@ def summarize_plan(calls: Sequence[CallView]) -> PlanSummary:
         is_undo=is_undo(calls),
         highlights=plan_highlights(calls, folder),
         lines=[*_summary_lines(others, folder), *(line for call in worded for line in _worded_lines(call))],
-        folder=folder,
+        folder=folder if others else "",
         targets=list(dict.fromkeys(filter(None, (changes_of(call).target for call in calls)))),
         comparisons=compare_calls(calls),
     )
