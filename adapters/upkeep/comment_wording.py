@@ -16,7 +16,7 @@ _OUTCOMES: Final = {
     "approved": WordedChange(verb="Publish", noun="comment", notes=(MAIL_NOTE,)),
     "pending": WordedChange(verb="Hold", noun="comment", result="for moderation"),
     "spam": WordedChange(verb="Mark", noun="comment", result="as spam", notes=(_UNDO_NOTE,)),
-    "trash": WordedChange(verb="Move", noun="comment", result="to the trash", notes=(_UNDO_NOTE,)),
+    "trash": WordedChange(verb="Trash", noun="comment", notes=(_UNDO_NOTE,)),
 }
 _PRESENT: Final = {"approved": "public until now", "spam": "spam until now", "trash": "in the trash until now"}
 _HIDDEN_CHARS_MAX: Final = 500

@@ -24,7 +24,7 @@ async def test_a_mixed_moderation_has_three_counts_and_a_list_of_plain_texts_for
     plan = await agent.plan(
         call(MODERATE, approve=ids[:10], spam=ids[14:25]), call(MODERATE, approve=ids[10:14], trash=ids[25:])
     )
-    counts = r"Publish 14 comments\W+mark 11 comments as spam\W+move 5 comments to the trash"
+    counts = r"Publish 14 comments\W+mark 11 comments as spam\W+trash 5 comments"
     assert len(re.findall(counts, await html_rows(agent))) == 2
     for waiting in (single, plan):
         page = await approval_page(agent, waiting)
