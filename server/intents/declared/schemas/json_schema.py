@@ -68,18 +68,20 @@ class JsonSchema:
 
     def validated(self, value: Any, *, advise: bool = True) -> Any:
         """Return the value unchanged. Raises ValueError, which names the wrong part and can advise an agent."""
-        from jsonschema.exceptions import best_match
         from referencing.exceptions import Unresolvable
+
+        from server.intents.declared.schemas.branches import clearest_error
 
         try:
             checked = self.with_long_integers(value) if self._takes_long_strings else value
-            error = best_match(filter(None, [self._first_error(checked)]))
+            first = self._first_error(checked)
         except re.error:  # a name pattern that Python cannot read is left to the system
             return value
         except RecursionError, Unresolvable, OverflowError:
             raise ValueError("the schema cannot be applied to this value") from None
-        if error is None:
+        if first is None:
             return value
+        error = clearest_error(first)
         path = ".".join(str(part)[:64] for part in error.absolute_path)
         message = error.message.replace(repr(error.instance), "the value", error.validator != "required")
         advice = _DO_NOT_INVENT if advise and error.validator == "required" else ""
