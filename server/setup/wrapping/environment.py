@@ -13,6 +13,7 @@ from server.setup.authoring.workspace import usage_error
 from server.setup.wrapping.source import literal_template, required_variable
 from server.setup.wrapping.url_secrets import has_path_token, is_plain_url
 
+_TYPED_NAME: Final = re.compile(r"[A-Za-z_][\w.-]*", re.ASCII)
 _PLAIN_NAME: Final = re.compile(
     r"LC_\w+|(ALLOW|DISABLE|ENABLE|MAX|MIN)_\w+|(\w+_)?(TZ|TIMEZONE|TIME_ZONE|LANG|LANGUAGE|LOCALE|ENCODING|ENV"
     r"|ENVIRONMENT|STAGE|MODE|DEBUG|VERBOSE|LEVEL|REGION|PROFILE|PORT|HOST|TIMEOUT|VERSION|FORMAT|TRANSPORT|ENABLED"
@@ -25,11 +26,17 @@ _HOLDS_SECRET: Final = re.compile(r"://[^/\s]*@|(?i:^bearer )")
 _JSON_MEMBER: Final = re.compile(r'"([\w.-]+)\\*"\s*:\s*\\*"([^"]+)"')
 
 
-def sort_variables(given: Sequence[str], secret_values: Collection[str] = ()) -> tuple[dict[str, str], dict[str, str]]:
-    """Return the plain and the secret values of `--env NAME` and `--env NAME=VALUE`. Raises CommandFailed."""
+def sort_variables(
+    given: Sequence[str], secret_values: Collection[str] = (), *, is_moved: bool = False
+) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the plain and the secret values of `--env NAME` and `--env NAME=VALUE`. Raises CommandFailed.
+
+    `is_moved`: they come from a client's entry, so any name is meant as one. A strange name on the command line is more
+    likely a value that the shell has expanded, and must not be saved or shown.
+    """
     plain, secret = dict[str, str](), dict[str, str]()
     for name, (equals, value) in {each.partition("=")[0]: each.partition("=")[1:] for each in given}.items():
-        if not equals or not (name.isidentifier() and name.isascii()):
+        if not equals or not (is_moved or _TYPED_NAME.fullmatch(name)):
             value = required_variable(name)
         is_plain = not looks_secret(name, value) if equals else is_plain_setting(name, value)
         is_plain = is_plain and not has_path_token(value) and not any(each in value for each in secret_values)

@@ -84,7 +84,7 @@ def source_from_command(
     `kept` has the settings of an earlier run that the server still gets, here and below.
     """
     program = _find_program(command[0])
-    plain, values = sort_variables(env, secret_values)
+    plain, values = sort_variables(env, secret_values, is_moved=is_moved)
     known = recognize(command, {**kept.connection.env, **plain, **values})
     words = [program, *(with_absolute_paths(known.command) if directory else known.command[1:])]
     templates, in_arguments = argument_templates(words, secret_values)

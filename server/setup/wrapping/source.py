@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -123,7 +124,10 @@ def required_variable(name: str) -> str:
 
 def secret_key(variable_name: str) -> str:
     """Return the key under which a variable's value is saved. The prefix avoids the keys that Remit reserves."""
-    return f"env_{variable_name.lower()}"
+    spelled = re.sub(r"\W", "_", variable_name, flags=re.ASCII)
+    if spelled != variable_name:  # `a-b` and `a.b` must not share a key
+        spelled += "_" + hashlib.sha256(variable_name.encode(errors="replace")).hexdigest()[:8]
+    return f"env_{spelled.lower()}"
 
 
 def literal_template(text: str) -> str:

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import sys
 import tomllib
 
 import pytest
@@ -77,3 +78,31 @@ def test_an_entry_with_its_own_folder_gets_no_note_about_it(account, monkeypatch
     account.add_server("codex", 'cwd = "TOP/project"\n')
     screen = default_screen(account, monkeypatch, "codex")
     assert ("working folder" in screen, "timeout" in screen, "elicitation" in screen) == (False, False, True)
+
+
+async def test_variables_that_no_shell_could_export_reach_the_server_and_return_to_the_client(account):
+    variables = {
+        "billing-tools": "invoices",
+        "api-token": "first-secret-value",
+        "api.token": "second-secret-value",
+        "api_token": "third-secret-value",
+        "2nd Größe": "large",
+    }
+    seen = account.top / "seen.json"
+    recorder = (
+        f"import json, os, sys; open({str(seen)!r}, 'w').write(json.dumps(dict(os.environ))); "
+        "os.execv(sys.argv[1], sys.argv[1:])"
+    )
+    entry = {"command": sys.executable, "args": ["-c", recorder, *account.upstream.command], "env": variables}
+    account.write({"~/.claude.json": {"mcpServers": {"web": entry}}})
+    result = await asyncio.to_thread(account.move, "claude-code")
+    assert result["status"] == "moved", result
+    assert "secret-value" not in (account.desk.home / "intents/web.toml").read_text()
+
+    seen.unlink()
+    async with serving(account.desk) as agent:
+        await agent.run("web_save", {})
+    assert variables.items() <= json.loads(seen.read_text()).items()
+
+    assert (await account.desk.asks("unwrap", "web", "--yes")).code == 0
+    assert json.loads((account.top / "anna/.claude.json").read_text())["mcpServers"]["web"] == entry
