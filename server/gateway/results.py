@@ -144,10 +144,12 @@ class CommandLine(ResultModel):
     """One command in a list."""
 
     command_id: str
-    kind: str | None = Field(default=None, description="set if the object is not an article")
-    article: str = Field(description="the object's ID")
+    kind: str | None = Field(default=None, description="set, with object_id and place, if it is not an article")
+    object_id: str | None = None
+    place: str | None = None
+    article: str | None = None
+    site: str | None = None
     version: int
-    site: str
     state: str
     done: bool
     live: bool
@@ -529,12 +531,15 @@ def untrusted_fields(view: CommandView, *, is_for_operator: bool = False) -> dic
 
 def command_list_entry(view: CommandView) -> CommandLine:
     """Build a command's entry in a list."""
+    is_article = view.shown_kind is None
     return CommandLine(
         command_id=view.command_id,
         kind=view.shown_kind,
-        article=view.object_id,
+        object_id=None if is_article else view.object_id,
+        place=None if is_article else view.site,
+        article=view.object_id if is_article else None,
+        site=view.site if is_article else None,
         version=view.object_version,
-        site=view.site,
         state=view.state,
         done=view.done,
         live=view.live,
