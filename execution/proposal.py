@@ -367,17 +367,20 @@ class SystemMessage:
     """An excerpt of what an external system said about a step. It is untrusted text.
 
     for_operator: a further part that agents never get.
+    agent_advice: the end of `text` that instructs the agent, and that people do not get.
     """
 
     step: str
     code: str
     text: str
     for_operator: str = ""
+    agent_advice: str = ""
 
     @property
     def whole_text(self) -> str:
         """The text for operators."""
-        return f"{self.text} {self.for_operator}" if self.for_operator else self.text
+        fact = self.text.removesuffix(self.agent_advice)
+        return f"{fact} {self.for_operator}" if self.for_operator else fact
 
     def document(self, *, is_for_operator: bool = False) -> dict[str, str]:
         """Return the JSON representation."""

@@ -17,6 +17,7 @@ from execution.core.calls.changes import ChangeList
 from execution.core.calls.check_fields import PreviewData
 from execution.core.command import Command
 from execution.core.outcomes import Receipt
+from execution.text.phrases import with_agent_advice
 
 OUTSIDE_ACCESS: Final = ErrorCode.OUTSIDE_ACCESS
 TABLES_FACT: Final = "tables"
@@ -44,14 +45,21 @@ def token_tables(details: Iterable[Mapping[str, Any]]) -> dict[str, list[str]]:
 def limit_problem(
     system: str, of_token: Mapping[str, list[str]], of_person: AccessLimits, checks: Iterable[Receipt], now_s: int
 ) -> str | None:
-    """Return why the write may not be made, in words for its agent, or None. `checks` include its preview."""
+    """Return why the write may not be made, with advice for its agent, or None. `checks` include its preview."""
+    problem = _exceeded_limit(system, of_token, of_person, checks, now_s)
+    return problem and with_agent_advice(problem, _NO_WORKAROUND)
+
+
+def _exceeded_limit(
+    system: str, of_token: Mapping[str, list[str]], of_person: AccessLimits, checks: Iterable[Receipt], now_s: int
+) -> str | None:
     if of_person.has_ended(now_s):
-        return f"The access of this agent's person has ended. {_NO_WORKAROUND}"
+        return "The access of this agent's person has ended."
     allowed = common_names(tuple(of_token[system]) if system in of_token else None, of_person.tables_of(system))
     if allowed is None:
         return None
     if not allowed:
-        return f"This access no longer allows changes to {system}. {_NO_WORKAROUND}"
+        return f"This access no longer allows changes to {system}."
     previews = (PreviewData.of(each.data) for each in checks)
     problem = _preview_problem(allowed, next((each for each in previews if each.facts_json is not None), PreviewData()))
     return problem and f"This access may change only these tables of {system}: {', '.join(allowed)}. {problem}"
@@ -64,16 +72,16 @@ def _preview_problem(allowed: tuple[str, ...], preview: PreviewData) -> str | No
     except KeyError, ValueError:  # masking a secret can break the JSON
         tables = None
     if not isinstance(tables, list):
-        return f"Remit cannot tell which tables the call would change. {_NO_WORKAROUND}"
+        return "Remit cannot tell which tables the call would change."
     if outside := [name for name in tables if name not in allowed]:
-        return f"The call would change {', '.join(outside)}, directly or through a cascade. {_NO_WORKAROUND}"
+        return f"The call would change {', '.join(outside)}, directly or through a cascade."
     if outside := [name for name in changes.reach or () if name not in allowed]:
         return (
             f"The call's triggers can change {', '.join(outside)}, which an administrator would have to allow too. "
-            f"{changes.unlisted} {_NO_WORKAROUND}"
+            f"{changes.unlisted}"
         )
     is_bounded = changes.is_complete or changes.reach is not None
     if not is_bounded or preview.is_unseen:
         cause = changes.unlisted or "Remit cannot list all of its changes."
-        return f"The call could change other tables too. {cause} {_NO_WORKAROUND}"
+        return f"The call could change other tables too. {cause}"
     return None

@@ -15,7 +15,16 @@ from execution.core.command import Approval, Attempt, Command, SagaState, parse_
 from execution.core.decisions.decide import StepDecision, StepState
 from execution.core.decisions.duplicates import is_duplicate_object
 from execution.core.decisions.outage import attempts_lost_to_outage, outage_s
-from execution.core.definition import Action, ApprovalGate, CheckGate, OnRefused, P, SagaDefinition, StepDefinition
+from execution.core.definition import (
+    AGENT_ADVICE,
+    Action,
+    ApprovalGate,
+    CheckGate,
+    OnRefused,
+    P,
+    SagaDefinition,
+    StepDefinition,
+)
 from execution.core.events import FactType, canonical
 from execution.core.frozen import fast_replace
 from execution.core.left_unknown import is_pivot_left_unknown
@@ -55,6 +64,7 @@ from execution.core.states import (
 from execution.core.stop_here import is_stopping
 from execution.core.transitions import Trigger
 from execution.core.unit_of_work import UnitOfWork
+from execution.text.phrases import agent_advice_of
 
 RULED_ABSENT: Final = ErrorCode.RULED_ABSENT
 """The code of an attempt that an operator ruled to have had no effect."""
@@ -232,6 +242,8 @@ def record_message(draft: UnitOfWork, command_id: str, outcome: object, *, of_wr
         body = {"code": getattr(outcome, "code", ""), "system_code": outcome.system_code, "text": outcome.message}
         if outcome.for_operator:
             body["for_operator"] = outcome.for_operator
+        if advice := agent_advice_of(outcome.message):
+            body[AGENT_ADVICE] = advice
         draft.attach(command_id, AttachmentKind.WRITE_MESSAGE if of_write else AttachmentKind.READ_MESSAGE, body)
 
 

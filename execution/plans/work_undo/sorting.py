@@ -38,6 +38,7 @@ from execution.plans.preview import DAMAGED, CallPreviewer, CallRefusal, Preview
 from execution.plans.work_undo.later_writes import WrittenFields
 from execution.store.commands.groups import load_document, load_documents
 from execution.store.connection import Connection
+from execution.text.phrases import for_people
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,7 +172,7 @@ class _Sorter:
 
 
 def _refused(write: AgentWrite, found: CallRefusal | CannotTell, notes: UndoNotes) -> Stay:
-    detail = found.message or (found.detail if isinstance(found, CallRefusal) else "")
+    detail = str(for_people(found.message)) or (found.detail if isinstance(found, CallRefusal) else "")
     if found.code == CHANGED_SINCE:
         return Stay(write, StayReason.EDITED, detail, values=tuple(notes.edits))
     return Stay(write, StayReason.REFUSED, detail or f"The check of its undo ended with {found.code}.")

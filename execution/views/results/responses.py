@@ -18,6 +18,7 @@ from execution.core.calls.media import split_media
 from execution.core.calls.read_back import NEW_KEYS
 from execution.core.calls.tools import ELICITATION, TOOL_ERROR, has_tool_error
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
+from execution.core.definition import AGENT_ADVICE
 from execution.core.identity import BusinessKey, marker
 from execution.core.states import CommandKind, CompensationState, State
 from execution.proposal import SystemMessage
@@ -98,6 +99,7 @@ def _step_messages(conn: Connection, row: Command, newest: Mapping[tuple[str, st
             code=each["system_code"] or each["code"],
             text=each["text"],
             for_operator=each.get("for_operator", ""),
+            agent_advice=each.get(AGENT_ADVICE, ""),
         )
 
 

@@ -101,7 +101,7 @@ def undo(
             await _wait_for_page(at, own)
         view = await find_status(at, own)
         if rows and view.done and not view.has_succeeded:
-            reason = " ".join(each.text for each in view.messages) or view.titled_message
+            reason = " ".join(each.whole_text for each in view.messages) or view.titled_message
             fix = f"See the command's rows with `remit status {proposed.undoes}`."
             raise CommandFailed(view.error_code or ErrorCode.NOT_UNDOABLE, f"Nothing was undone. {reason}", fix)
         if view.done:

@@ -185,3 +185,20 @@ async def test_the_systems_key_limits_approvals_like_the_earlier_keys(team):
     settings = load_config(team.desk.home).settings
     for name in ("ben", "carla"):
         assert [may_approve(settings, name, f"{each}.sql", "default") for each in ("shop", "crm")] == [False, True]
+
+
+@pytest.mark.parametrize("as_plan", [False, True])
+async def test_only_the_agent_is_told_not_to_look_for_a_workaround(team, as_plan):
+    agent, _, _ = await limited_agent(team, "clerk", "--table", "invoice")
+    if as_plan:
+        status = await agent.plan(call("shop_sql", **rename("x")), call("shop_sql", **rename("y", 2)))
+    else:
+        status = await agent.propose("shop_sql", rename("x"))
+    assert "do not look for a workaround" in str(status)
+
+    command_id = status["command_id"]
+    screens = [text(await (await team.console("olivia")).get(f"/commands/{command_id}"))]
+    screens += [(await team.desk.asks(verb, command_id, as_json=False)).stdout for verb in ("status", "why")]
+    assert "would change customer" in screens[0]
+    for screen in screens:
+        assert "workaround" not in screen
