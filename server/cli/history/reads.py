@@ -60,7 +60,9 @@ def list_reads(
         found = await erasable_read_ids(at, search, agent=principal, place=site)
         if not found:
             raise CommandFailed("not_found", "Nothing was erased: no read has this ID or this text in its arguments.")
-        _confirm_erasure(f"arguments of {pluralize(len(found), 'read')}", yes=yes, as_json=as_json)
+        _confirm_erasure(
+            f"the arguments and results of {pluralize(len(found), 'read')}", "erase", yes=yes, as_json=as_json
+        )
         async with who.attempt(pluralize(len(found), "read"), reason=reason) as by, explain_refusals():
             await erase_files_of_reads(at, found, operator=by, reason=reason)
             await erase_reads(at, found)

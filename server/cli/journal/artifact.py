@@ -189,7 +189,7 @@ def erase(
 
     async def erase_artifact(at: Installation) -> None:
         who, digest = acting_operator(at, operator, OperatorVerb.ARTIFACT_ERASE), await _resolve_reference(at, ref)
-        _confirm_erasure(digest, yes=yes, as_json=as_json)
+        _confirm_erasure(digest, digest[:8], yes=yes, as_json=as_json)
         async with who.attempt(digest, reason=reason) as by, explain_refusals():
             done = await erase_content(at, digest, operator=by, reason=reason)
         data, rest = _finish_erasure(at, done, may_ask=not (yes or as_json))
@@ -199,7 +199,7 @@ def erase(
     async def erase_command_documents(at: Installation) -> None:
         who, saga = acting_operator(at, operator, OperatorVerb.ARTIFACT_ERASE), await saga_of(at, ref)
         found = await at.store.read(lambda conn: erasable_documents(conn, saga))
-        _confirm_erasure(found.root_id, yes=yes, as_json=as_json)
+        _confirm_erasure(found.root_id, found.root_id[:8], yes=yes, as_json=as_json)
         async with who.attempt(found.root_id, reason=reason) as by, explain_refusals():
             done = await erase_command(at, found, operator=by, reason=reason)
         data, rest = _finish_erasure(at, done, may_ask=not (yes or as_json))
@@ -242,7 +242,7 @@ def _offer_to_delete_copies(home: Path) -> None:
                 upgrade_copies.delete_copy(copy)
 
 
-def _confirm_erasure(digest: str, *, yes: bool, as_json: bool) -> None:
+def _confirm_erasure(what: str, confirmation: str, *, yes: bool, as_json: bool) -> None:
     if yes:
         return
     if as_json or not on_terminal():
@@ -252,7 +252,7 @@ def _confirm_erasure(digest: str, *, yes: bool, as_json: bool) -> None:
             "Add --yes to confirm.",
             ExitCode.USAGE,
         )
-    if typer.prompt(f"Erasing {digest} cannot be undone. Type its first eight characters to confirm") != digest[:8]:
+    if typer.prompt(f'Erasing {what} cannot be undone. Type "{confirmation}" to confirm') != confirmation:
         raise CommandFailed("not_confirmed", "Nothing was erased: the erasure was not confirmed.")
 
 
