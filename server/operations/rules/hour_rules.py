@@ -6,8 +6,9 @@ repository or site.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, Final
 
 from execution.core.calls.check_fields import LOCATION_CHECK
@@ -20,6 +21,7 @@ from execution.store.access import authority
 from execution.views.results.change_lists import is_undo
 from server.operations.approvals.approvals import CustomApprovalScreen, RequestScreen
 from server.operations.approvals.plan_screen import PlanApprovalScreen
+from server.operations.approvals.rule_suspension import read_suspensions
 from server.operations.rules.confinement import OPEN_PAGE, Confinement, Unconfined, confinements_of
 from server.operations.rules.fields import _usage_error
 from server.operations.rules.offered_places import may_offer_folder, offered_folders, offered_site
@@ -46,7 +48,10 @@ class _Example:
 
 @dataclass(frozen=True, kw_only=True)
 class ServerOffer:
-    """What one server's rule would cover. `folders` are the choices, innermost first."""
+    """What one server's rule would cover. `folders` are the choices, innermost first.
+
+    `suspended` are the covered tools for which an earlier rejection still suspends every rule after this approval.
+    """
 
     server: str
     place: str
@@ -55,6 +60,12 @@ class ServerOffer:
     folders: Sequence[str] = ()
     repository: str = ""
     site: str = ""
+    suspended: Sequence[str] = ()
+
+    @property
+    def running(self) -> list[str]:
+        """The tools that run without approval as soon as the rule is signed."""
+        return [tool for tool in self.covered if tool not in self.suspended]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -126,15 +137,23 @@ async def hour_offer(at: Installation, shown: RequestScreen, operator: str | Non
         return None
 
     details, _ = await at.store.read(lambda conn: authority.details_and_risk(conn, root.command_id, root.decision_id))
+    suspended = await _suspended_after_approval(at, shown)
     offers = []
     other_systems = []
     for server, examples in by_server.items():
-        offer = _server_offer(at, examples, details, operator) if _is_wrapped(at, server) else None
+        offer = _server_offer(at, examples, details, operator, suspended) if _is_wrapped(at, server) else None
         if offer is None:
             other_systems.append(server)
         else:
             offers.append(offer)
     return HourOffer(shown=shown, servers=offers, other_systems=other_systems) if offers else None
+
+
+async def _suspended_after_approval(at: Installation, shown: RequestScreen) -> set[str]:
+    """Return the agent's suspended tools. A person's approval of a call ends the suspension of its own tool."""
+    suspensions = await at.store.read(partial(read_suspensions, at))
+    approved = {f"{example.server}.{example.tool}" for example in _examples(shown)}
+    return {tool for agent, tool in suspensions if agent == shown.saga.root.principal} - approved
 
 
 def _is_wrapped(at: Installation, server: str) -> bool:
@@ -162,7 +181,7 @@ def _example(intent: str, place: str, arguments: Mapping[str, Any], location: Ma
 
 
 def _server_offer(
-    at: Installation, examples: Sequence[_Example], details: str, operator: str | None
+    at: Installation, examples: Sequence[_Example], details: str, operator: str | None, suspended: Collection[str]
 ) -> ServerOffer | None:
     name = examples[0].server
     place = examples[0].place
@@ -200,7 +219,9 @@ def _server_offer(
             covered[tool] = verdict
         else:
             uncovered[tool] = Unconfined.REACHES_OUTSIDE
-    return replace(offer, covered=covered, uncovered=uncovered) if covered else None
+    still_asking = [tool for tool in covered if f"{name}.{tool}" in suspended]
+    offer = replace(offer, covered=covered, uncovered=uncovered, suspended=still_asking)
+    return offer if offer.running else None
 
 
 def _may_cover(at: Installation, name: str, place: str, details: str, operator: str | None) -> bool:

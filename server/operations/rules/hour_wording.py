@@ -44,7 +44,7 @@ def _what_runs(hour: HourOffer, folders: Mapping[str, str]) -> str:
     sentences = [f"Up to {HOUR_CALLS} calls by {hour.agent}{each} in the next hour, alone or in plans."]
     for offer in hour.servers:
         places = " or ".join(_places(offer, folders.get(offer.server, "the chosen folder")))
-        sentences.append(f"{offer.server}, {places}: {', '.join(offer.covered)}.")
+        sentences.append(f"{offer.server}, {places}: {', '.join(offer.running)}.")
     return " ".join(sentences)
 
 
@@ -73,6 +73,11 @@ def _what_asks(hour: HourOffer) -> str:
         tools = [tool for offer in hour.servers for tool, own in offer.uncovered.items() if own is reason]
         if tools:
             sentences.append(f"{', '.join(tools)} {why}.")
+    for offer in hour.servers:
+        sentences += (
+            f"{tool} asks until a person approves one of its calls, because one was rejected."
+            for tool in offer.suspended
+        )
     return " ".join(sentences)
 
 

@@ -319,3 +319,31 @@ async def test_one_touch_signs_the_rule_and_the_calls_that_the_chosen_folder_cov
         await window.find(".told")
         assert authenticator() == touches + 1
         assert [(await agent.settled(each))["state"] for each in waiting] == [DONE, DONE, DONE, WAITS]
+
+
+@pytest.mark.parametrize("as_plan", [False, True])
+async def test_a_tool_that_a_rejection_has_suspended_is_not_promised(desk, files, visitor, as_plan):
+    def move(name):
+        return "move", {"source": f"/srv/app/{name}", "destination": f"/srv/app/{name}.old"}
+
+    async with serving_like_up(desk) as agent:
+        for call in (move("a"), write("/srv/app/a")):
+            rejected = await propose(agent, call)
+            assert (await desk.asks("reject", rejected["command_id"], "--reason", "no")).code == 0
+        if as_plan:
+            first = await propose_plan(agent, *(("files_write", write(f"/srv/app/{n}")[1]) for n in "bc"))
+        else:
+            first = await propose(agent, write("/srv/app/b"))
+        runs, _, asks = (await hour_dialog(visitor, first)).partition("Still asks")
+        assert "folder: write." in runs
+        assert "move asks until a person approves one" in asks
+        assert "write asks" not in asks
+
+        await allow_hour(visitor, first, "/srv/app")
+        assert (await agent.settled(first))["state"] == DONE
+        assert await states(agent, write("/srv/app/d")) == [DONE]
+        waiting = await propose(agent, move("d"))
+        assert waiting["state"] == WAITS
+        await desk.approve(waiting)
+        assert (await agent.settled(waiting))["state"] == DONE
+        assert await states(agent, move("e")) == [DONE]
