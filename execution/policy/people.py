@@ -70,14 +70,15 @@ class Approver:
         """Like `covers`. The plan decides where requests go, so its site counts as well as the row's."""
         if self.intents is None and self.sites is None and self.systems is None:
             return True
-        return all(self.covers(_intent_of(definition), site) for definition, site in _definitions_and_sites(root))
+        return all(self.covers(intent_of(definition), site) for definition, site in _definitions_and_sites(root))
 
 
 def _system_of_intent(intent: str, site: str) -> str:
     return site if intent in _BUILT_IN_INTENTS.values() else intent.partition(".")[0]
 
 
-def _intent_of(definition_name: str) -> str:
+def intent_of(definition_name: str) -> str:
+    """Return the name by which a person's limits know the commands of this definition."""
     return _BUILT_IN_INTENTS.get(definition_name, definition_name.lower())
 
 
@@ -97,7 +98,7 @@ def is_built_in(definition_name: str) -> bool:
 
 def system_of(definition_name: str, site: str) -> str:
     """Return the system that a command of this definition changes."""
-    return site if is_built_in(definition_name) else _intent_of(definition_name).partition(".")[0]
+    return site if is_built_in(definition_name) else intent_of(definition_name).partition(".")[0]
 
 
 def _definitions_and_sites(root: Command) -> set[tuple[str, str]]:

@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from execution.store.approvals import loosening_log
 from execution.store.approvals.loosening_log import Loosening
+from execution.store.connection import Connection
 from server.console.rendering import OperatorRequest
+from server.jobs.access_watch import NOTICE_KIND
 from server.jobs.loosening import sees_notice
+from server.operations.access.loosening import ended_rule_notice
+from server.permissions.viewer import Viewer
 
 SHOWN_MS: Final = 7 * 86_400_000
 
@@ -18,6 +23,7 @@ class LooseningNotices:
     """The notices, newest first. Setting `cookie` clears them in one browser, so an agent cannot hide them."""
 
     notices: tuple[Loosening, ...]
+    heading: str
     cookie: str
 
 
@@ -27,7 +33,18 @@ async def load_loosening(visit: OperatorRequest) -> LooseningNotices:
     cleared = visit.request.cookies.get(name, "")
     is_valid = cleared.isascii() and cleared.isdecimal() and len(cleared) < 16 and int(cleared) <= visit.now_ms
     since_ms = max(visit.now_ms - SHOWN_MS, int(cleared) if is_valid else 0)
-    viewer = visit.viewer
-    stored = await visit.at.store.read(loosening_log.load)
-    notices = tuple(each for each in reversed(stored) if each.at_ms > since_ms and sees_notice(viewer, each))
-    return LooseningNotices(notices, f"{name}={max((each.at_ms for each in notices), default=0)}")
+    return await visit.at.store.read(partial(_read_notices, visit.viewer, name, since_ms, visit.now_ms))
+
+
+def _read_notices(viewer: Viewer, cookie_name: str, since_ms: int, now_ms: int, conn: Connection) -> LooseningNotices:
+    notices = []
+    heading = "Access has changed"
+    for notice in reversed(loosening_log.load(conn)):
+        if notice.at_ms <= since_ms or not sees_notice(viewer, notice):
+            continue
+        ended = ended_rule_notice(conn, notice, now_ms)
+        notices.append(ended or notice)
+        if ended is None and notice.kind != NOTICE_KIND:
+            heading = "Agents can now do more"
+    newest_ms = max((each.at_ms for each in notices), default=0)
+    return LooseningNotices(tuple(notices), heading, f"{cookie_name}={newest_ms}")

@@ -30,6 +30,7 @@ from server.jobs.alerts.reminders import (
 from server.jobs.alerts.waiting import describe_change
 from server.jobs.bot_status import list_bots
 from server.operations.access.access import agents_access
+from server.operations.access.freezes import concerns
 from server.runtime.conditions import held
 from server.runtime.conditions.current import current_conditions
 from server.setup.pending_defaults import pending_defaults
@@ -84,7 +85,8 @@ async def _missing_worker(visit: OperatorRequest) -> list[Notice]:
 
 
 async def _freezes(visit: OperatorRequest) -> list[Notice]:
-    sees_all = visit.viewer.sees_all
+    viewer = visit.viewer
+    sees_all = viewer.sees_all
     return [
         Notice(
             headline=join_phrases(
@@ -95,7 +97,7 @@ async def _freezes(visit: OperatorRequest) -> list[Notice]:
             is_urgent=each.kind is authority.RestrictionKind.FREEZE,
         )
         for each in await active_restrictions(visit)
-        if sees_all or each.scope == authority.FROZEN_ALL
+        if sees_all or concerns(visit.at, viewer, each.scope)
     ]
 
 

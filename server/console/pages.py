@@ -65,11 +65,12 @@ from server.console.withdrawal import withdrawal_offer
 from server.exits import CommandFailed
 from server.jobs.journal.archive import load_saga_events
 from server.operations.access.agent_names import resolve_proposer
-from server.operations.access.freezes import name_scope, restrictions_blocking
+from server.operations.access.freezes import describe_effect, name_scope, restrictions_blocking
 from server.operations.access.signing import recent_acts_json
 from server.operations.approvals import approvals
 from server.operations.approvals.articles.draft_check import check_draft, is_being_renewed, read_draft_notice
 from server.operations.approvals.articles.live_article import live_article
+from server.operations.approvals.blockers import reauthorization_advice
 from server.operations.approvals.diff import GONE, edited_fields, read_text
 from server.operations.approvals.new_preview import can_unguard_changes, new_preview_obstacle
 from server.operations.approvals.notes import approval_notes
@@ -208,6 +209,7 @@ async def command_page(visit: OperatorRequest) -> Response:
         runnable_steps=await offered_steps(visit.at, saga.root),
         withdrawal=await withdrawal_offer(visit, saga.root),
         stops=await restrictions_blocking(visit.at, saga),
+        unauthorized=await reauthorization_advice(visit.at, view, saga),
         may=_allowed_actions(visit),
     )
 
@@ -458,11 +460,17 @@ def _review_version(review: Review) -> str:
 async def freezes_page(visit: OperatorRequest) -> Response:
     """List active restrictions, with a form to add a freeze."""
     found = await visit.at.store.read(restrictions_with_effect)
-    scopes = [(name, name_scope(visit.at, name)) for name in freeze_scopes(visit.at)]
     in_force = {restriction.scope for restriction in found}
     offered = [(scope, name_scope(visit.at, scope)) for scope in freeze_choices(visit.at) if scope not in in_force]
     return render_page(
-        "freezes.html", visit, restrictions=found, offered=offered, known=dict(scopes), may=_allowed_actions(visit)
+        "freezes.html",
+        visit,
+        restrictions=found,
+        offered=offered,
+        effect=describe_effect(dict(offered)),
+        has_revocations=any(each.scope.startswith("revoked:") for each in found),
+        known=freeze_scopes(visit.at),
+        may=_allowed_actions(visit),
     )
 
 
@@ -475,6 +483,8 @@ async def actions_page(visit: OperatorRequest) -> Response:
         visit, [act["subject"] for act in acts if act["subject"].startswith("cmd_")][:LISTED_MAX]
     )
     titles = {view.command_id: view.short_title for view in subjects}
+    scopes = (act["subject"] for act in acts if act["subject"].startswith(("freeze:", "revoked:")))
+    titles |= {scope: name_scope(visit.at, scope) for scope in scopes}
     return render_page(
         "acts.html",
         visit,

@@ -12,6 +12,7 @@ from capabilities import base64url
 from capabilities.keys import ACT_DOMAIN
 from execution.core.states import RejectionReason
 from execution.policy.signed_acts import act_statement
+from execution.proposal import CommandView
 from execution.store.commands.acts import OperatorAct
 from execution.views.stops.change_requests import NO_REASON
 from server.configuration.roles import OperatorVerb
@@ -20,7 +21,8 @@ from server.console.layout.wording import quoted_title
 from server.console.rendering import OperatorRequest, render_page
 from server.exits import CommandFailed
 from server.operations.access.signing import unsigned_act
-from server.operations.history.lookup import find_status
+from server.operations.approvals.rule_suspension import suspension_warning
+from server.operations.history.lookup import find_status, saga_of
 from server.operations.repair.apply_act import apply_signed_act
 from server.permissions.refusals import cause_of
 
@@ -38,12 +40,17 @@ async def prepare_rejections(visit: OperatorRequest, form: Mapping[str, str]) ->
 
 
 async def rejections_page(visit: OperatorRequest) -> Response:
-    """Show the prepared rejections."""
+    """Show the prepared rejections, grouped by the warning that their own pages have."""
     rows = [
         (act, await find_status(visit.at, act.subject), base64url.encode(ACT_DOMAIN + act_statement(act)))
         for act in _prepared_acts(visit)
     ]
-    return render_page("rejections.html", visit, rows=rows, reason=json.loads(rows[0][0].what)["reason"])
+    by_warning: dict[str, list[CommandView]] = {}
+    for _, view, _ in rows:
+        saga = await saga_of(visit.at, view.command_id)
+        by_warning.setdefault(await suspension_warning(visit.at, saga.root), []).append(view)
+    reason = json.loads(rows[0][0].what)["reason"]
+    return render_page("rejections.html", visit, rows=rows, by_warning=by_warning, reason=reason)
 
 
 async def reject_selection(visit: OperatorRequest, form: Mapping[str, str]) -> str:

@@ -43,7 +43,7 @@ from server.console.layout.wording import display_name, quoted_title
 from server.console.rendering import OperatorRequest, render_page
 from server.console.undo import submit_undo
 from server.exits import CommandFailed, ExitCode
-from server.operations.access.freezes import name_scope
+from server.operations.access.freezes import describe_effect, name_scope
 from server.operations.access.signing import next_act_time_ms, unsigned_act
 from server.operations.approvals import approvals
 from server.operations.approvals.selection import Selection
@@ -115,10 +115,7 @@ OFFERED: Final[Mapping[OperatorVerb, ActionWording]] = MappingProxyType(
             "approved it remains. Your systems are not changed. Daily backups keep a copy until they are replaced, "
             "by default for seven days, and other backups until you delete them.",
         ),
-        OperatorVerb.FREEZE_ON: ActionWording(
-            does="Freeze",
-            means="Writes stop immediately, and new proposals and reads are refused. Status checks continue.",
-        ),
+        OperatorVerb.FREEZE_ON: ActionWording(does="Freeze", means=describe_effect(())),
         OperatorVerb.FREEZE_OFF: ActionWording(
             does="Lift the freeze", means="Commands blocked by this freeze will resume.", takes=()
         ),
@@ -159,6 +156,8 @@ def _action_wording(act: OperatorAct) -> ActionWording:
         return _REQUEST_UNDO
     if act.verb == OperatorVerb.REVOKE:
         return _STOP_AGENT
+    if act.verb == OperatorVerb.FREEZE_ON:
+        return replace(OFFERED[OperatorVerb.FREEZE_ON], means=describe_effect([act.subject]))
     sends_back = json.loads(act.what).get("because") == RejectionReason.CHANGES_REQUESTED
     return _REQUEST_CHANGES if sends_back else OFFERED[OperatorVerb(act.verb)]
 

@@ -85,7 +85,11 @@ class Viewer:
 
     def sees_site(self, site: str) -> bool:
         """Whether they may see all articles of the site."""
-        return self._may_read(Place("publish", site), 0)
+        return self.sees_place("publish", site)
+
+    def sees_place(self, intent: str, place: str) -> bool:
+        """Whether they may see all commands of the intent there."""
+        return self._may_read(Place(intent, place), 0)
 
     def _may_read(self, target: Command | Place, at_ms: int) -> bool:
         if self.limits is None:

@@ -97,7 +97,10 @@ def freeze_on(
     home: HomeOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Stop writes, proposals and reads in a scope. Status checks continue."""
+    """Stop writes and reads in a scope. Status checks continue.
+
+    New proposals are refused too, unless the scope is a single system.
+    """
     scopes = _freeze_scopes(scope, everything=everything)
 
     async def run_freeze_on(at: Installation) -> None:

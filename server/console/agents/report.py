@@ -28,6 +28,7 @@ from server.console.offers import command_actions
 from server.console.rendering import OperatorRequest, render_page
 from server.exits import CommandFailed
 from server.operations.access.freezes import restrictions_blocking
+from server.operations.approvals.blockers import reauthorization_advice
 from server.operations.approvals.plan_screen import PlanApprovalScreen
 from server.operations.approvals.request import RequestScreen
 from server.operations.history.lookup import saga_of
@@ -82,6 +83,7 @@ async def report_page(visit: OperatorRequest, work: WorkUndo, view: CommandView,
         rest=selection_fields(work.rest) if work.rest else None,
         rest_obstacle=await _obstacle_to_rest(visit, work),
         stops=await restrictions_blocking(visit.at, saga),
+        unauthorized=await reauthorization_advice(visit.at, view, saga),
         actions=await command_actions(visit, saga),
     )
 

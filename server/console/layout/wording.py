@@ -28,7 +28,7 @@ from execution.text.invisible_chars import escape_invisible
 from execution.text.phrases import step_label
 from execution.text.timestamps import format_duration
 from execution.views.review_titles import REVIEW_TITLES
-from server.operations.access.freezes import describe_system
+from server.operations.access.freezes import name_scope
 from server.runtime.installation import Installation
 
 _HIDDEN: Final = re.compile(r"&lt;U\+([0-9A-F]{4,6})&gt;")
@@ -163,8 +163,8 @@ def restriction_headline(restriction: Restriction, at: Installation) -> str:
         return "Everything is frozen"
     if restriction.scope.startswith("freeze:command:"):
         return "Paused"
-    kind, _, name = restriction.scope.partition(":")[2].partition(":")
-    subject = describe_system(at, name) if kind == "system" else f"{kind} {display_name(name)}"
+    agent = restriction.scope.removeprefix("revoked:agent:")
+    subject = name_scope(at, restriction.scope) if agent == restriction.scope else f"agent {display_name(agent)}"
     return f"{subject} is {'frozen' if restriction.kind is RestrictionKind.FREEZE else 'revoked'}"
 
 

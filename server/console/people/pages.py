@@ -18,7 +18,7 @@ from server.console.people.person_changes import follows_groups, written_section
 from server.console.rendering import OperatorRequest, render_page
 from server.jobs.bot_status import ENDED, list_bots
 from server.operations.people.bot_quotas import DEFAULTS
-from server.operations.people.bots import describe_bot, require_bot
+from server.operations.people.bots import describe_bot, possible_owners, renewal_obstacle, require_bot
 from server.operations.people.directory import list_people
 from server.operations.people.self_approval import describe_policy
 from server.operations.people.two_approvers import describe_limits
@@ -74,7 +74,7 @@ async def _person_page(visit: OperatorRequest) -> Response:
 async def _new_bot_page(visit: OperatorRequest) -> Response:
     require_administrator(visit)
     fields = AccessFields.of_limits(AccessLimits(until_s=visit.now_ms // 1000 + _NEW_BOT_S))
-    owners = sorted(name for name, section in visit.at.config.settings.operator.items() if section.roles)
+    owners = possible_owners(visit.at.config.settings)
     return _form_page(visit, "Add a bot", "add bot", fields, {"owners": owners, "quotas": DEFAULTS})
 
 
@@ -82,11 +82,18 @@ async def _bot_page(visit: OperatorRequest) -> Response:
     require_administrator(visit)
     bot = await require_bot(visit.at, visit.request.path_params["name"])
     actions = {} if bot.status == ENDED else {"end bot": "End access now"}
-    if bot.client.secret_sha256 and bot.status != ENDED:
+    obstacle = renewal_obstacle(visit.at.config.settings, bot)
+    if bot.client.secret_sha256 and bot.status != ENDED and obstacle is None:
         actions |= {"replace secret": "Replace its secret", "replace leaked secret": "Replace a leaked secret"}
     webhook = visit.at.config.settings.webhook.get(agent_of(bot.decision))
     actions["remove bot"] = f"Remove {bot.name}"
-    values = {"actions": actions, "has_ended": bot.status == ENDED, "quotas": bot.client, "webhook": webhook}
+    values = {
+        "actions": actions,
+        "obstacle": obstacle,
+        "has_ended": bot.status == ENDED,
+        "quotas": bot.client,
+        "webhook": webhook,
+    }
     return _form_page(visit, f"Access of the bot {bot.name}", "limit bot", AccessFields.of_limits(bot.limits), values)
 
 
@@ -94,7 +101,7 @@ def _form_page(
     visit: OperatorRequest, heading: str, verb: str, fields: AccessFields, values: dict[str, Any] | None = None
 ) -> Response:
     name = visit.request.path_params.get("name", "")
-    defaults: dict[str, Any] = {"actions": {}, "has_ended": False, "follows_groups": False}
+    defaults: dict[str, Any] = {"actions": {}, "obstacle": None, "has_ended": False, "follows_groups": False}
     return render_page(
         "people_form.html",
         visit,

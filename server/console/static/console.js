@@ -144,8 +144,9 @@ const loadPage = (url) =>
   });
 
 // A form with data-sign-at-once already shows all that is signed, so its confirmation page is signed without opening it.
+// A confirmation page with data-must-read has a warning that the form lacked, and is opened.
 async function confirmAtOnce(path, sign) {
-  const confirmation = (await loadPage(path)).response?.querySelector(".sign form");
+  const confirmation = (await loadPage(path)).response?.querySelector(".sign:not([data-must-read]) form");
   return confirmation && sign ? send(confirmation, sign) : { go: path };
 }
 

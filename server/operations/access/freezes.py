@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from execution.core.principals import PERSON
+from execution.policy.people import intent_of
 from execution.policy.restrictions import COPIED_OR_RESTORED
 from execution.store.access import authority
 from execution.store.access.authority import FROZEN_ALL, Restriction, RestrictionKind
@@ -13,9 +14,11 @@ from execution.text.phrases import ForAdministrator, Quotation, join_phrases, ph
 
 if TYPE_CHECKING:
     from execution.core.command import SagaState
+    from server.permissions.viewer import Viewer
     from server.runtime.installation import Installation
 
 _ONE: Final = "freeze:command:"
+_SYSTEM: Final = "freeze:system:"
 
 
 async def active_freezes(at: Installation) -> tuple[Restriction, ...]:
@@ -43,11 +46,49 @@ async def restrictions_blocking(at: Installation, saga: SagaState) -> tuple[Rest
     return tuple(each for each in found if each.kind is RestrictionKind.FREEZE and each.scope in scopes)
 
 
+def concerns(at: Installation, viewer: Viewer, scope: str) -> bool:
+    """Whether the scope is that of a freeze which stops writes that the person may see in general."""
+    if scope in (FROZEN_ALL, f"freeze:tenant:{at.tenant}"):
+        return True
+    return scope in _scopes_of_seen_systems(at, viewer)
+
+
+def _scopes_of_seen_systems(at: Installation, viewer: Viewer) -> Iterator[str]:
+    places = at.config.settings.grants()
+    for intent in at.catalog.intents.values():
+        name = intent_of(intent.definition.name)
+        seen = [place for place in places.get(name.partition(".")[0], ()) if viewer.sees_place(name, place)]
+        if seen:
+            yield from (f"freeze:site:{place}" for place in seen)
+            yield from (_SYSTEM + action.system for action in intent.definition.actions)
+            yield from at.catalog.site_freezes(intent.object_kind)
+
+
+def describe_effect(scopes: Collection[str]) -> str:
+    """Say what a freeze with one of these scopes does."""
+    sentences = ["Writes stop immediately, and reads are refused. Status checks continue."]
+    if any(not scope.startswith(_SYSTEM) for scope in scopes):
+        sentences.append("A freeze of everything or of a site also refuses new proposals.")
+    if any(scope.startswith(_SYSTEM) for scope in scopes):
+        sentences.append("Proposals for a single frozen system are still accepted, and run only after the freeze.")
+    return " ".join(sentences)
+
+
 def describe_scope(scope: str) -> str:
     """Describe a scope, for example `everything` or `site blog`."""
     _, _, held = scope.partition(":")
     kind, _, name = held.partition(":")
-    return "everything" if kind == "all" else f"{kind} {name}"
+    match kind:
+        case "all":
+            return "everything"
+        case "token":
+            return f"token {name.rpartition(' ')[2]}"  # the issuer's URL comes before the ID
+        case "decision":
+            return f"access {name}"
+        case "agent" | "client":
+            return f"{kind} {name.partition(':')[2] or name}"
+        case _:
+            return f"{kind} {name}"
 
 
 def name_scope(at: Installation, scope: str) -> str:

@@ -2,33 +2,59 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Final
 
 from execution.core.principals import PERSON
-from execution.policy.approval_rules import ApprovalRule
+from execution.policy.approval_rules import ApprovalRule, RuleState, parse_rules
 from execution.store.approvals import loosening_log
 from execution.store.approvals.loosening_log import Loosening
+from execution.store.commands import acts
 from execution.store.connection import Connection
 from execution.text.timestamps import format_timestamp
 from server.runtime.installation import Installation
 
 SAME_AGENT_MS: Final = 86_400_000
 """A script may open a decision for each job, so one agent's tokens get at most one notice in this time."""
+_RULE: Final = "rule"
+_ENDINGS: Final = {
+    RuleState.REVOKED: "it was revoked",
+    RuleState.EXPIRED: "it expired",
+    RuleState.RESTORED: "the journal was restored",
+}
 
 
 def record_rule(conn: Connection, rule: ApprovalRule) -> None:
     """Call this in the transaction that stores the rule."""
     act = rule.act
+    text = _describe_rule(rule, RuleState.ACTIVE)
+    advice = f"To end it, run `remit rule revoke {rule.terms.name}`."
+    loosening_log.add(conn, Loosening(kind=_RULE, subject=act.act_id, at_ms=act.at_ms, text=text, advice=advice))
+
+
+def ended_rule_notice(conn: Connection, notice: Loosening, now_ms: int) -> Loosening | None:
+    """Return what to show instead of a notice whose rule has ended, or None for any other notice.
+
+    The notice is not dropped, because whoever added a rule could then hide it by revoking it.
+    """
+    act = acts.find(conn, notice.subject) if notice.kind == _RULE else None
+    rule = next(iter(parse_rules(act)), None) if act else None
+    if rule is None:
+        return None
+    state = rule.state(conn, now_ms)
+    return replace(notice, text=_describe_rule(rule, state), advice="") if state in _ENDINGS else None
+
+
+def _describe_rule(rule: ApprovalRule, state: RuleState) -> str:
+    act = rule.act
     terms = rule.terms
     signed_with = "a passkey" if act.signature.startswith("passkey.") else "the key file"
     agents = ", ".join(agent.removeprefix("agent:") for agent in terms.agents) or "any agent"
     covered = "new drafts" if terms.drafts else act.subject
-    text = (
-        f'The rule "{terms.name}" was added with {signed_with} of {act.by.removeprefix(PERSON)}. It approves '
-        f"{covered} for {agents} until {format_timestamp(terms.until_ms)}."
-    )
-    advice = f"To end it, run `remit rule revoke {terms.name}`."
-    loosening_log.add(conn, Loosening(kind="rule", subject=act.act_id, at_ms=act.at_ms, text=text, advice=advice))
+    added = f'The rule "{terms.name}" was added with {signed_with} of {act.by.removeprefix(PERSON)}.'
+    if state in _ENDINGS:
+        return f"{added} It covered {covered} for {agents} until {_ENDINGS[state]}."
+    return f"{added} It approves {covered} for {agents} until {format_timestamp(terms.until_ms)}."
 
 
 async def record_token(at: Installation, agent: str, decision_id: str, by: str) -> None:

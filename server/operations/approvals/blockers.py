@@ -6,6 +6,7 @@ from execution.core.command import Command, SagaState
 from execution.core.decisions.schedules import long_schedule_of, signed_renewal_ms
 from execution.core.person import responsible_person
 from execution.core.root_kinds import Kind, Role
+from execution.core.states import Blocker
 from execution.engine.approval.renewals import offered_renewal_ms
 from execution.policy.fence import command_scopes
 from execution.policy.signed_undos import find_signed_undo, without_agents_access
@@ -22,6 +23,7 @@ from server.permissions.person_limits import read_limits
 from server.runtime.installation import Installation
 
 if TYPE_CHECKING:
+    from execution.proposal import CommandView
     from server.operations.approvals.request import RequestScreen
 
 _ACCESS_EXPIRED: Final = "The agent's access has expired."
@@ -53,6 +55,19 @@ async def authorization_problem(at: Installation, saga: SagaState) -> str | None
     )
 
 
+async def reauthorization_advice(at: Installation, view: CommandView, saga: SagaState) -> str:
+    """Say why a command waits for reauthorization, and how to give it. Empty if it does not wait for that."""
+    if view.done or Blocker.AWAITING_AUTHORIZATION not in (*view.blockers, view.state):
+        return ""
+    step = await at.status.saga(view.waiting_step) if view.waiting_step else None
+    waiting = step or saga
+    return await authorization_problem(at, waiting) or _reauthorization_step(waiting.root)
+
+
+def _reauthorization_step(root: Command, alternative: str = "") -> str:
+    return ForAdministrator(f"It will not continue until you {alternative}run `remit reauthorize {root.command_id}`.")
+
+
 def read_authorization_problem(
     at: Installation, conn: Connection, saga: SagaState, shown: RequestScreen | None = None
 ) -> str | None:
@@ -65,12 +80,7 @@ def read_authorization_problem(
     if problem is None:
         return None
     renew = "renew that access or " if problem == _ACCESS_EXPIRED else ""
-    return join_phrases(
-        (
-            problem,
-            ForAdministrator(f"It will not continue until you {renew}run `remit reauthorize {saga.root.command_id}`."),
-        )
-    )
+    return join_phrases((problem, _reauthorization_step(saga.root, renew)))
 
 
 def _narrowed_access_problem(

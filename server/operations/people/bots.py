@@ -179,7 +179,8 @@ async def prepare_renewal(
     end_s = _parse_end_s(
         at, format_timestamp(before.decision.valid_until_ms) if options.until is None else options.until
     )
-    _check_owner(at.config.settings, before.owner)
+    if obstacle := renewal_obstacle(at.config.settings, before):
+        raise obstacle
     await tokens.signed_resources(at, before.decision.decision_id)  # the row alone is not trusted
     limits = limits_in(kept | options.changed_keys(at, systems_of(at, before)))
     decision = renewed_decision(at, before, end_s, PERSON + signer, limits, quotas.proposals)
@@ -322,8 +323,22 @@ def _check_new_bot(at: Installation, name: str, owner: str) -> None:
         raise CommandFailed("config_not_writable", "Adding a bot needs write access to remit.toml.", fix)
 
 
+def possible_owners(settings: Settings) -> list[str]:
+    """Return the people who can answer for a bot."""
+    return sorted(name for name, person in settings.operator.items() if person.roles)
+
+
+def renewal_obstacle(settings: Settings, bot: Bot) -> CommandFailed | None:
+    """Return why the bot's access cannot be changed or renewed, if it cannot."""
+    if bot.owner in possible_owners(settings):
+        return None
+    message = f"The bot {bot.name} cannot be changed or renewed, because its owner, {bot.owner}, has no access."
+    fix = "To give it another owner, remove it and add it again."
+    return CommandFailed("unknown_operator", message, fix, ExitCode.AUTH)
+
+
 def _check_owner(settings: Settings, owner: str) -> None:
-    active = sorted(name for name, person in settings.operator.items() if person.roles)
+    active = possible_owners(settings)
     if owner not in active:
         message = f'The owner "{owner}" is not a person with access to this server.'
         raise CommandFailed("unknown_operator", message, f"Use one of: {', '.join(active)}.", ExitCode.AUTH)

@@ -9,6 +9,7 @@ from execution.core.root_kinds import GROUP
 from execution.store.commands.registry import load_saga
 from server.machine import SystemClock
 from tests.support.engine.tampering import alter
+from tests.support.wrapping.rules import logged_in
 from tests.system.integration.plans.conftest import Planner, items, planning
 
 DUE = "SELECT 1 FROM commands WHERE parent_id IS NULL AND next_check_at_ms <= ?"
@@ -45,6 +46,8 @@ async def test_reauthorizing_an_expired_plan_covers_all_its_calls(shelf, when, m
             await shelf.desk.approve(status)
             assert (await state_of(shelf, status, "AWAITING_AUTHORIZATION"))["calls"]["WAITING"] == "1"
             assert f"remit reauthorize {plan}" in (await shelf.desk.asks("why", plan, as_json=False)).stdout
+            async with logged_in(shelf.desk) as visitor:
+                assert f"remit reauthorize {plan}" in (await visitor.get(f"/commands/{plan}")).text
         assert (await shelf.operator("reauthorize", plan))["steps"] == ["call 1", "call 2", "call 3"]
         if when == "before approval":
             assert not await needs_renewal()
