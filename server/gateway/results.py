@@ -144,12 +144,13 @@ class CommandLine(ResultModel):
     """One command in a list."""
 
     command_id: str
-    kind: str | None = Field(default=None, description="set, with object_id and place, if it is not an article")
-    object_id: str | None = None
-    place: str | None = None
+    kind: str | None = Field(default=None, description="set if the object is not an article")
+    # An entry with a `kind` has these instead of `article` and `site`.
+    object_id: SkipJsonSchema[str | None] = None
+    place: SkipJsonSchema[str | None] = None
     article: str | None = None
-    site: str | None = None
     version: int
+    site: str | None = None
     state: str
     done: bool
     live: bool
