@@ -87,6 +87,10 @@ _PROBLEMS: Final = {
         "Someone changed the post in WordPress.",
         "To keep their work, read the post (query_command_status with for_edit) and send your change as an edit.",
     ),
+    "correction_reverted": with_agent_advice(
+        "The proposal would revert what an editor corrected in an earlier version.",
+        "Keep the listed changes in your next version.",
+    ),
     "base_changed": with_agent_advice(
         "Someone changed the post in WordPress after it was read, and nothing was overwritten.",
         "Read the post again and send the same change with the new arguments.",

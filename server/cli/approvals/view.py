@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 from rich.console import RenderableType
 
 from execution.admission.repeat import describe_proposer
+from execution.articles.text.reading.html_text import readable_lines
 from execution.core.calls.all_changes import unpack
 from execution.core.calls.attachments import AGENT_REASON, REQUEST_ID
 from execution.core.calls.changes import ChangeList
@@ -44,7 +45,6 @@ from server.operations.approvals.approvals import (
 from server.operations.approvals.argument_layout import ArgumentBlock
 from server.operations.approvals.call_summary import summarize_call
 from server.operations.approvals.diff import truncate_diff
-from server.operations.approvals.html_text import readable_lines
 from server.operations.approvals.plan_screen import PlanApprovalScreen
 from server.operations.approvals.request import by_heading
 from server.operations.approvals.revisions import RevisionComparison

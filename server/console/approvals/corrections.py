@@ -50,11 +50,8 @@ async def read_corrections(visit: OperatorRequest, shown: RequestScreen) -> list
     """Compare each field that an editor changed in the draft with the proposal."""
     if "revision" not in shown.subject:
         return []
-    from server.operations.approvals.articles.editor_changes import (  # seldom needed
-        COVER,
-        read_editor_changes,
-        read_footnote_change,
-    )
+    from execution.articles.text.corrections import COVER  # seldom needed
+    from server.operations.approvals.articles.editor_changes import read_editor_changes, read_footnote_change
 
     changes = await visit.at.store.read(lambda conn: read_editor_changes(visit.at, conn, shown.saga))
     found = []

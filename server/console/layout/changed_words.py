@@ -7,10 +7,10 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby, takewhile
 from typing import Final, NamedTuple
 
+from execution.articles.text.reading.html_text import readable_lines
 from server.console.layout.change import DiffLine
 from server.console.layout.word_diff import diff_spans
 from server.operations.approvals.diff import CONTINUED
-from server.operations.approvals.html_text import readable_lines
 
 VALUE_CHARS_MAX: Final = 48
 """About how much of one text a line has room for."""

@@ -13,9 +13,9 @@ from difflib import Match
 from itertools import accumulate, groupby, takewhile
 from typing import Final, Literal, NamedTuple
 
+from execution.articles.text.reading.html_text import readable_lines
 from execution.text.diffs.matcher import FastMatcher
 from server.operations.approvals.diff import collapse_whitespace
-from server.operations.approvals.html_text import readable_lines
 
 COMPARISONS_MAX: Final = 3_000_000
 CONTEXT_LINES: Final = 1

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
+from execution.articles.text.reading.html_text import readable_lines
 from execution.core.calls.choices import Choice
 from execution.core.calls.risk_kinds import Lists, Risk, RiskKind
 from execution.core.command import Approval, SagaState
@@ -19,7 +20,6 @@ from execution.views.titles import article_verb, command_title
 from server.gateway.results import format_time
 from server.operations.approvals.diff import LINES_MAX, collapse_whitespace, unified_diff
 from server.operations.approvals.fields import FOR_MACHINES, SHOWN_SEPARATELY, fact_rows, field_label, flatten_fields
-from server.operations.approvals.html_text import readable_lines
 from server.operations.approvals.pictures import ShownPicture, featured_among, shown_pictures
 
 if TYPE_CHECKING:

@@ -12,12 +12,12 @@ from hypothesis import strategies as st
 from rich.console import Console
 
 from execution.articles.publishing.content.content import render
+from execution.articles.text.reading.html_text import readable_lines
 from execution.core.command import Approval
 from execution.core.states import ApprovalState
 from server.cli.approvals.view import render_approval
 from server.console.approvals.preview import build_preview_html
 from server.operations.approvals.approvals import ApprovalScreen, LiveArticle
-from server.operations.approvals.html_text import readable_lines
 from tests.execution.core.rows import saga
 
 LETTERS = st.text("abcdefgh", min_size=1, max_size=6)

@@ -12,7 +12,6 @@ from execution.articles.publishing import saga as publishing
 from server.machine import SystemClock
 from server.simulation.sandbox.faults import ArmedFault, FaultKind
 from tests.server.console.visitor import forms, text
-from tests.support.added_steps import states
 from tests.support.pictures import png
 from tests.support.wechat_copies import add_to_library
 from tests.support.wordpress.correcting import (
@@ -30,7 +29,6 @@ from tests.support.wordpress.plugins import with_plugins
 from tests.system.editorial.steps import new_article, swap
 
 TYPO = "You recieve the plums in May.\n\nBoil them for an hour."
-REVERTS = "Reverts or drops a person's correction"
 
 
 @pytest.fixture
@@ -327,43 +325,3 @@ async def test_a_published_draft_of_an_edit_is_named_as_a_duplicate(chain, answe
     review = text(await visitor.get(f"/reviews/{view.reviews[0].review_id}"))
     assert (named in review, "has not changed what readers see" in review) == (True, False)
     assert ("You receive pears" in (await chain.stored(post))["content"]) == (answer == "approve")
-
-
-async def reverted_by(chain, proposed):
-    return " ".join((await chain.shown(proposed))["cautions"].get(REVERTS, ()))
-
-
-async def test_a_later_proposal_that_reverts_a_correction_is_a_risk_that_names_it(chain):
-    tag = (await chain.write("tags", name="Preserves"))["id"]
-    first = await propose(chain)
-    post = await correct(chain, first, title="Plum jam", tags=[tag])
-    await approve_on_page(chain, first)
-    assert states(await finished(chain, first))["wechat"] == "SUCCESS"
-
-    second = await propose(chain, version=2, content=f"{TYPO}\n\nCool them.")
-    risk = await reverted_by(chain, second)
-    for change in ('"You recieve the plums" to "You receive the plums"', '"Plum jma" to "Plum jam"', '"Preserves"'):
-        assert change in risk
-    assert REVERTS in section((await open_page(chain, second))[1], "risks")
-
-    kept = {"title": "Plum jam", "tags": ["preserves"], "content": "We receive the plums in June."}
-    third = await propose(chain, version=3, **kept)
-    assert await reverted_by(chain, third) == ""
-    await chain.run(third)
-    assert "recieve" in await reverted_by(chain, await chain.edit(post, **swap("We receive", "You recieve")))
-
-
-async def test_corrections_of_a_version_that_was_sent_back_and_of_the_live_post_count_too(chain):
-    first = await propose(chain, content="绿茶要用八十度的水冲炮。")
-    await chain.write(f"posts/{await chain.draft(first)}", content="<p>绿茶要用八十度的水冲泡。</p>")
-    visitor, page = await open_page(chain, first)
-    await visitor.does(page, "reject", subject=first["command_id"], reason="Another tag")
-    await finished(chain, first)
-    second = await propose(chain, version=2, content="绿茶要用八十度的水冲炮。")
-    assert '"水冲炮。" to "水冲泡。"' in await reverted_by(chain, second)
-
-    post = await chain.draft(second)
-    await chain.run(second)
-    await chain.write(f"posts/{post}", title="Plum jam")
-    third = await chain.edit(post, title="Plum jma")
-    assert await reverted_by(chain, third) == 'In WordPress, someone changed "Plum jma" to "Plum jam" in the title.'

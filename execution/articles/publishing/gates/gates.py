@@ -21,6 +21,7 @@ from execution.articles.publishing.gates.edit_checks import check_base, findings
 from execution.articles.publishing.gates.fields import check_draft_language, shown_settings
 from execution.articles.publishing.gates.picture_notes import picture_notes
 from execution.articles.publishing.gates.pictures import pictures_to_approve
+from execution.articles.publishing.gates.reverted_corrections import check_corrections
 from execution.articles.publishing.gates.revised_names import revised_names
 from execution.articles.publishing.gates.search_preview import with_search_preview
 from execution.articles.publishing.gates.unchanged import unchanged_parts, with_corrected_cover
@@ -86,6 +87,7 @@ async def validate_article(ports: Ports, context: StepContext) -> tuple[CheckFin
         _check_image_unchanged,
         check_draft_language,
         check_base,
+        check_corrections,
         *((_check_slug_and_version, _check_url_is_free) if moves else ()),
     ):
         seen = await look(ports, context, params)

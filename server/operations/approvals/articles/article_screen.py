@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
+from execution.articles.text.reading.html_text import readable_lines
 from execution.core.calls.risk_kinds import SIGNED_IN_ARTICLES, Lists, Risk, RiskKind, risks_of_kind
 from execution.core.command import parse_receipt
 from execution.core.decisions.schedules import RENEWS_UNTIL
@@ -13,7 +14,6 @@ from execution.core.editor_changes import SCHEDULE, as_of_the_proposal
 from execution.text.diffs.lost_text import describe_large_loss
 from server.operations.approvals.diff import collapse_whitespace, unified_diff
 from server.operations.approvals.fields import SHOWN_SEPARATELY, field_label, flatten_fields, is_dropped_field
-from server.operations.approvals.html_text import readable_lines
 from server.operations.approvals.pictures import ShownPicture, shown_pictures
 from server.operations.approvals.request import DIFF_SIDES, ArticleCard, RequestScreen
 from server.operations.approvals.stored_wording import is_claim_warning, reworded_for_people
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from execution.articles.publishing.content.inline_images import InlineImage
     from server.operations.approvals.search_view import SearchView
 
-_NO_CATEGORY: Final = ["Uncategorized"]
+NO_CATEGORY: Final = ["Uncategorized"]
 """What WordPress reports by default for a post that was given no category."""
 _NOT_COMPARED: Final = frozenset(
     {
@@ -236,7 +236,7 @@ class ApprovalScreen(RequestScreen):
         if self.live is None or self.saga.root.definition_version == 1 or not self.writes_post:
             return
         for name, label in (("categories", "category"), ("tags", "tag")):
-            if name == "categories" and self.live.fields.get(name) == _NO_CATEGORY:
+            if name == "categories" and self.live.fields.get(name) == NO_CATEGORY:
                 continue
             for term in self.live.fields.get(name, ()):
                 if not any(_same_term(term, kept) for kept in self.subject[name]):
@@ -261,7 +261,7 @@ class ApprovalScreen(RequestScreen):
         """Return the fields, other than the content, that differ from the live article."""
         live, subject = (flatten_fields(self.live.fields) if self.live else {}), flatten_fields(self.subject)
         known = set(self.live.fields) & set(self.subject) if self.live else set()
-        if self.live and self.live.fields.get("categories") == _NO_CATEGORY and not self.subject.get("categories"):
+        if self.live and self.live.fields.get("categories") == NO_CATEGORY and not self.subject.get("categories"):
             known.discard("categories")
         names = {
             name: None

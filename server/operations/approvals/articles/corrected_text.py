@@ -15,8 +15,8 @@ from html import escape
 from typing import Final
 from urllib.parse import unquote
 
+from execution.articles.text.reading.html_text import readable_lines
 from execution.articles.text.reading.saved_blocks import Token, matching_ranges, normalized_tokens
-from server.operations.approvals.html_text import readable_lines
 
 _SHOWN_BY_THEIR_HTML: Final = frozenset(
     {"code", "heading", "image", "list", "list-item", "paragraph", "quote", "separator", "table"}

@@ -4,22 +4,20 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from typing import Any, Final
 
 from execution.articles.ports.custom_fields import added_field_label
 from execution.articles.ports.post_fields import FOOTNOTES, META, parse_footnotes
+from execution.articles.text.corrections import COVER, TERM_FIELDS, TEXT_FIELDS, ValueChange, plain_text_of
 from execution.articles.text.json_ld.documents import (
     all_nodes,
     documents_in,
     short_name,
     values_of,
-    without_plain_scripts,
 )
 from execution.articles.text.json_ld.page_text import readable
 from execution.articles.text.lint import running_shortcodes
 from execution.articles.text.notices import notice_listing, quote_excerpt
-from execution.articles.text.reading.saved_blocks import normalized_html
 from execution.core.command import SagaState, parse_params
 from execution.core.editor_changes import UNAPPLIED, corrected_fields, latest_revision
 from execution.engine.gates import approval_subject
@@ -27,22 +25,10 @@ from execution.store.commands.groups import load_document
 from execution.store.connection import Connection
 from server.operations.approvals.articles.live_article import content_as_saved, read_referenced_text, with_revision
 from server.operations.approvals.diff import GONE
-from server.operations.approvals.html_text import readable_lines
 from server.runtime.installation import Installation
 
-TEXT_FIELDS: Final = ("title", "content", "excerpt", "meta_description")
-TERM_FIELDS: Final = ("tags", "categories")
-COVER: Final = "featured_image"
 _STALE_DATA_MAX: Final = 5
 _UNAPPLIED_LABELS: Final = {"format": "post format", "menu_order": "order", "ping_status": "pingbacks"}
-
-
-@dataclass(frozen=True, slots=True)
-class ValueChange:
-    """A field before and after a person's change. Terms are lists of names, and the content is HTML."""
-
-    before: Any
-    after: Any
 
 
 def read_editor_changes(at: Installation, conn: Connection, saga: SagaState) -> dict[str, ValueChange]:
@@ -108,13 +94,6 @@ def _values_kept_by_edit(subject: Mapping[str, Any]) -> dict[str, Any]:
         return {}
     written = {name.replace("featured_media", COVER) for name in subject["edits"]}
     return {name: value for name, value in subject.get("replaces", {}).items() if name not in written}
-
-
-def plain_text_of(name: str, value: str) -> str:
-    """Return one of the `TEXT_FIELDS` as readers get it."""
-    if name != "content":
-        return value
-    return "\n".join(readable_lines(normalized_html(without_plain_scripts(value))))
 
 
 def outdated_structured_data(changes: Mapping[str, ValueChange], html: str) -> list[str]:

@@ -14,6 +14,7 @@ from itertools import groupby
 from typing import Final
 
 from capabilities.details import GrantAction
+from execution.articles.text.reading.html_text import readable_lines
 from execution.core.calls.call_risks import counted, unit_of
 from execution.core.calls.changes import Change, ChangeAction
 from execution.core.calls.list_summary import is_irregularity
@@ -29,7 +30,6 @@ from execution.views.results.change_lists import (
     is_undo,
     repeated_edits,
 )
-from server.operations.approvals.html_text import readable_lines
 from server.operations.approvals.summaries.list_highlights import compare_calls
 from server.operations.approvals.summaries.plan_highlights import Highlight, plan_highlights
 from server.operations.approvals.summaries.row_details import argument_detail, row_detail

@@ -8,7 +8,7 @@ import pytest
 
 from execution.articles.publishing.content.content import ContentRefused, parse_content, plain_text, render
 from execution.articles.text.as_written.quotes import curl_plain_text
-from server.operations.approvals.html_text import readable_lines
+from execution.articles.text.reading.html_text import readable_lines
 
 PROSE = (
     "春の野菜は霜が終わってから種をまきます。土が冷たいと芽が出ないので、昼の気温が十五度を超える日を待ちましょう。"

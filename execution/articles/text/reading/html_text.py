@@ -11,7 +11,7 @@ from functools import lru_cache
 from html import unescape
 from typing import Final
 
-from server.operations.approvals.diff import collapse_whitespace
+from execution.text.diffs.line_diff import collapse_whitespace
 
 _LAYOUT: Final = {
     **{f"h{level}": (f"\n\n{'#' * level} ", "\n\n") for level in range(1, 7)},
