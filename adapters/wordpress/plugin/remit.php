@@ -22,6 +22,7 @@
  *   picture-usage.php        Tells Remit whether anything uses an upload that it is about to delete.
  *   guarded-writes.php       The routes of the upkeep connector: checked versions, receipts and undo.
  *   transaction.php          The database transaction of such a write.
+ *   held-mail.php            Mail that waits for its commit.
  *   comments.php             Lists, moderates and answers comments.
  *   redirect-store.php       The redirects that belong to no post.
  *   former-archives.php      Redirects the former archive of a category or tag.
@@ -61,6 +62,7 @@ require __DIR__ . '/includes/waiting-pictures.php';
 require __DIR__ . '/includes/picture-usage.php';
 require __DIR__ . '/includes/guarded-writes.php';
 require __DIR__ . '/includes/transaction.php';
+require __DIR__ . '/includes/held-mail.php';
 require __DIR__ . '/includes/comments.php';
 require __DIR__ . '/includes/redirect-store.php';
 require __DIR__ . '/includes/former-archives.php';

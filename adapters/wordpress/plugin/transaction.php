@@ -63,14 +63,14 @@ class Transaction {
 
     /** Mail cannot be rolled back, so it waits for the commit. */
     public function hold_mail($result, $mail) {
-        $this->mails[] = $mail;
+        $this->mails[] = new HeldMail($mail);
         return true;
     }
 
     public function send_mail() {
         remove_all_filters('wp_mail'); // they have already been applied
         foreach ($this->mails as $mail) {
-            wp_mail($mail['to'], $mail['subject'], $mail['message'], $mail['headers'], $mail['attachments']);
+            $mail->send();
         }
     }
 
