@@ -38,7 +38,8 @@ ALL_POSTGRESQL_TESTS := tests/adapters/database tests/faults/recovery tests/exec
 # Each release's editor saves other markup.
 WORDPRESS_TESTS := tests/server/console/test_correcting_browser.py tests/server/console/test_inert_drafts_browser.py \
   tests/system/editorial/test_waiting_pictures.py tests/system/editorial/test_hidden_pictures.py \
-  $(addprefix tests/adapters/upkeep/test_,comments.py deleted_comments.py guarded_writes.py menus.py pages.py terms.py redirects.py)
+  $(addprefix tests/adapters/upkeep/test_,comments.py deleted_comments.py guarded_writes.py menus.py pages.py terms.py redirects.py) \
+  $(addprefix tests/adapters/upkeep/test_,mail.py page_cache.py multisite.py)
 MYPY_CACHE ?= .mypy_cache
 BENCH ?=
 REFUSALS ?=

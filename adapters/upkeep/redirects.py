@@ -54,7 +54,7 @@ async def _describe(call: SiteCall, found: Found) -> Preview:
     visits = await visit_all(call.client, filter(None, paths))
     if isinstance(call.args, Additions) and call.original is None:
         for each in redirects:
-            visits[each["from"]].require_dead()
+            visits[each["from"]].require_dead(found.get("site_folder"))
             visits[each["after"]].require_live()
     notes = (_HOW_IT_APPLIES,) if any(each["after"] for each in redirects) else ()
     wording = tuple(_wording(redirects, visits))

@@ -19,22 +19,25 @@ _LOCATION_CHARS_MAX: Final = 200
 
 @dataclass(frozen=True, slots=True)
 class Visit:
-    """`status` is 0 without a response. `can_redirect` says that the plugin got the request, and found no page."""
+    """`status` is 0 without a response. `dead_on` is the folder of the site whose plugin found no page, if one did."""
 
     path: str
     status: int = 0
     location: str = ""
-    can_redirect: bool = False
+    dead_on: str = ""
 
     def __str__(self) -> str:
         if self.location:
             return f"a redirect to {self.location[:_LOCATION_CHARS_MAX]}"
         return {0: "nothing", 200: "a page (200)", 404: "not found (404)"}.get(self.status, f"HTTP {self.status}")
 
-    def require_dead(self) -> None:
-        """Refuse a URL from which a redirect would have no effect."""
-        if self.can_redirect:
+    def require_dead(self, site_folder: str | None) -> None:
+        """Refuse a URL from which a redirect would have no effect. Version 1.6 of the plugin names no folder."""
+        if self.dead_on and site_folder in (None, self.dead_on):
             return
+        if self.dead_on:
+            advice = f"Give a path of the site at {site_folder}, or add the redirect on the other site."
+            raise Rejected("not_on_site", f"{self.path} belongs to another site on the same host. {advice}")
         self._require_response()
         if self.status == 404:
             advice = "The web server or another plugin answers it, so it must be redirected there."
@@ -67,11 +70,11 @@ async def visit_all(client: SiteClient, paths: Iterable[str]) -> dict[str, Visit
 def _parse(path: str, reply: Reply | NoReply) -> Visit:
     if isinstance(reply, NoReply):
         return Visit(path)
-    can_redirect = "x-remit-can-redirect" in reply.headers
+    dead_on = reply.headers.get("x-remit-can-redirect", "")
     if reply.status // 100 != 3:
-        return Visit(path, reply.status, can_redirect=can_redirect)
+        return Visit(path, reply.status, dead_on=dead_on)
     location = _CACHE_BYPASS.sub("", reply.headers.get("location", ""))
     is_same_page = urlsplit(location)[2:4] == urlsplit(path)[2:4]
-    if is_same_page and not can_redirect and reply.headers.get("x-redirect-by") == "WordPress":
+    if is_same_page and not dead_on and reply.headers.get("x-redirect-by") == "WordPress":
         return Visit(path, 200)  # WordPress has found the page, and its public host is not the one that Remit uses
-    return Visit(path, reply.status, location, can_redirect)
+    return Visit(path, reply.status, location, dead_on)

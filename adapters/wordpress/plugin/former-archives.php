@@ -9,6 +9,8 @@ namespace Remit;
 defined('ABSPATH') || exit;
 
 const TERM_KINDS = ['category' => 'category', 'post_tag' => 'tag'];
+const TERM_ARGUMENTS = ['category_name' => 'category', 'tag' => 'post_tag'];
+const ARCHIVE_ARGUMENTS = ['paged', 'feed'];
 
 add_action('rest_api_init', function () {
     register_rest_field(array_values(TERM_KINDS), 'remit_redirects_moves', [
@@ -92,13 +94,51 @@ function former_archive_target($uri, &$entries) {
     return '';
 }
 
+/**
+ * Return where this request leads because it asks for the archive of a slug that no term has any more, or ''.
+ *
+ * An archive has more URLs than its link: without its parents, as ?category_name=, and without its base if the links of
+ * posts begin with their category. WordPress has already reduced each of them to the same query.
+ */
+function removed_term_target() {
+    if ((!is_404() && !is_category() && !is_tag()) || requested_term()) {
+        return '';
+    }
+    $asked = new \WP_Query();
+    $asked->parse_query($GLOBALS['wp']->query_vars);
+    $name = $asked->is_category ? 'category_name' : 'tag';
+    $slug = $asked->is_category || $asked->is_tag ? $GLOBALS['wp']->query_vars[$name] ?? '' : '';
+    $entry = is_string($slug) && $slug !== '' ? former_archive_of(wp_basename($slug), TERM_ARGUMENTS[$name]) : null;
+    $target = destination($entry);
+    if ($target !== '' && isset($entry['term'])) {
+        return archive_part(get_term($entry['term']), (int) $asked->get('paged'), sanitize_key($asked->get('feed')));
+    }
+    return $target === '' || loops(location(wp_unslash($_SERVER['REQUEST_URI'])), $target) ? '' : $target;
+}
+
+/** Return the newest entry for an archive that had this slug, under any parent, or null. */
+function former_archive_of($slug, $taxonomy) {
+    $structure = $GLOBALS['wp_rewrite']->get_extra_permastruct($taxonomy);
+    $slug = sanitize_title_for_query($slug);
+    if (!$structure || $slug === '') {
+        return null;
+    }
+    $base = path_of(home_url(strstr($structure, "%$taxonomy%", true)));
+    foreach (stored_redirects("/$slug") as $entry) {
+        if (!empty($entry['archive']) && strpos($entry['from'], $base) === 0 && wp_basename($entry['from']) === $slug) {
+            return $entry;
+        }
+    }
+    return null;
+}
+
 /** After a 404, such as for a page past the last one, WordPress no longer says which term was asked for. */
 function requested_term() {
     if (!is_404()) {
         $term = get_queried_object();
         return $term instanceof \WP_Term ? $term : null;
     }
-    foreach (['category_name' => 'category', 'tag' => 'post_tag'] as $name => $taxonomy) {
+    foreach (TERM_ARGUMENTS as $name => $taxonomy) {
         $slug = $GLOBALS['wp']->query_vars[$name] ?? '';
         if (is_string($slug) && $slug !== '') {
             return get_term_by('slug', wp_basename($slug), $taxonomy) ?: null;

@@ -120,7 +120,7 @@ function describe_redirects($entries) {
         $versions[md5($location)] = digest([$stored, $redirect]);
         $redirects[] = $redirect;
     }
-    return ['versions' => $versions, 'redirects' => $redirects];
+    return ['versions' => $versions, 'redirects' => $redirects, 'site_folder' => site_folder()];
 }
 
 function write_redirects($args, $found) {

@@ -156,17 +156,49 @@ function not_found_target($source, $entries) {
     return $target === '' || loops($source, $target) ? present_url($occupant, $source) : $target;
 }
 
+/** Tells this site from the others on its host. home_url() would not do, because it can contain the request's language. */
+function site_folder() {
+    return trailingslashit((string) wp_parse_url(get_option('home'), PHP_URL_PATH));
+}
+
+/** Pass on the request's query, except the arguments that selected the former page and those that the target has. */
+function with_visitors_query($target, $uri, $used) {
+    [$url, $fragment] = array_pad(explode('#', $target, 2), 2, null);
+    wp_parse_str(explode('?', $url, 2)[1] ?? '', $own);
+    wp_parse_str(explode('?', location($uri), 2)[1], $selectors);
+    $dropped = $own + $selectors + array_flip([...$used, 'remit_at']);
+    $pairs = [];
+    foreach (explode('&', explode('?', $uri, 2)[1] ?? '') as $pair) { // add_query_arg() would rename "a.b" and merge repeats
+        wp_parse_str($pair, $argument);
+        if (array_diff_key($argument, $dropped)) {
+            // WordPress removes other punctuation from a redirect.
+            $pairs[] = preg_replace_callback('~[^\w%=+.,:/@\~\[\]-]~', fn($found) => rawurlencode($found[0]), $pair);
+        }
+    }
+    if (!$pairs) {
+        return $target;
+    }
+    return $url . (strpos($url, '?') === false ? '?' : '&') . implode('&', $pairs) . ($fragment === null ? '' : "#$fragment");
+}
+
 // This runs before WordPress guesses a similar URL. Browsers do not cache the redirect, so that it can be undone.
 add_action('template_redirect', function () {
     $uri = wp_unslash($_SERVER['REQUEST_URI'] ?? '');
     $entries = [];
-    $target = former_archive_target($uri, $entries) ?: (is_404() ? not_found_target(location($uri), $entries) : '');
+    $target = former_archive_target($uri, $entries);
+    $used = $target === '' ? [] : ARCHIVE_ARGUMENTS;
+    $target = $target ?: (is_404() ? not_found_target(location($uri), $entries) : '');
+    if ($target === '') {
+        $target = removed_term_target();
+        $used = [...ARCHIVE_ARGUMENTS, ...array_keys(TERM_ARGUMENTS)];
+    }
     if (isset($_GET['remit_at']) && ($target !== '' || is_404())) {
-        header('X-Remit-Can-Redirect: 1'); // a 404 from the web server, or WordPress's redirect of a live page, lacks it
+        // A 404 from the web server, or WordPress's redirect of a live page, lacks this. Another site sends its own folder.
+        header('X-Remit-Can-Redirect: ' . site_folder());
     }
     if ($target !== '' && wp_validate_redirect($target)) {
         nocache_headers();
-        wp_safe_redirect($target, 301, 'Remit');
+        wp_safe_redirect(with_visitors_query($target, $uri, $used), 301, 'Remit');
         exit;
     }
 }, 0);

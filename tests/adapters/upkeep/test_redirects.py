@@ -9,6 +9,7 @@ from tests.adapters.upkeep.filing import answer, counted_queries, refusal, shown
 from tests.adapters.upkeep.site import object_cache, php, survive_kill
 from tests.support.services import REST_MAX_S
 from tests.support.wordpress.hosting import hosted_with
+from tests.support.wordpress.plugins import with_plugins
 
 pytestmark = pytest.mark.services
 ONE = "/cup-one/"
@@ -48,7 +49,7 @@ async def test_redirects_are_added_replaced_removed_and_restored(site, tools, id
     assert guessed["URL answers now"].startswith(f"a redirect to {site.url}/cup-o")
     added = await tools.apply(step)
     paths = ("/old/café.html", "/Cup-O?utm_source=x", "/?p=99999999", "/cup-x/", "/old/café.html/more")
-    assert [answer(site, path) for path in paths] == [ONE, f"{BOTH}#top", "/", 404, 404]
+    assert [answer(site, path) for path in paths] == [ONE, f"{BOTH}?utm_source=x#top", "/", 404, 404]
     assert shown(await tools.preview("add_redirects", redirects=urls)) == {}
     with_three = tables(site)
 
@@ -62,6 +63,51 @@ async def test_redirects_are_added_replaced_removed_and_restored(site, tools, id
     assert tables(site) == with_three
     await tools.undo(added)
     assert tables(site) == empty
+
+
+async def test_every_redirect_passes_on_the_visitors_query(site, tools, ids):
+    await tools.run("add_redirects", redirects=pairs(("/dead/", f"{ONE}?ref=old"), ("/?p=99999999", ONE)))
+    await tools.run("merge_terms", kind="tag", term="Expresso", into="Espresso")
+    assert take_down(site, ids["other"], ONE) == 200
+    query = "utm_source=a+b&x.y=1&x.y=2&l[]=%C3%A9&flag"
+    expected = {
+        f"/dead/?ref=new&{query}": f"{ONE}?ref=old&{query}",
+        f"/?p=99999999&{query}": f"{ONE}?{query}",
+        f"/cup-other/?{query}": f"{ONE}?{query}",
+        "/cup-other/?price=$5|6&tag=partner-21": f"{ONE}?price=%245%7C6&tag=partner-21",
+        f"/tag/expresso/?{query}": f"/tag/espresso/?{query}",
+        f"/tag/expresso/?paged=2&{query}": f"/tag/espresso/page/2/?{query}",
+        f"/tag/expresso/feed/?{query}": f"/tag/espresso/feed/?{query}",
+        f"/?tag=expresso&{query}": f"/tag/espresso/?{query}",
+    }
+    assert {path: answer(site, path) for path in expected} == expected
+
+
+@pytest.mark.parametrize("write", ["merge", "rename", "delete"])
+async def test_every_url_of_a_former_archive_redirects(site, tools, ids, write):
+    parts = {
+        "/brews/": "",
+        "/category/brews/page/2/": "page/2/",
+        "/category/brews/feed/": "feed/",
+        "/category/brews/": "",
+        "/?category_name=brews": "",
+    }
+    with with_plugins(site, permalinks="/%category%/%postname%/"):
+        assert [answer(site, path) for path in ("/brews/", "/category/brews/feed/", "/category/brews/")] == [200] * 3
+        if write == "merge":
+            done = await tools.run("merge_terms", kind="category", term="Brews", into="Beans")
+            expected = {path: f"/category/beans/{part}" for path, part in parts.items()}
+        elif write == "rename":
+            done = await tools.run("change_term", kind="category", term="Brews", slug="pots")
+            expected = {path: f"/category/drinks/pots/{part}" for path, part in parts.items()}
+        else:
+            done = await tools.run("delete_term", kind="category", term="Brews", redirect_to="/")
+            expected = dict.fromkeys(parts, "/")
+        found = {path: answer(site, path) for path in expected}
+        assert found == expected
+        assert [answer(site, path) for path in ("/brew/", "/tag/brews/", "/brews/no-such-post/")] == [404] * 3
+        await tools.undo(done)
+        assert answer(site, "/brews/") == 200
 
 
 async def test_a_redirect_that_would_not_work_is_refused(site, tools, ids):
