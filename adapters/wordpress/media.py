@@ -14,8 +14,10 @@ from __future__ import annotations
 import hashlib
 import json
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import Final, Literal
+from html import unescape
+from typing import Any, Final, Literal
 from urllib.parse import urlencode
 
 from _remit.error_codes import ErrorCode
@@ -30,7 +32,7 @@ from adapters.wordpress.refusals import DELETE, UPDATE, classify_refusal, classi
 from adapters.wordpress.rest import API, PostNotFound, WordPressReader
 from capabilities.strict_json import JsonValue
 from execution.articles.text.copies.metadata import without_position
-from execution.core.draft_state import UNLISTED
+from execution.core.draft_state import UNLISTED, USED_BY, USED_BY_TITLE
 from execution.core.outcomes import (
     Absent,
     CannotTell,
@@ -48,6 +50,7 @@ from execution.core.request import Prepared
 from execution.ports import Image, Listing
 from execution.ports.media import DownloadFailed, LibraryImage
 from execution.text.images import EXTENSIONS
+from execution.text.titles import shorten_title
 
 WRITE_S: Final = 2.0
 BYTES_PER_S: Final = 256 * 1024
@@ -233,13 +236,22 @@ class WordPressMedia:
             return Present(receipt=_deleted_image_receipt(media_id))
         if found.is_trashed:
             return Present(receipt=found.receipt())
+        sees = await self._can_see_all_content()
+        user = await self._find_user(found) if sees is True else sees
+        if isinstance(user, int):  # using a picture can attach it or make it public, which changes its version
+            return await self._in_use(found, user)
         if not found.has_version(expected_version):
             return Foreign(code=ErrorCode.CHANGED, receipt=found.receipt())
-        sees = await self._can_see_all_content()
-        used = await self._is_used(found) if sees is True else sees
-        if isinstance(used, CannotTell):
-            return used
-        return Foreign(code=ErrorCode.IN_USE, receipt=found.receipt()) if used else Absent(receipt=found.receipt())
+        return user or Absent(receipt=found.receipt())
+
+    async def _in_use(self, found: MediaAttachment, post_id: int) -> Foreign:
+        """Agents read this too, so only a public post is named by its title."""
+        receipt = found.receipt()
+        post = await self._read_post(str(post_id)) if post_id else None
+        title = post.get("title") if isinstance(post, dict) and post.get("status") == "publish" else None
+        text = unescape(str(title.get("raw", ""))) if isinstance(title, dict) else ""
+        data = {**receipt.data, USED_BY: str(post_id or ""), USED_BY_TITLE: shorten_title(text, TITLE_CHARS_MAX)}
+        return Foreign(code=ErrorCode.IN_USE, receipt=replace(receipt, data=data))
 
     async def marked(self, limit: int) -> Listing | CannotTell:
         """List marked images outside the trash, used or not."""
@@ -266,11 +278,11 @@ class WordPressMedia:
             return CannotTell(code=ErrorCode.UNREADABLE_ANSWER)
         return found if isinstance(found, CannotTell) else tuple(row for row in found if row.slug in wanted)
 
-    async def _is_used(self, found: MediaAttachment) -> bool | CannotTell:
-        """Whether anything outside the trash needs this image."""
+    async def _find_user(self, found: MediaAttachment) -> int | CannotTell | None:
+        """Return the post outside the trash that needs this image, 0 if something else does, or None."""
         is_attached = await self._is_outside_trash(str(found.parent)) if found.parent else False
         if is_attached is not False:
-            return is_attached
+            return found.parent if is_attached is True else is_attached
         search = UsageSearch(
             read=self._read,
             public=self._public,
@@ -279,16 +291,24 @@ class WordPressMedia:
             url=found.url,
             created=found.created,
         )
-        return await search.is_used()
+        is_used = await search.is_used()
+        if isinstance(is_used, CannotTell):
+            return is_used
+        return search.used_by if is_used else None
 
     async def _is_outside_trash(self, post_id: str) -> bool | CannotTell:
+        post = await self._read_post(post_id)
+        if isinstance(post, CannotTell):
+            return post
+        return post is None or post.get("status") != "trash"  # it exists, or WordPress would not name it
+
+    async def _read_post(self, post_id: str) -> Mapping[str, Any] | CannotTell | None:
+        """Return None for a post of another type."""
         for base in self._post_bases:
             post = await self._read.read_object(base, post_id)
-            if isinstance(post, CannotTell):
+            if isinstance(post, CannotTell | dict):
                 return post
-            if isinstance(post, dict):
-                return post.get("status") != "trash"
-        return True  # it has another type, but it exists, or WordPress would not name it
+        return None
 
     async def _can_see_all_content(self) -> Literal[True] | CannotTell:
         """Whether the account can see all content, which is required to prove an image absent or unused."""

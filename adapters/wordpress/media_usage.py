@@ -44,6 +44,8 @@ class UsageSearch:
     media_id: int
     url: str
     created: str
+    used_by: int = 0
+    """The post in which the search found the picture. It stays 0 for another use, such as a widget."""
     _changed_pages: list[str] = field(default_factory=list)
 
     async def is_used(self) -> bool | CannotTell:
@@ -66,6 +68,9 @@ class UsageSearch:
     async def _ask_plugin(self) -> bool | CannotTell | None:
         """Return None if the site has no plugin, or an earlier version of it."""
         match await self.read.document(f"/wp-json/remit/v1/media/{self.media_id}/usage", {}):
+            case {"used": True, "post": int(post_id)}:
+                self.used_by = post_id
+                return True
             case {"used": bool(is_used)}:
                 return is_used
             case CannotTell() as failed:
@@ -82,7 +87,7 @@ class UsageSearch:
             # A program can change a post's text and leave its modification time.
             named = await self._list(route, {**visibility, "search": file_stem(self.url), "_fields": "id"})
             if named:
-                return named if isinstance(named, CannotTell) else True
+                return named if isinstance(named, CannotTell) else self._found_in(named[0])
             found = await self._is_in_changed(route, visibility)
             if found is not False:
                 return found
@@ -126,12 +131,17 @@ class UsageSearch:
             rows = await self._list(route, {**query, "orderby": "id", "offset": str(page * PER_PAGE)})
             if isinstance(rows, CannotTell):
                 return rows
-            if any(map(self._is_in_row, rows)):
-                return True
+            if row := next(filter(self._is_in_row, rows), None):
+                return self._found_in(row)
             self._changed_pages += _public_links(rows)
             if len(rows) < PER_PAGE:
                 return False
         return _TOO_MANY
+
+    def _found_in(self, row: _Row) -> bool:
+        post_id = row.get("id")
+        self.used_by = post_id if isinstance(post_id, int) else 0  # a template's ID is its name
+        return True
 
     def _is_in_row(self, row: _Row) -> bool:
         """A draft has no page to show what its blocks, shortcodes and custom fields make of an ID."""

@@ -25,8 +25,8 @@ add_action('rest_api_init', function () {
 function picture_usage($picture) {
     try {
         $stem = file_stem((string) get_attached_file($picture->ID, true));
-        $is_used = is_in_posts($picture, $stem) || is_in_post_meta($picture, $stem) || is_in_settings($picture, $stem);
-        return ['used' => $is_used];
+        $post_id = post_with_picture($picture, $stem) ?: post_with_picture_in_meta($picture, $stem);
+        return ['used' => $post_id || is_in_settings($picture, $stem), 'post' => $post_id ? (wp_is_post_revision($post_id) ?: $post_id) : 0];
     } catch (\RuntimeException $error) {
         return new \WP_Error('remit_search_failed', $error->getMessage(), ['status' => 500]);
     }
@@ -54,20 +54,21 @@ function other_live_posts($picture) {
         . " AND EXISTS (SELECT 1 FROM $wpdb->posts parent WHERE parent.ID = p.post_parent AND parent.post_status <> 'trash')))";
 }
 
-function is_in_posts($picture, $stem) {
+/** Return the ID of a post whose text has the picture, or 0. */
+function post_with_picture($picture, $stem) {
     global $wpdb;
     $text = "CONCAT(p.post_content, ' ', p.post_excerpt)";
-    $select = "SELECT $text AS text FROM $wpdb->posts p WHERE " . other_live_posts($picture);
+    $select = "SELECT p.ID, $text AS text FROM $wpdb->posts p WHERE " . other_live_posts($picture);
     foreach (rows_that_may_name($picture, $stem, $select, $text) as $row) {
         if (names_picture($picture->ID, $stem, $row->text)) {
-            return true;
+            return (int) $row->ID;
         }
     }
-    return false;
+    return 0;
 }
 
 /** In a post that was saved since the upload, a custom field of any name can hold the ID. */
-function is_in_post_meta($picture, $stem) {
+function post_with_picture_in_meta($picture, $stem) {
     global $wpdb;
     $select = "SELECT p.ID, p.post_modified, m.meta_key, m.meta_value FROM $wpdb->postmeta m"
         . " JOIN $wpdb->posts p ON p.ID = m.post_id WHERE " . other_live_posts($picture);
@@ -75,10 +76,10 @@ function is_in_post_meta($picture, $stem) {
         $is_recent = $row->post_modified >= $picture->post_date && !preg_match(OWN_POST_KEY, $row->meta_key);
         $any_id = $is_recent || is_acf_picture(read_text($row->ID, "_$row->meta_key"));
         if (names_picture($picture->ID, $stem, $row->meta_value, $any_id ? 'picture' : $row->meta_key)) {
-            return true;
+            return (int) $row->ID;
         }
     }
-    return false;
+    return 0;
 }
 
 function is_in_settings($picture, $stem) {

@@ -40,15 +40,35 @@ def was_left_in_place(removal: Command) -> bool:
     return bool(parse_receipt(removal.receipt).data.get(DRAFT_KEPT))
 
 
-def kept_picture_urls(saga: SagaState) -> list[str]:
-    """Return the uploaded pictures that a rollback left on the site, together with their draft."""
-    removals = (row for row in saga.members if row.compensates and row.command_type.startswith("DELETE_"))
-    return [parse_receipt(row.receipt).reference for row in removals if row.receipt and was_left_in_place(row)]
+def _kept_pictures(saga: SagaState) -> dict[str, list[str]]:
+    """Return the URLs of the uploads that a rollback left on the site, by what uses them. The draft is unnamed."""
+    from execution.core.draft_state import USED_BY, USED_BY_TITLE  # a home without a site does not need it
+
+    kept: dict[str, list[str]] = {}
+    for row in saga.members:
+        if row.compensates and row.command_type.startswith("DELETE_") and row.receipt and was_left_in_place(row):
+            receipt = parse_receipt(row.receipt)
+            post_id = receipt.data.get(USED_BY)
+            title = str(receipt.data.get(USED_BY_TITLE) or "").replace('"', "'")
+            user = f'"{title}" (post {post_id})' if title else f"post {post_id}" if post_id else "the site"
+            kept.setdefault("" if post_id is None else user, []).append(receipt.reference)
+    return kept
+
+
+def used_pictures_note(saga: SagaState) -> str:
+    """Return a sentence for each post for which a rollback has left pictures on the site, or an empty string."""
+    notes = []
+    for user, urls in _kept_pictures(saga).items():
+        if user and len(urls) == 1:
+            notes.append(f"A picture stays in the media library, because {user} uses it.")
+        elif user:
+            notes.append(f"{len(urls)} pictures stay in the media library, because {user} uses them.")
+    return " ".join(notes)
 
 
 def kept_pictures_note(saga: SagaState) -> str:
-    """Return a sentence about those pictures, or an empty string."""
-    urls = kept_picture_urls(saga)
+    """Return a sentence about the pictures that a rollback left together with their draft, or an empty string."""
+    urls = _kept_pictures(saga).get("", [])
     if not urls:
         return ""
     stay = "picture stays until it is" if len(urls) == 1 else f"{len(urls)} pictures stay until they are"

@@ -17,6 +17,7 @@ from execution.articles.status.kept_drafts import (
     kept_pictures_note,
     public_draft_url,
     public_duplicate,
+    used_pictures_note,
 )
 from execution.articles.text.advice import INSTALL_PLUGIN, NOT_A_DRAFT, layout_notes
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
@@ -215,7 +216,8 @@ class ArticlePresenter(Presenter):
         return _FAILURES.get(code or "", "")
 
     def rollback_note(self) -> str:
-        kept = join_phrases((kept_draft_note(self.saga), _PICTURES_STAY if kept_pictures_note(self.saga) else ""))
+        pictures = _PICTURES_STAY if kept_pictures_note(self.saga) else ""
+        kept = join_phrases((kept_draft_note(self.saga), pictures, used_pictures_note(self.saga)))
         return kept or super().rollback_note()
 
     def accepted_steps(self) -> list[Command]:
@@ -433,6 +435,7 @@ def article_warnings(saga: SagaState) -> tuple[str, ...]:
                     page,
                     kept_draft_note(saga),
                     kept_pictures_note(saga),
+                    used_pictures_note(saga),
                     *_approver_notes(saga),
                     *rendering_losses(saga),
                     description,

@@ -1,6 +1,7 @@
 """The port `MediaLibrary`, over the fake and the real site: both must agree on everything asked here."""
 
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -194,7 +195,8 @@ async def test_an_image_that_a_post_uses_is_left_alone_until_that_post_is_in_the
         post = await use(bed, receipt)
         now = await site.media.observe_image(marker=fresh_marker(), image=image, known_id=receipt.resource_id)
         assert isinstance(now, Present)  # attaching changes its time
-        assert await undone(site.media, now.receipt) == Foreign(code="in_use", receipt=now.receipt)
+        used = replace(now.receipt, data={**now.receipt.data, "used_by": str(post["id"]), "used_by_title": ""})
+        assert await undone(site.media, now.receipt) == Foreign(code="in_use", receipt=used)
         await bed.person("DELETE", f"{POSTS}/{post['id']}")
         assert await undone(site.media, now.receipt) == Absent(receipt=now.receipt)
 

@@ -121,7 +121,9 @@ async def test_an_edit_keeps_the_corrections_of_the_edit_that_it_replaces(room):
     site = Site(room)
     tag = await site.write("tags", name="Preserves")
     post = await site.post(content="<p>You recieve the plums in May.</p>")
-    await correct(site, await site.edit(post, **swap("May", "June")), tags=[tag["id"]])
+    first = await site.edit(post, **swap("May", "June"))
+    await correct(site, first, tags=[tag["id"]])
+    await seen(site, first)
     arguments = (await room.query(post=str(post)))["edit"]["arguments"]
     problem = await problem_of(room, **arguments, **swap("May", "July"))
     assert "You receive the plums" in problem

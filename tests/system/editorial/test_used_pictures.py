@@ -132,3 +132,30 @@ async def test_a_rejection_deletes_only_the_picture_that_no_pattern_shows(wordpr
             await real_room.remit(f"reject {proposed['command_id']} --reason no --operator-key {key}")
             status = await real_room.settled(await real_room.query(command_id=proposed["command_id"]))
         assert [each for each in wordpress.images() if each not in before] == [used], status
+        assert status["state"] == "COMPENSATED"
+
+
+@with_and_without_plugin
+@pytest.mark.parametrize("use", ["text", "cover of a private post", "attached"])
+async def test_a_rejection_ends_and_names_the_post_for_which_a_picture_stays(wordpress, real_room, has_plugin, use):
+    with with_plugins(wordpress, remit=has_plugin):
+        before = wordpress.images()
+        proposed = await real_room.propose(**new_article(content=f"![Jam]({data_url(png(1, 43, 31))})"))
+        (used,) = (each for each in wordpress.images() if each not in before)
+        route = f"/wp/v2/media/{used.media_id}"
+        fields = {
+            "text": {"content": f'<img src="{wordpress.rest("GET", route).body["source_url"]}">'},
+            "cover of a private post": {"featured_media": int(used.media_id), "status": "private"},
+            "attached": {},
+        }
+        with created(wordpress, "posts", title="Pears & quinces", **fields[use]) as post:
+            if use == "attached":
+                assert wordpress.rest("POST", route, {"post": post, "alt_text": "Pears"}).status == 200
+            key = real_room.desk.home / "operators/olivia.pem"
+            await real_room.remit(f"reject {proposed['command_id']} --reason no --operator-key {key}")
+            status = await real_room.settled(await real_room.query(command_id=proposed["command_id"]))
+            assert used.media_id in [each.media_id for each in wordpress.images()]
+    assert (status["state"], status["error_code"]) == ("COMPENSATED", "rejected_other")
+    assert not (await real_room.at.status.saga(status["command_id"])).reviews
+    assert f"post {post}" in status["say_to_user"]
+    assert ("Pears & quinces" in str(status)) is ("private" not in use)

@@ -44,7 +44,7 @@ async def test_a_draft_that_an_editor_changed_is_kept_with_its_picture(real_room
     before = await site.stored(number)
     if ending == "rejected":
         await site.room.remit(f"reject {first['command_id']} --reason later")
-    second = await site.article(name, version=2, title="Spring fair")
+    second = await site.article(name, version=2, title="Spring fair", content="On 4 May.")
     ended = await site.status(first)
     assert (ended["state"], f"post {number}" in ended["say_to_user"]) == ("COMPENSATED", True), ended
     second = await site.status(second)

@@ -20,6 +20,7 @@ from execution.articles.publishing.steps.kept_drafts import is_draft_public, kep
 from execution.articles.publishing.steps.wordpress import SYSTEM, TRASH_DRAFT
 from execution.core.command import StepContext
 from execution.core.definition import Action, LookupContract, StepDefinition
+from execution.core.draft_state import USED_BY
 from execution.core.outcomes import CannotTell, Foreign, LookupResult, Present, Receipt, Unsent, require_value
 from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
@@ -180,7 +181,20 @@ class ImageUpload:
             if not context.unproven and await is_draft_public(site_of(ports, context), context.receipts[DRAFT]):
                 return kept_draft_result(image)
             return CannotTell(code=ErrorCode.IN_USE)
+        if (
+            isinstance(seen, Foreign)
+            and seen.receipt
+            and not context.unproven
+            and _is_used_elsewhere(seen.receipt, context)
+        ):
+            return kept_draft_result(seen.receipt)
         return accept_missing_with_receipt(seen, context, self.compensation_name)
+
+
+def _is_used_elsewhere(image: Receipt, context: StepContext) -> bool:
+    """A lagging read can still show the command's own draft outside the trash."""
+    draft = context.receipts.get(DRAFT)
+    return USED_BY in image.data and (draft is None or image.data[USED_BY] != draft.resource_id)
 
 
 def _inline_upload(number: int) -> ImageUpload:
