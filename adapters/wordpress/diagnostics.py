@@ -26,7 +26,8 @@ from execution.ports import Severity, Symptom
 from execution.text.phrases import join_phrases, naming_url_setting
 from execution.views.causes import explain_transport_error
 
-PLUGIN_REVISION: Final = 6
+PLUGIN_REVISION: Final = 7
+_FIRST_UPKEEP_REVISION: Final = 6
 _NO_USAGE_SEARCH_REVISIONS: Final = (4, 5)
 _NO_USAGE_SEARCH: Final = "cannot search the site's database for the uses of a rejected picture"
 _TWO_SEO_PLUGINS_REVISION: Final = 3
@@ -168,6 +169,9 @@ def _check_plugin_revision(about: JsonObject) -> list[Symptom]:
     revision = about.get("revision")
     if not about or (isinstance(revision, int) and revision >= PLUGIN_REVISION):
         return []
+    if revision == _FIRST_UPKEEP_REVISION:
+        detail = "the installed Remit plugin lacks corrections to its redirects and to the upkeep tools"
+        return [Symptom(code="plugin_outdated", severity=Severity.NOTE, detail=detail, fix=_INSTALL_PLUGIN)]
     if revision in _NO_USAGE_SEARCH_REVISIONS:
         detail = f"the installed Remit plugin {_NO_USAGE_SEARCH}"
         return [Symptom(code="plugin_outdated", severity=Severity.NOTE, detail=detail, fix=_INSTALL_PLUGIN)]

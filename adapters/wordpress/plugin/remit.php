@@ -2,7 +2,7 @@
 /**
  * Plugin Name: Remit
  * Description: Lets Remit set search fields and look after comments, terms and redirects, unlists waiting pictures, and prevents duplicate and conflicting writes.
- * Version: 1.6
+ * Version: 1.7
  * Requires at least: 5.7
  * Requires PHP: 7.4
  * License: Apache-2.0
@@ -81,7 +81,7 @@ add_action('rest_api_init', function () {
         'methods' => 'GET',
         'callback' => fn() => [
             'version' => 1,
-            'revision' => 6,
+            'revision' => 7,
             'seo_plugin' => seo_plugin(),
             'seo_plugin_version' => seo_plugin_version(),
             'search_fields' => search_field_names(),
