@@ -113,6 +113,9 @@ function removed_term_target() {
     if ($target !== '' && isset($entry['term'])) {
         return archive_part(get_term($entry['term']), (int) $asked->get('paged'), sanitize_key($asked->get('feed')));
     }
+    if (isset($_GET[$name]) && strpos($target, "$name=") === false) { // the redirect drops that argument, so it cannot loop
+        return $target;
+    }
     return $target === '' || loops(location(wp_unslash($_SERVER['REQUEST_URI'])), $target) ? '' : $target;
 }
 
