@@ -200,3 +200,37 @@ async def test_an_edit_of_a_live_post_is_corrected_and_approved_by_two(chain, wi
     assert (live["title"], live["content"]) == ("Pear jam", paragraph("You receive pears."))
     assert (set(tags) < set(live["tags"]), live["featured_media"]) == (True, cover["id"])
     assert archived(chain, f"post-{post}/v1-corrected")["content.html"] == live["content"]
+
+
+IS_ON_FIRST_SCREEN = """const texts = document.createTreeWalker(document.querySelector('main'), NodeFilter.SHOW_TEXT);
+while (texts.nextNode()) {{
+  const start = texts.currentNode.data.indexOf({0}), range = document.createRange();
+  if (start < 0) continue;
+  range.setStart(texts.currentNode, start);
+  range.setEnd(texts.currentNode, start + {0}.length);
+  const box = [...range.getClientRects()].at(-1);
+  if (box && document.elementFromPoint(box.left + 2, box.bottom - 2) === texts.currentNode.parentElement) return true;
+}}
+return false"""
+
+
+async def test_the_first_screen_says_what_a_whole_article_removes_or_makes_public(chain, window):
+    await chain.room.token("--site blog --allow-rules")
+    await chain.room.remit("rule add drafts --intent publish --drafts --count 20 --pictures --new-tags")
+    name, hidden = fresh_name(), fresh_name()
+    cover = str((await add_to_library(chain, png(1, 90, 40)))["id"])
+    first = await chain.article(name, status="draft", tags=[f"{name}-a", f"{name}-b"], featured_image=cover)
+    assert (await chain.status(first))["state"] == "SUCCESS"
+    await chain.post(slug=hidden, status="private")
+    expected = [
+        (await chain.article(name, version=2, status="draft"), ("Removed from", f"{name}-a", "featured image")),
+        (await chain.article(hidden, take_over=True), ("from private to public",)),
+    ]
+    async with console(chain, window, "erin") as url:
+        for proposed, texts in expected:
+            assert proposed["state"] == "AWAITING_APPROVAL"
+            for size in SIZES:
+                await window.resize(*size)
+                await window.open(f"{url}/approvals/{proposed['command_id']}")
+                for text in texts:
+                    assert await window.run(IS_ON_FIRST_SCREEN.format(json.dumps(text))), (text, size)
