@@ -436,6 +436,18 @@ class CallView:
     """The compressed lists that also have the objects which `changes` only counts."""
     choices: tuple[Choice, ...] = field(default=(), repr=False)
     """What the system changes by itself during this undo. Only approvers get it."""
+    undo_detail: str = ""
+    """What `state` does not say about its undo. `execution.views.plans.groups` lists the values."""
+
+    @property
+    def shown_state(self) -> str:
+        """The state by which it is worded."""
+        return self.undo_detail or self.state
+
+    @property
+    def is_in_effect(self) -> bool:
+        """Whether it has run, and no undo is known to have reversed it."""
+        return self.state in ("DONE", "UNDO_FAILED")
 
     @property
     def is_undone_on_request(self) -> bool:
@@ -649,7 +661,7 @@ class CommandView:
     """The undo that is waiting for approval."""
     undone_by: str | None = None
     is_partly_undone: bool = False
-    """That undo has ended without some of its steps."""
+    """That undo has left a part of it. Of a plan, it is enough that one call was undone since."""
     undone_parts: tuple[UndonePart, ...] = ()
     """The undos that have put back some of its rows, until it has `undone_by`."""
     leaves_rest: bool = False
@@ -708,11 +720,6 @@ class CommandView:
     def is_partly_done(self) -> bool:
         """Whether it went through with a part missing. An article is published whatever its later steps do."""
         return self.extent == "partial" and self.state in ("SUCCESS", "PARTLY_DONE") and not self.reports_live
-
-    @property
-    def undone_label(self) -> str:
-        """How lists describe a command that has `undo_ids`."""
-        return "partly undone" if self.is_partly_undone or self.undone_parts else "undone"
 
     @property
     def listed_parts(self) -> str:

@@ -9,9 +9,10 @@ from typing import Final
 from execution.catalog import StatusWording
 from execution.core import nested
 from execution.core.agent_withdrawal import WITHDRAWN_BY_AGENT, is_withdrawn_by_agent
+from execution.core.attempt_evidence import rests_on_ruling
 from execution.core.calls.batches import has_stopped_early, is_amid_batches
 from execution.core.calls.late_pivots import has_pivot_landed_late
-from execution.core.calls.tools import has_tool_error
+from execution.core.calls.tools import has_tool_error, wrapped_tool_name
 from execution.core.command import Command, SagaState
 from execution.core.decisions.stale_gates import pivot_done
 from execution.core.person import person_of
@@ -80,6 +81,7 @@ _REJECTIONS: Final = {
 }
 """By error code. The approver's own words are returned separately, in `approval.rejection`."""
 
+_BY_RULING: Final = "according to a person's ruling"
 WORKING: Final = "Remit is working on it."
 _NOT_ELSEWHERE: Final = ForAgent("Do not propose it elsewhere.")
 _LOOK: Final = with_review_hint("An administrator must review a finding")
@@ -250,7 +252,7 @@ def _awaited_approval(saga: SagaState) -> str:
 
 def _accepted_message(presenter: Presenter, told: MessageFacts) -> StatusMessage:
     if presenter.is_only_ruled():
-        return StatusMessage(f"was {told.past}, according to a person's ruling", ("The system never confirmed it.",))
+        return StatusMessage(f"was {told.past}, {_BY_RULING}", ("The system never confirmed it.",))
     limit = f"Remit has no lookup to confirm that it was {told.past}."
     return StatusMessage("was accepted by the external system", (limit,))
 
@@ -410,13 +412,21 @@ def describe_progress(saga: SagaState) -> str:
     if is_amid_batches(saga) and saga.root.ending is None:
         return "it has begun to run in batches, and `remit cancel` stops it after the current one"
     pivot = next((row for row in saga.members if row.effect_class is EffectClass.PIVOT), None)
-    if pivot is not None and pivot.state is State.SUCCESS:
+    if pivot is None:
+        return _describe_ending(saga)
+    is_tool = bool(wrapped_tool_name(saga.root.command_type))
+    step = "the call" if is_tool else step_names([pivot.command_type])
+    if pivot.state is State.SUCCESS and rests_on_ruling(saga, pivot):
+        return phrase("{step} has happened, {ruling}", step=step, ruling=_BY_RULING)
+    if pivot.state is State.SUCCESS:
+        # The ID that is stored for a tool's call is Remit's own.
+        target = "" if is_tool else f" on {pivot.external_resource_id}"
         at = f" at {format_timestamp(pivot.completed_at_ms)}" if pivot.completed_at_ms is not None else ""
-        return f"{pivot.command_type} succeeded on {pivot.external_resource_id}{at}"
-    if pivot is not None and pivot.state is State.RUNNING:
-        return f"{pivot.command_type} has already started"
-    if pivot is not None and saga.root.phase is Phase.POST_PIVOT:
-        return f"{pivot.command_type} has started and its outcome is not known yet"
+        return phrase("{step} succeeded{target}{at}", step=step, target=target, at=at)
+    if pivot.state is State.RUNNING:
+        return phrase("{step} has already started", step=step)
+    if saga.root.phase is Phase.POST_PIVOT:
+        return phrase("{step} has started and its outcome is not known yet", step=step)
     return _describe_ending(saga)
 
 

@@ -66,6 +66,7 @@ from execution.store.objects import history as object_history
 from execution.store.objects.targets import replaced_by
 from execution.store.writer import Store
 from execution.tracing import trace_id
+from execution.views.ending import Ending, ending_of
 from execution.views.follow_ups import follow_ups
 from execution.views.messages import MessageFacts, next_action, outage_sentences, poll_after_s, status_message
 from execution.views.nested import failure_sentences, nested_saga_views
@@ -89,6 +90,7 @@ from execution.views.summary import (
     describe_later_change,
     is_pivot_running,
     is_replaced,
+    shown_error,
     shown_state,
     summarize_saga,
 )
@@ -574,6 +576,11 @@ def build_status(
     return with_outage_advice(view)
 
 
+def own_ending(saga: SagaState) -> Ending:
+    """Return a command's ending by its own rows, which know nothing of later undos."""
+    return ending_of(build_status(saga))
+
+
 def _is_verified(saga: SagaState, summary: SagaSummary) -> bool | None:
     """Whether the effect was verified, or None unless the command is known to have been executed."""
     if _was_executed_text(summary) != "yes":
@@ -633,8 +640,8 @@ def _error_code(saga: SagaState) -> str | None:
         if saga.root.ending == "completed" and row.compensates and not row.removes:
             # The rollback failed, and was no longer needed once the pivot had landed.
             continue
-        if row.error_code and not (row.is_pending or row.is_skipped):
-            return row.error_code
+        if code := shown_error(saga, row):
+            return code
     return None
 
 
@@ -706,7 +713,7 @@ def _step_view(saga: SagaState, row: Command) -> StepView:
         compensation_state=row.compensation_state,
         external_resource_id=row.external_resource_id,
         reference=row.result_reference,
-        error_code=None if row.is_pending or row.is_skipped else row.error_code,
+        error_code=shown_error(saga, row),
         completed_at_ms=row.completed_at_ms,
         next_check_at_ms=row.next_check_at_ms or row.next_retry_at_ms,
         key_strategy=_key_strategy(row),

@@ -8,7 +8,7 @@ from typing import Final
 
 from execution.admission.history import ObjectState, _saved_unpublished_article
 from execution.core import nested
-from execution.core.command import Command, SagaState
+from execution.core.command import Command, Review, SagaState
 from execution.core.decisions.stale_gates import is_overtaken
 from execution.core.definition import CheckGate, SagaDefinition
 from execution.core.saga_outcome import StepOutcome, step_outcome, was_never_tried
@@ -23,6 +23,7 @@ from execution.core.states import (
     EffectClass,
     ReviewKind,
     State,
+    Verdict,
 )
 from execution.ports import Ports
 
@@ -124,6 +125,20 @@ def shown_state(root: Command, row: Command) -> str:
     if row.kind is CommandKind.GATE and row.started_at_ms is not None:
         return CANCELLED if root.ending in _CALLED_OFF or is_overtaken(root, row) else row.state
     return NOT_RUN
+
+
+def shown_error(saga: SagaState, row: Command) -> str | None:
+    """A step that was ruled to have happened keeps the code that led to its review, which is no error any more."""
+    if row.is_pending or row.is_skipped:
+        return None
+    if row.state is State.SUCCESS and any(_was_settled_by(review, row) for review in saga.reviews):
+        return None
+    return row.error_code
+
+
+def _was_settled_by(review: Review, row: Command) -> bool:
+    is_about_code = review.command_id == row.command_id and review.cause == row.error_code
+    return is_about_code and review.verdict == Verdict.PRESENT
 
 
 def is_replaced(saga: SagaState, standing: ObjectState | None) -> bool:

@@ -23,6 +23,7 @@ from execution.store.commands import registry
 from execution.store.commands.registry import PageCursor
 from execution.store.connection import Connection
 from execution.store.objects import name_index
+from execution.views.ending import Result, ending_of
 from execution.views.history.jobs import find_jobs, kinds_of_plan
 from execution.views.search import SCANNED_AFTER_EXACT_MAX, SCANNED_MAX, SearchCriteria
 from server.console.rendering import OperatorRequest, render_page
@@ -45,7 +46,6 @@ RESULTS: Final = {
     "undone": "Undone",
     "open": "Unfinished",
 }
-_STOPPED: Final = ("rejected", "cancelled", "approval_expired", "superseded", "revoked", "withdrawn")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -115,7 +115,7 @@ def _passes_filters(change: FoundChange, chosen: Mapping[str, str]) -> bool:
     return (
         chosen["agent"] in ("", change.root.principal)
         and chosen["kind"] in ("", change.root.object_kind)
-        and chosen["result"] in ("", _result_of(change.root, change.view))
+        and chosen["result"] in ("", _result_of(change.view))
     )
 
 
@@ -140,27 +140,22 @@ async def _matching_jobs(
         roots, after = await visit.at.store.read(find)
         for root in roots:
             view = await visit.at.status.view(root.command_id)
-            if view is not None and chosen["result"] in ("", _result_of(root, view)):
+            if view is not None and chosen["result"] in ("", _result_of(view)):
                 jobs.append((root, view))
         if after is None or len(roots) < JOBS_MAX or len(jobs) >= JOBS_MAX:
             break
     return jobs, after
 
 
-def _result_of(root: Command, view: CommandView) -> str:
+def _result_of(view: CommandView) -> str:
     """Return a key of `RESULTS`."""
-    if not root.is_terminal:
-        return "open"
-    if view.undone_by:
-        return "undone"
-    if view.state == "SUCCESS" and not view.is_partly_done:
-        return "done"
-    return "stopped" if view.state in ("FAILED", "COMPENSATED") and view.ending in _STOPPED else "failed"
+    result = ending_of(view).result
+    return result if result in RESULTS else Result.FAILED
 
 
 async def _job_row(visit: OperatorRequest, root: Command, view: CommandView, zone: tzinfo) -> JobRow:
     calls = listed_calls(root) if root.saga_kind is Kind.PLAN else []
-    if view.undone_by or is_work_undo(root) or _result_of(root, view) in ("open", "stopped"):
+    if view.undone_by or is_work_undo(root) or _result_of(view) in ("open", "stopped"):
         offers_undo = False
     elif len(calls) > CHECKED_CALLS_MAX:
         may_undo = may(visit.at.config.settings, visit.operator, Action.UNDO, root)

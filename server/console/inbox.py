@@ -19,6 +19,7 @@ from execution.store.approvals.attention import WaitingRequest, versions_of
 from execution.store.batches.lockstep import read_each
 from execution.store.commands import registry
 from execution.store.connection import Connection
+from execution.views.ending import ending_of
 from server.console.approvals.article import replaced_picture_url
 from server.console.approvals.correcting import draft_editing
 from server.console.approvals.pending import Attention, cleared_cookie_name, load_attention
@@ -90,15 +91,13 @@ def _selection_results(selection: Sequence[str], views: Mapping[str, CommandView
         return ""
 
     def result_of(view: CommandView) -> str:
-        if view.command_id in needs.failed:
-            return "went wrong"
         if view.command_id in held:
             return "held"
         if view.reviews or view.command_id in needs.unknown:
             return "unresolved"
         if not view.done:
             return "not finished"
-        return "done" if view.state == "SUCCESS" else "not done"
+        return ending_of(view).badge
 
     counts = Counter(result_of(views[each]) for each in selection if each in views)
     results = ", ".join(f"{count} {result}" for result, count in counts.items())

@@ -29,7 +29,9 @@ from execution.text.phrases import Remark, added_step_label, step_label
 from execution.text.plurals import count_of
 from execution.text.timestamps import format_duration
 from execution.views.causes import explain_transport_error
+from execution.views.ending import ending_of
 from execution.views.stops.change_requests import NO_REASON
+from execution.views.summary import shown_error
 from server.configuration.roles import OperatorVerb, verbs_of
 from server.console.layout import terminal_steps, times, wording
 from server.console.layout.call_tables import with_tables
@@ -41,6 +43,7 @@ from server.operations.approvals.call_summary import summarize_call
 from server.operations.approvals.run_time import latest_run_time_ms
 from server.operations.approvals.stored_wording import says_no_rule_exists, without_rule_options
 from server.operations.history.event_text import event_summary
+from server.operations.repair.review_answers import ruling_label
 from server.permissions.approving import remaining_approvers, unconfirmed_signers
 from server.permissions.operators import available_operators
 from server.permissions.policy import refusal_of
@@ -190,6 +193,10 @@ _TEMPLATES.globals |= {
     "says_no_rule_exists": says_no_rule_exists,
     "state": wording.state_badge,
     "result": wording.result_badge,
+    "call_state": wording.call_badge,
+    "ending_of": ending_of,
+    "shown_error": shown_error,
+    "ruling_label": ruling_label,
     "link": wording.render_link,
     "outdated_codes": wording.OUTDATED_CODES,
     "no_reason": NO_REASON,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from execution.core.calls.batches import shortfall_of
 from execution.core.command import SagaState
 from execution.proposal import CommandView
+from execution.views.ending import ending_of
 from execution.views.results.batches import describe_count
 from execution.views.results.read_back import is_only_accepted, notices_of, was_merged, was_stored_differently
 
@@ -17,7 +18,7 @@ def caveat_of(saga: SagaState, view: CommandView) -> str:
     if not saga.root.is_terminal:
         return "It has sent a write and has not finished, so the outcome is not known yet."
     if not view.has_succeeded:
-        return "It sent a write and did not succeed, so the change may not have been made."
+        return f"It sent a write, and {ending_of(view).predicate}. The values here are those that were approved."
     if shortfall := shortfall_of(saga):
         return " ".join([f"It {shortfall.outcome}.", *notices_of(saga)])
     if was_stored_differently(saga):

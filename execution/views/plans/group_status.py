@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
-from itertools import groupby
 from typing import TYPE_CHECKING, Any, Final
 
 from execution.catalog import Catalog
@@ -33,9 +32,11 @@ from execution.store.connection import Connection
 from execution.text.endings import ending_sentences
 from execution.text.phrases import OffPage, join_phrases, with_review_hint
 from execution.text.plurals import plural
+from execution.views.ending import UNKNOWN
 from execution.views.messages import WORKING
 from execution.views.outages import describe_outage
-from execution.views.plans.groups import CallState, load_group
+from execution.views.plans.call_endings import CALL_WORDS, call_clause, describe_calls, ranges
+from execution.views.plans.groups import CallState, UndoDetail, load_group
 from execution.views.results.change_lists import plan_sum
 from execution.views.results.connector_status import is_for_a_person
 from execution.views.results.read_back import notices_of
@@ -88,13 +89,8 @@ _SHORTFALLS: Final = {
         "ran, but their public pages did not show what was approved",
     ),
 }
-_CLAUSES: Final = {
-    CallState.DONE: ("ran and stays", "ran and stay"),
-    CallState.UNDO_FAILED: ("ran and could not be undone", "ran and could not be undone"),
-    CallState.UNDONE: ("was undone", "were undone"),
-    CallState.UNCERTAIN: ("may have had an effect", "may have had an effect"),
-    CallState.NOT_RUN: ("did not run", "did not run"),
-}
+_UNDONE_SINCE: Final = (UndoDetail.LATER, UndoDetail.IN_PART)
+_AFTER_FAILURE: Final = tuple(state for state in CALL_WORDS if state != CallState.FAILED)
 _MAY_ASK_AGAIN: Final = ("may need another approval, depending on what the earlier calls do",) * 2
 _RESTORED: Final = "The journal was restored from a backup, so calls may have run that it does not show."
 _UNDER_RULES: Final = "Approval rules started it, so its finished calls stay if it stops."
@@ -126,7 +122,7 @@ def with_group_status(
     """Replace what a plan's own rows say with the state of its calls. `contents` adds their details and results."""
     group, progress = load_group(conn, saga, contents=contents, catalog=catalog), progress_of(saga)
     done, waiting = (
-        tuple(f"call {ranges}" for ranges in [calls_by_state(group).get(state)] if ranges)
+        tuple(f"call {positions}" for positions in [calls_by_state(group).get(state)] if positions)
         for state in (CallState.DONE, CallState.PENDING)
     )
     answers = replace(view.answers, succeeded=done, remaining=waiting)
@@ -138,6 +134,7 @@ def with_group_status(
         titled_name=f'Plan "{group.title}"',
         answers=answers,
         verified=None,
+        is_partly_undone=any(call.undo_detail in _UNDONE_SINCE for call in group.calls),
     )
     view = view.with_message(view.message_parts)  # under its new name
     if is_awaiting_restore_review(saga):
@@ -146,7 +143,7 @@ def with_group_status(
     if not (progress.calls or progress.refused_at or progress.refusals) and not may_have_lost_calls(saga):
         return _before_first_call(view, group)
     states = {call.state for call in group.calls}
-    stands = states & {CallState.DONE, CallState.UNDO_FAILED} and saga.root.state is not State.FAILED
+    stands = any(call.is_in_effect for call in group.calls) and saga.root.state is not State.FAILED
     executed = "yes" if stands else "no"
     executed = "unknown" if states & {CallState.UNCERTAIN, CallState.OUTCOME_UNKNOWN} else executed
     view = replace(view, answers=replace(view.answers, executed=executed))
@@ -192,9 +189,7 @@ def _with_notices(
             continue
         for text in dict.fromkeys(texts):
             positions.setdefault((subject, text), []).append(call.position)
-    notices = [
-        f"{plural(subject, len(calls))} {_ranges(calls)}: {text}" for (subject, text), calls in positions.items()
-    ]
+    notices = [f"{plural(subject, len(calls))} {ranges(calls)}: {text}" for (subject, text), calls in positions.items()]
     if len(notices) > _NOTICES_MAX:
         notices[_NOTICES_MAX:] = ["The statuses of the other calls say more."]
     return view.with_failures(*notices)
@@ -203,16 +198,11 @@ def _with_notices(
 def calls_by_state(group: GroupView) -> dict[str, str]:
     """Return the positions of the calls in each state, as in {"DONE": "1-3", "FAILED": "4"}."""
     states = dict.fromkeys(call.state for call in group.calls)
-    return {str(state): _ranges(call.position for call in group.calls if call.state == state) for state in states}
+    return {str(state): ranges(call.position for call in group.calls if call.state == state) for state in states}
 
 
 def _all_calls(group: GroupView) -> str:
     return "its call" if len(group.calls) == 1 else f"all {len(group.calls)} calls"
-
-
-def _ranges(positions: Iterable[int]) -> str:
-    runs = [[number for _, number in run] for _, run in groupby(enumerate(positions), lambda each: each[1] - each[0])]
-    return ", ".join(str(run[0]) if len(run) == 1 else f"{run[0]}-{run[-1]}" for run in runs)
 
 
 def _before_first_call(view: CommandView, group: GroupView) -> CommandView:
@@ -241,8 +231,8 @@ def _before_first_call(view: CommandView, group: GroupView) -> CommandView:
 
 
 def _approval_message(group: GroupView, awaited: str) -> StatusMessage:
-    if uncertain := _ranges(call.position for call in group.calls if call.may_ask_again):
-        message = StatusMessage(f"is waiting for {awaited}", (_clause(uncertain, _MAY_ASK_AGAIN),))
+    if uncertain := ranges(call.position for call in group.calls if call.may_ask_again):
+        message = StatusMessage(f"is waiting for {awaited}", (call_clause(uncertain, _MAY_ASK_AGAIN),))
     else:
         message = StatusMessage(f"is waiting for {awaited}, which covers {_all_calls(group)}")
     notes = ["None has run."]
@@ -296,18 +286,16 @@ def _paused_message(outcome: str, paused_at: str, call: StatusMessage) -> Status
 def _after_completion(
     view: CommandView, group: GroupView, effects: GroupEffects, *, has_connector: bool
 ) -> CommandView:
-    undone = calls_by_state(group).get(CallState.UNDONE)
-    sentences = []
-    if undone:
-        sentences.append(_clause(undone, ("was undone since", "were undone since")))
+    undone = view.is_partly_undone
+    sentences = describe_calls(group, _UNDONE_SINCE)
     if effects.changed:
         wording = ("wrote something that a later command has changed",) * 2
-        sentences.append(_clause(_ranges(effects.changed), wording))
+        sentences.append(call_clause(ranges(effects.changed), wording))
     for verification, positions in effects.unverified.items():
         if verification in _SHORTFALLS:
-            sentences.append(_clause(_ranges(positions), _SHORTFALLS[verification]))
+            sentences.append(call_clause(ranges(positions), _SHORTFALLS[verification]))
     if effects.idle:
-        sentences.append(_clause(_ranges(effects.idle), ("changed nothing",) * 2))
+        sentences.append(call_clause(ranges(effects.idle), ("changed nothing",) * 2))
     if not (undone or effects.changed or effects.unverified or effects.idle):
         sentences.append("The approved changes are stored." if has_connector else "Remit verified the outcome.")
     live = effects.live and not undone
@@ -328,9 +316,9 @@ def _after_stop(view: CommandView, saga: SagaState, group: GroupView, problems: 
     by_state = calls_by_state(group)
     sentences = [
         _RESTORED if may_have_lost_calls(saga) else stopped,
-        _clause(by_state[CallState.FAILED], ("failed and changed nothing",) * 2) if failed else "",
+        *describe_calls(group, (CallState.FAILED,)),
         OffPage(_CAUSES.get(failed.error_code or "", "")) if failed else "",  # a page has it among the problems
-        *(_clause(by_state[state], wording) for state, wording in _CLAUSES.items() if state in by_state),
+        *describe_calls(group, _AFTER_FAILURE),
         _NOT_ROLLED_BACK if group.is_under_rules and CallState.DONE in by_state else "",
         with_review_hint("An administrator must review it") if view.reviews else "",
     ]
@@ -347,7 +335,10 @@ def _after_stop(view: CommandView, saga: SagaState, group: GroupView, problems: 
         advice = READ_AGAIN_ADVICE
     if is_work_undo(saga.root):
         advice = "A person asked for this undo, and decides about the rest. Do not write old values back."
-    view = view.with_outcome("is only partly done" if is_partial else "was not carried out", *filter(None, sentences))
+    outcome = "is only partly done" if is_partial else "was not carried out"
+    if is_partial and CallState.UNCERTAIN in by_state and not any(call.is_in_effect for call in group.calls):
+        outcome = UNKNOWN.predicate
+    view = view.with_outcome(outcome, *filter(None, sentences))
     return replace(
         view,
         state=PARTLY_DONE if is_partial else view.state,
@@ -358,7 +349,7 @@ def _after_stop(view: CommandView, saga: SagaState, group: GroupView, problems: 
 
 
 def _advice_after_partial_run(group: GroupView) -> str:
-    ran = [call for call in group.calls if call.state in (CallState.DONE, CallState.UNDO_FAILED)]
+    ran = [call for call in group.calls if call.is_in_effect]
     if ran and all(call.undo == Reversibility.FINAL and not call.is_undone_on_request for call in ran):
         return f"{_CONTINUE} The calls that ran cannot be undone."
     return _CONTINUE + _UNDO_THE_REST
@@ -370,10 +361,6 @@ def _advice_after_refused_undo(group: GroupView) -> str:
     others = ", ".join(call.undoes for call in group.calls if call.undoes and not call.error_code)
     rest = f" If they want the rest undone, undo these commands one by one, in this order: {others}." * bool(others)
     return f"Tell the user that {refused} could not be undone, so nothing was. Do not write old values back.{rest}"
-
-
-def _clause(positions: str, wording: tuple[str, str]) -> str:
-    return f"Call {positions} {wording[0]}." if positions.isdecimal() else f"Calls {positions} {wording[1]}."
 
 
 def _problem(call: CallView, catalog: Catalog, *, has_messages: bool) -> str:
@@ -390,7 +377,7 @@ def _standing_calls(conn: Connection, group: GroupView) -> dict[int, SagaState]:
     return {
         call.position: registry.load_saga(conn, call.command_id)
         for call in group.calls
-        if call.command_id and call.state in (CallState.DONE, CallState.UNDO_FAILED)
+        if call.command_id and call.is_in_effect
     }
 
 

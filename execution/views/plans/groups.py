@@ -45,10 +45,10 @@ from execution.proposal import CallView, GroupView
 from execution.store.commands import registry
 from execution.store.commands.groups import load_documents
 from execution.store.connection import Connection
-from execution.store.objects.undone import undone_by
 from execution.text.titles import first_sentence, shorten_title
 from execution.views.results.change_lists import is_undo
 from execution.views.results.readiness import wait_notes
+from execution.views.results.reversal import reversal_of
 
 
 class CallState(StrEnum):
@@ -65,6 +65,14 @@ class CallState(StrEnum):
     UNDOING = "UNDOING"
     UNDONE = "UNDONE"
     UNDO_FAILED = "UNDO_FAILED"
+
+
+class UndoDetail(StrEnum):
+    """An undo came LATER than the plan's end, reversed the call only IN_PART, or ended with an UNCERTAIN outcome."""
+
+    LATER = "UNDONE_LATER"
+    IN_PART = "PARTLY_UNDONE"
+    UNCERTAIN = "UNDO_UNCERTAIN"
 
 
 def load_group(
@@ -93,8 +101,9 @@ def load_group(
             is_pivot=position == pivot and not has_no_rollback,
             **_standing(conn, saga, progress, position),
         )
+        if saga.root.is_terminal:
+            call = _with_later_undo(conn, call)
         if contents:
-            call = _with_later_undo(conn, call) if saga.root.is_terminal else call
             document, preview = documents.get(entry["sha256"]), documents.get(step.get("preview", ""))
             call = _with_call(call, StoredCall.of(document)) if document else call
             if preview:
@@ -123,7 +132,7 @@ def _calls_left(conn: Connection, undos: Sequence[CallView]) -> tuple[str, ...]:
     if plan is None:
         return ()
     calls = load_group(conn, registry.load_saga(conn, plan.command_id)).calls
-    standing = (call for call in calls if call.state in (CallState.DONE, CallState.UNCERTAIN, CallState.UNDO_FAILED))
+    standing = (call for call in calls if call.is_in_effect or call.state == CallState.UNCERTAIN)
     return tuple(call.title for call in standing if call.command_id not in reversed_ids)
 
 
@@ -139,10 +148,14 @@ def _signed_lists(saga: SagaState) -> tuple[Sequence[Mapping[str, str]], Sequenc
 
 def _with_later_undo(conn: Connection, call: CallView) -> CallView:
     """A person or an agent may have undone the call after the plan ended."""
-    stands = call.state in (CallState.DONE, CallState.UNDO_FAILED)
-    root = registry.find(conn, call.command_id) if stands and call.command_id else None
-    undo_id = undone_by(conn, root) if root else None
-    return replace(call, state=CallState.UNDONE, undo_command_id=undo_id, error_code=None) if undo_id else call
+    root = registry.find(conn, call.command_id) if call.is_in_effect and call.command_id else None
+    reversal = reversal_of(conn, root) if root else None
+    if reversal is None:
+        return call
+    call = replace(call, undo_detail=UndoDetail.IN_PART if reversal.is_partial else UndoDetail.LATER)
+    if reversal.undo_id is None:
+        return call
+    return replace(call, state=CallState.UNDONE, undo_command_id=reversal.undo_id, error_code=None)
 
 
 def _with_call(call: CallView, stored: StoredCall) -> CallView:
@@ -272,7 +285,8 @@ def _standing(conn: Connection, saga: SagaState, progress: Progress, position: i
     if undo_id and undo_id == progress.current:
         undo = registry.load_saga(conn, undo_id)
         if (outcome := outcome_of(undo)) in (Outcome.FAILED, Outcome.UNCERTAIN):
-            return found | {"state": CallState.UNDO_FAILED, "error_code": error_code_of(undo)}
+            detail = UndoDetail.UNCERTAIN if outcome is Outcome.UNCERTAIN else ""
+            return found | {"state": CallState.UNDO_FAILED, "error_code": error_code_of(undo), "undo_detail": detail}
         return found | {"state": CallState.UNDOING if outcome is Outcome.OPEN else CallState.UNDONE}
     if undo_id is not None:
         return found | {"state": CallState.UNDONE}

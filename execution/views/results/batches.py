@@ -27,6 +27,7 @@ from execution.store.connection import Connection
 from execution.store.objects.undone import is_whole_undo, undos_of
 from execution.text.endings import ending_sentences
 from execution.text.phrases import phrase, with_review_hint
+from execution.views.ending import describe_run
 from execution.views.results.read_back import was_stored_differently
 
 _MEASURED_BATCHES: Final = 20
@@ -102,12 +103,14 @@ def with_partial_undos(conn: Connection, view: CommandView, saga: SagaState) -> 
     if view.undone_by:
         finished = [undo for undo in undos if is_whole_undo(undo.root)]
         if finished and has_left_some_for_later(finished[-1]):
-            view = view.with_outcome("was carried out, and was partly undone later", "Another undo can try the rest.")
+            outcome = f"{describe_run(view)}, and was partly undone later"
+            view = replace(view.with_outcome(outcome, "Another undo can try the rest."), is_partly_undone=True)
         partial = [undo for undo in finished[-1:] if was_stored_differently(undo)]
         sentence = "The undo {} did not restore everything, and its result says what it left."
     else:
         partial = [undo for undo in undos if (progress := recorded_progress(undo)) and progress.done]
         sentence = "The undo {} has reversed a part of it."
+        view = replace(view, is_partly_undone=bool(partial))
     said = [sentence.format(undo.root.command_id) for undo in partial]
     return replace(view, live=False, warnings=(*view.warnings, *said)) if said else view
 

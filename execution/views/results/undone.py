@@ -26,6 +26,7 @@ from execution.store.connection import Connection
 from execution.store.objects.undone import is_last_part, is_standing_undo, standing_parts, undone_by, undos_of
 from execution.text.phrases import phrase, step_names
 from execution.text.plurals import count_of
+from execution.views.ending import describe_run
 from execution.views.results.read_back import is_only_accepted, step_fields, was_stored_differently
 from execution.views.titles import UNDO_PREFIX, quoted_title
 
@@ -73,7 +74,8 @@ def _with_parts(view: CommandView, undos: Sequence[SagaState]) -> CommandView:
         rows = tuple(names[:_NAMED_ROWS_MAX])
         parts.append(UndonePart(command_id=undo.root.command_id, count=part_size(undo.root), rows=rows))
     listed = ", ".join(f"{count_of(part.count, 'row')} by {part.command_id}" for part in parts)
-    view = view.with_outcome("was carried out, and partly undone later", f"Put back: {listed}.", "The rest stands.")
+    outcome = f"{describe_run(view)}, and partly undone later"
+    view = view.with_outcome(outcome, f"Put back: {listed}.", "The rest stands.")
     return replace(view, undone_parts=tuple(parts))
 
 
@@ -93,18 +95,25 @@ def _with_undo(conn: Connection, view: CommandView, saga: SagaState, catalog: Ca
     reversal = f"Remit later put back {AS_SHOWN}" if is_as_shown else "was undone later"
     calls = registry.load_calls(conn, registry.load_saga(conn, undo_id))
     partial = [call for call in calls if call.root.state is State.SUCCESS and command_outcome(call).incomplete_steps]
-    if partial or command_outcome(saga).steps_that_are(StepOutcome.UNKNOWN):
-        view = view.with_outcome("was carried out, and was only partly undone later", *_describe_rest(saga, partial))
+    left: list[str] = []
+    if view.group:
+        from execution.views.plans.call_endings import describe_calls_left  # only plans need it
+
+        left = describe_calls_left(view.group)
+        view = replace(view, revision_advice=None)  # it would offer this undo
+    if partial or left or command_outcome(saga).steps_that_are(StepOutcome.UNKNOWN):
+        outcome = f"{describe_run(view)}, and was only partly undone later"
+        view = view.with_outcome(outcome, *left, *_describe_rest(saga, partial))
         return replace(view, undone_by=undo_id, is_partly_undone=True, live=False)
     if any(map(is_only_accepted, calls)):
         reversal = "the server later accepted an undo, whose result Remit has not seen"
     elif is_as_shown and any(map(_left_other_values, calls)):
         reversal = "an undo later ran, but the server's read does not show all the earlier values"
-    view = view.with_outcome(f"was carried out, and {reversal}")
+    view = view.with_outcome(f"{describe_run(view)}, and {reversal}")
     if saga.root.saga_kind is not Kind.PLAN:  # a plan names each call's undo among its notices
         own = (call for call in calls if undoes(call.root) == saga.root.command_id)
         view = replace(view, warnings=(*view.warnings, *(note for call in own for note in notes_of_undo(call))))
-    return replace(view, undone_by=undo_id, live=False)
+    return replace(view, undone_by=undo_id, is_partly_undone=False, live=False)
 
 
 def _with_unfinished_undo(view: CommandView, original: SagaState, undos: Sequence[SagaState]) -> CommandView:
@@ -117,7 +126,7 @@ def _with_unfinished_undo(view: CommandView, original: SagaState, undos: Sequenc
         if _may_have_reversed(undo, outcome):
             undone = "partly undone" if part_size(undo.root) else "undone"
             reversal = f"is being {undone}" if is_open else f"may have been {undone} later"
-            view = view.with_outcome(f"was carried out, and {reversal}", *_describe_rest(original, [undo]))
+            view = view.with_outcome(f"{describe_run(view)}, and {reversal}", *_describe_rest(original, [undo]))
             return replace(view, live=False)
     waiting = next((undo.root.command_id for undo in undos if _awaits_approval(undo)), None)
     if waiting is None:

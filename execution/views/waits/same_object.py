@@ -21,6 +21,7 @@ from execution.store.objects.prerequisites import unmet_prerequisites
 from execution.store.objects.same_object import Unfinished, overwritten_among, unfinished_on_same_object
 from execution.text.phrases import Quotation, join_phrases
 from execution.text.plurals import and_more
+from execution.views.status import own_ending
 from execution.views.titles import command_title
 
 _NAMED_MAX: Final = 3
@@ -72,7 +73,7 @@ def notes_for_approver(conn: Connection, root: Command, unfinished: Unfinished |
 
 def _note_on_prerequisite(earlier: SagaState) -> str:
     if earlier.root.ending is not None:
-        state = "that did not succeed"
+        state = f"that {own_ending(earlier).predicate}"
         advice = "Approve this one only if it is safe without that."
     elif Blocker.AWAITING_APPROVAL in earlier.root.blocked_by:
         state = "that still waits"

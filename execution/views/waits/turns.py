@@ -12,12 +12,13 @@ from execution.core.decisions.outage import is_misconfigured
 from execution.core.states import IN_DOUBT, Blocker
 from execution.proposal import CommandView
 from execution.store.commands import turns
-from execution.store.commands.registry import load_saga
+from execution.store.commands.registry import find, load_saga
 from execution.store.connection import Connection
 from execution.store.objects.exclusive import read_queue
 from execution.text.phrases import with_agent_advice
 from execution.views.messages import next_action, poll_after_s
 from execution.views.outages import describe_outage, outage_advice, outage_cause
+from execution.views.status import own_ending
 
 _OPERATOR_ENDS = {
     Blocker.HELD: "is paused",
@@ -42,7 +43,8 @@ def with_turn(conn: Connection, view: CommandView, saga: SagaState, catalog: Cat
                 f"It depends on the earlier call {earlier}, which had not succeeded, so it was held back and wrote "
                 "nothing. It needs a new approval once that call has ended."
             )
-        why = f"It was approved together with the earlier call {earlier}, which did not succeed, so it was held back."
+        outcome = own_ending(load_saga(conn, earlier)).predicate if find(conn, earlier) else "has ended"
+        why = f"It was approved together with the earlier call {earlier}, which {outcome}, so it was held back."
         return view.with_notes(why)
     if outdated_by(saga) and Blocker.AWAITING_APPROVAL in saga.root.blocked_by:
         return view.with_notes(_PREVIEWED_AGAIN)

@@ -118,11 +118,13 @@ async def _parse_query(at: Installation, name: str, filters: Mapping[str, str | 
 
 def _change_json(found: FoundChange) -> dict[str, Any]:
     from execution.text.timestamps import format_timestamp
+    from execution.views.ending import ending_of
 
     return {
         "command_id": found.view.command_id,
         "title": found.view.short_title,
         "state": found.view.own_state or found.view.state,
+        "ending": ending_of(found.view).predicate,
         "written_at": format_timestamp(found.written_at_ms),
         "system": found.root.object_kind,
         "place": found.root.site,
@@ -157,7 +159,7 @@ def _change_lines(change: dict[str, Any]) -> list[str]:
     where = change["system"] if change["place"] == "default" else f"{change['system']}/{change['place']}"
     lines = [f'{change["written_at"]}  {where}  "{change["title"]}"']
     if change["state"] != "SUCCESS":
-        lines.append("  This command has not succeeded, so the change below may not have been made.")
+        lines.append(f"  This command {change['ending']}. The values below are those that were approved.")
     for each in change["objects"]:
         lines += [f"  {each['action']} {each['name']}", *(f"    {line}" for line in each["lines"])]
     if change["note"]:

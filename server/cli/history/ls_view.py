@@ -18,6 +18,7 @@ from execution.core.states import Blocker, State
 from execution.store.approvals import pending
 from execution.store.objects.search import OPEN
 from execution.text.timestamps import format_age, format_timestamp
+from execution.views.ending import state_remark
 from execution.views.search import SearchCriteria, search
 from execution.views.titles import quoted_title
 from server.cli.options import distinct_values, with_home
@@ -186,10 +187,10 @@ def _format_state(view: CommandView) -> str:
     """Format the state, with the approval count or the end of a freeze window where relevant."""
     if view.waiting_for is not None and view.waiting_for.window_ends_ms is not None:
         return f"{view.state} until {format_timestamp(view.waiting_for.window_ends_ms)}"
-    if view.undo_ids:
-        return f"{view.state}, {view.undone_label}"
-    if view.error_code == SKIPPED_SOME:
+    if view.error_code == SKIPPED_SOME and not view.undo_ids:
         return f"{view.state}, some rows skipped"
+    if remark := state_remark(view):
+        return f"{view.state}, {remark}"
     if view.progress:
         from execution.views.results.batches import describe_count
 

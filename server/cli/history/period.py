@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from execution.text.plurals import count_of
 from execution.text.timestamps import format_timestamp
+from execution.views.ending import PARTLY_DONE, UNKNOWN
 from server.cli.output import Output, text_line
 from server.operations.history.audit.query import AuditQuery
 from server.operations.history.period_summary import Job, Section, jobs_of_period
@@ -31,6 +32,14 @@ async def show_period(at: Installation, query: AuditQuery, output: Output, limit
 
     lines = [f"From {since or 'the beginning'} to {until}", ""]
     lines += _changes_by_agent(by_section[Section.CHANGED], limit)
+    if not any(job.ending.may_stand for job in jobs):
+        lines += ["No change stands.", ""]
+    for ending in (PARTLY_DONE, UNKNOWN):
+        if listed := [job for job in by_section[Section.FAILED] if job.ending.result is ending.result]:
+            lines += [f"{ending.badge.capitalize()}: {len(listed):,}", *_job_lines(listed, limit)]
+            by_section[Section.FAILED] = [
+                job for job in by_section[Section.FAILED] if job.ending.result is not ending.result
+            ]
     for section, heading in _HEADINGS.items():
         lines.append(f"{heading}: {len(by_section[section]):,}")
         lines += _job_lines(by_section[section], limit)
@@ -38,8 +47,6 @@ async def show_period(at: Installation, query: AuditQuery, output: Output, limit
 
 
 def _changes_by_agent(jobs: Sequence[Job], limit: int) -> Iterator[str]:
-    if not jobs:
-        yield from ("No change stands.", "")
     for agent, count in Counter(job.agent for job in jobs).most_common():
         own = [job for job in jobs if job.agent == agent]
         systems = Counter(" and ".join(job.systems) for job in own)

@@ -540,6 +540,7 @@ def _describe_visibility(view: CommandView) -> str | None:
 
 def _headline_fields(view: CommandView) -> list[tuple[str, object]]:
     from execution.core.plans.step_runs import kind_label  # `remit ls` does not need it
+    from execution.views.ending import ending_of
 
     waiting = view.waiting_for
     fields: list[tuple[str, object]] = [
@@ -555,7 +556,7 @@ def _headline_fields(view: CommandView) -> list[tuple[str, object]]:
         ("agent's reason", view.reason),
         ("repeats", view.repeat_of),
         ("undoes", view.undoes),
-        (f"{view.undone_label} by", view.undone_by or view.listed_parts or None),
+        (f"{ending_of(view).badge} by", view.undone_by or view.listed_parts or None),
         ("waiting for", f"{describe_wait(waiting)} since {format_timestamp(waiting.since_ms)}" if waiting else None),
         ("approval", f"{view.approval.state} {view.approval.content_hash or ''}".strip()),
         ("approvals", view.approval.progress),

@@ -11,6 +11,7 @@ from execution.core.command import Command
 from execution.core.person import is_own_change
 from execution.core.principals import PERSON
 from execution.core.root_kinds import GROUP
+from execution.core.saga_outcome import WITH_GAPS
 from execution.core.states import Blocker, ReviewKind
 from execution.store.approvals import attention, pending
 from execution.store.approvals.attention import WaitingRequest
@@ -20,6 +21,7 @@ from execution.store.batches.lockstep import read_each
 from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.store.fleet import workers
+from execution.views.ending import UNDONE, ending_of
 from server.configuration.roles import OperatorVerb
 from server.console.approvals.emergency import ListedEmergency, list_emergencies
 from server.console.rendering import OperatorRequest
@@ -116,7 +118,7 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
     dropped = attention.unwatched_failures(conn, at.tenant, _failures_since_ms(visit, DROPPED_SHOWN_MS))
     failed_ids += dropped[:LISTED_MAX]
     failed_ids += stuck_jobs(conn, at.tenant, _failures_since_ms(visit), read_each)
-    failed = _find_each(conn, failed_ids)
+    failed = [root for root in _find_each(conn, failed_ids) if not _was_undone(visit, conn, root)]
     own = _own_proposals(visit, conn, unheld, proposals)
     for_others = len(unheld) - len(proposals) - len(own) + len(sampled) - len(reviews) + unsampled - more_reviews
     return Attention(
@@ -131,6 +133,11 @@ def _read_attention(visit: OperatorRequest, conn: Connection) -> Attention:
         own=own,
         emergencies=list_emergencies(visit, conn),
     )
+
+
+def _was_undone(visit: OperatorRequest, conn: Connection, root: Command) -> bool:
+    """Whether a command that ran in part has left nothing since. Only those few need their status."""
+    return root.ending == WITH_GAPS and ending_of(visit.at.status.read_listed_view(conn, root)) is UNDONE
 
 
 def _find_each(conn: Connection, command_ids: Sequence[str]) -> list[Command]:

@@ -14,7 +14,6 @@ from typing import Final
 from markupsafe import Markup, escape
 
 from _remit.error_codes import ErrorCode
-from execution.core.calls.undo import NOTHING_TO_UNDO
 from execution.core.command import Review
 from execution.core.identity import ARTICLE
 from execution.core.plans.groups import RESTORED
@@ -23,10 +22,11 @@ from execution.core.states import RejectionReason, ReviewKind
 from execution.plans.preview import CHANGED
 from execution.proposal import CommandView
 from execution.store.access.authority import FROZEN_ALL, Restriction, RestrictionKind
-from execution.text.endings import ENDINGS
 from execution.text.invisible_chars import escape_invisible
 from execution.text.phrases import step_label
 from execution.text.timestamps import format_duration
+from execution.views.ending import ending_of
+from execution.views.plans.call_endings import CALL_WORDS
 from execution.views.review_titles import REVIEW_TITLES
 from server.operations.access.freezes import name_scope
 from server.runtime.installation import Installation
@@ -105,37 +105,26 @@ _TITLES_BY_CAUSE: Final = {
     ("LATE_FACT", "schedule_policy_changed"): "Scheduled article needs reauthorization",
     ("LATE_FACT", "schedule_target_changed"): "Scheduled article was changed in WordPress",
 }
-_ENDINGS: Final = {name: words.badge for name, words in ENDINGS.items() if words.badge}
-_READINESS_BADGES: Final[Mapping[str | None, tuple[str, str]]] = {
-    "pending": ("calm", "not ready yet"),
-    "stuck": ("bad", "stuck"),
-    "reverted": ("ask", "reverted"),
-}
 
 
 def state_badge(word: str) -> Markup:
     """Render a state badge."""
-    return Markup('<span class="state {}">{}</span>').format(state_css_class(word), state_label(word))
+    return _badge(state_label(word), state_css_class(word))
 
 
 def result_badge(view: CommandView) -> Markup:
-    """Render a command's state. One that was stopped on purpose has not failed."""
-    label = _ENDINGS.get(view.ending or "") if view.state in ("FAILED", "COMPENSATED", "AWAITING_APPROVAL") else None
-    if label and view.error_code == RejectionReason.CHANGES_REQUESTED.code:
-        label = "changes requested"
-    if view.error_code == NOTHING_TO_UNDO:
-        label = "nothing to undo"
-    if view.error_code == ErrorCode.BASE_CHANGED and view.state == "COMPENSATED":  # only its draft was removed
-        label = "not applied"
-    if view.undo_ids:
-        label = view.undone_label
-    elif view.is_partly_done:
-        return state_badge("PARTLY_DONE")
-    if view.readiness in _READINESS_BADGES:
-        return Markup('<span class="state {}">{}</span>').format(*_READINESS_BADGES[view.readiness])
-    if view.state == "AWAITING_APPROVAL" and view.approval.state == "APPROVED":
-        return Markup('<span class="state calm">approved</span>')
-    return Markup('<span class="state quiet">{}</span>').format(label) if label else state_badge(view.state)
+    """Render a command's ending, or else its state."""
+    ending = ending_of(view)
+    return _badge(ending.badge, ending.tone) if ending.badge else state_badge(view.state)
+
+
+def call_badge(state: str) -> Markup:
+    """Render the state of a plan's call."""
+    return _badge(CALL_WORDS[state].badge, CALL_WORDS[state].tone)
+
+
+def _badge(label: str, tone: str) -> Markup:
+    return Markup('<span class="state {}">{}</span>').format(tone, label)
 
 
 def render_with_code(text: str) -> Markup:

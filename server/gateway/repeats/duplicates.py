@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from execution.core.calls.refusals import READ_AGAIN
 from execution.proposal import RUNS_ONCE_ADVICE, AcceptedProposal, CommandView
+from execution.views.ending import ending_of
 from server.gateway.repeats.repeated_calls import Duplicate
 from server.gateway.results import CommandStatus, keep_failures
 
@@ -109,7 +110,7 @@ def _after_reading(known: Duplicate, answer: CommandStatus, view: CommandView, o
     if known.is_shown is None:
         problem = "Nothing was done now, and Remit cannot read whether the earlier call is still in effect."
         return {"next_action": "fix_input", "problems": [problem], "fix": "Follow `to_repeat`."}
-    gone = f"was {view.undone_label} later" if view.undone_by else "is no longer in effect"
+    gone = f"{ending_of(view).predicate} later" if view.undone_by else "is no longer in effect"
     if known.has_loss and not view.undone_by:
         gone += ": the system has lost it, probably in a restore or a failover"
     changes = {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
@@ -9,8 +10,11 @@ from typing import Final
 
 from execution.core.calls.lost_values import VALUES_LOST
 from execution.ports.alerts import Alert
-from execution.store.approvals.dropped_writes import FAILED, DroppedWrite, dropped_writes
+from execution.proposal import CommandView
+from execution.store.approvals.dropped_writes import DroppedWrite, dropped_writes
 from execution.store.connection import Connection
+from execution.text.plurals import plural
+from execution.views.ending import Result, ending_before_undo, ending_of
 from server.configuration.settings import Settings
 from server.jobs.alert_readers import about_commands
 from server.jobs.alerts.waiting import describe_change
@@ -44,21 +48,25 @@ def dropped_writes_alert(
 
 
 def _alert(at: Installation, settings: Settings, conn: Connection, dropped: list[DroppedWrite]) -> Alert:
-    lines = [_describe_outcome(at, conn, each.command_id) for each in dropped[:DESCRIBED_MAX]]
-    lines += [f"The approved change {each.command_id} was not completed." for each in dropped[DESCRIBED_MAX:]]
-    linked = [each.command_id for each in dropped[:LINKED_MAX]]
+    views = [at.status._load_status_view(conn, each.command_id) for each in dropped]
+    lines = list(map(_describe_outcome, views[:DESCRIBED_MAX]))
+    lines += [f"The approved change {view.command_id} {_predicate(view)}." for view in views[DESCRIBED_MAX:]]
+    linked = views[:LINKED_MAX]
     return Alert(
         kind="commands.failed",
-        summary=_summarize(dropped),
+        summary=summarize(views),
         lines=tuple(lines),
-        pages=tuple(("See why", "commands", each) for each in linked),
-        changes=tuple(_title_line(conn, each) for each in dropped[:LINKED_MAX] if settings.alerts.titles),
+        pages=tuple(("See why", "commands", view.command_id) for view in linked),
+        changes=tuple(_title_line(conn, view) for view in linked if settings.alerts.titles),
     )
 
 
-def _title_line(conn: Connection, write: DroppedWrite) -> str:
-    label = "Lost other values" if write.code == VALUES_LOST else "Not completed"
-    return f"{label}: {describe_change(conn, write.command_id)}"
+def _title_line(conn: Connection, view: CommandView) -> str:
+    ending = ending_of(view)
+    label = ending.badge.capitalize() if ending.may_stand else "Not completed"
+    if view.error_code == VALUES_LOST:
+        label = "Lost other values"
+    return f"{label}: {describe_change(conn, view.command_id)}"
 
 
 def _waits_for_more(writes: Sequence[DroppedWrite], after_ms: int, until_ms: int, every_ms: int) -> bool:
@@ -74,19 +82,25 @@ def _waits_for_more(writes: Sequence[DroppedWrite], after_ms: int, until_ms: int
     return last_ms > until_ms and until_ms - first_ms < BURST_MS
 
 
-def _summarize(dropped: Sequence[DroppedWrite]) -> str:
-    """Return, for example, `2 approved changes failed`."""
-    subject = "1 approved change" if len(dropped) == 1 else f"{len(dropped)} approved changes"
-    if all(each.code == VALUES_LOST for each in dropped):
-        return f"{subject} lost values that were not shown"
-    outcome = "failed" if all(each.ending == FAILED for each in dropped) else "will not be completed"
-    return f"{subject} {outcome}"
+def summarize(views: Sequence[CommandView]) -> str:
+    """Return, for example, `2 approved changes failed, and 1 may have had an effect`."""
+    (predicate, count), *others = Counter(map(_predicate, views)).most_common()
+    clauses = [f"{count} {plural('approved change', count)} {predicate}"]
+    clauses += [f"{count} {predicate}" for predicate, count in others]
+    return ", and ".join(clauses)
 
 
-def _describe_outcome(at: Installation, conn: Connection, command_id: str) -> str:
+def _predicate(view: CommandView) -> str:
+    """It must fit one change as well as several, and so says nothing of an undo or of who stopped the change."""
+    if view.error_code == VALUES_LOST:
+        return "lost values that were not shown"
+    ending = ending_before_undo(view)
+    return "will not be completed" if ending.result is Result.STOPPED else ending.predicate
+
+
+def _describe_outcome(view: CommandView) -> str:
     """Return the status's own sentence. Its name and its problems can quote an agent, so they are left out."""
-    view = at.status._load_status_view(conn, command_id)
     details = tuple(each for each in view.message_parts.details if each not in view.problems)
     message = replace(view.message_parts, details=details)
     article = "the" if message.lead else "The"
-    return message.text(f"{article} approved change {command_id}")
+    return message.text(f"{article} approved change {view.command_id}")

@@ -28,6 +28,7 @@ from execution.store.connection import Connection
 from execution.store.objects.same_object import Unfinished
 from execution.store.reads.rechecks import find_recheck, found_change
 from execution.text.phrases import OffPage, Quotation, join_phrases, phrase
+from execution.views.status import own_ending
 from execution.views.titles import command_title
 from execution.views.waits.same_object import notes_for_approver
 from server.configuration.loader import Config
@@ -189,11 +190,13 @@ def _why_previewed_again(saga: SagaState) -> list[str]:
 def _why_held(conn: Connection, saga: SagaState) -> list[str]:
     if (failed := held_after(saga)) is None:
         return []
-    title = f"“{command_title(registry.load_saga(conn, failed))}”" if registry.find(conn, failed) else "an earlier call"
-    note = "Held, because {title} did not succeed. Approve this again only if it is safe without that call."
+    earlier = registry.load_saga(conn, failed) if registry.find(conn, failed) else None
+    title = f"“{command_title(earlier)}”" if earlier else "an earlier call"
+    outcome = own_ending(earlier).predicate if earlier else "has ended"
+    note = "Held, because {title} {outcome}. Approve this again only if it is safe without that call."
     if is_held_by_paths(saga):
         note = "Held, because it was approved before {title} had succeeded. It has written nothing."
-    return [phrase(note, title=Quotation(title))]
+    return [phrase(note, title=Quotation(title), outcome=outcome)]
 
 
 def _why_asked_again(saga: SagaState) -> list[str]:

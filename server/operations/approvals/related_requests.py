@@ -11,21 +11,16 @@ from execution.core.calls.tools import wrapped_tool_name
 from execution.core.command import SagaState, parse_params
 from execution.core.plans.groups import Outcome, outcome_of
 from execution.core.root_kinds import Kind
-from execution.core.saga_outcome import Extent, command_outcome
 from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.store.objects.same_values import unknown_with_same_values
-from execution.store.objects.undone import undone_by
 from execution.text.phrases import Quotation, join_phrases, phrase
+from execution.views.ending import PARTLY_UNDONE, UNDONE
+from execution.views.results.reversal import reversal_of
+from execution.views.status import own_ending
 from execution.views.titles import command_title
 
 _ARGUMENT_CHARS_MAX: Final = 600
-_OUTCOMES: Final = {
-    Outcome.OPEN: "may run too",
-    Outcome.DONE: "has run",
-    Outcome.FAILED: "ended without an effect",
-    Outcome.UNCERTAIN: "may have had an effect",
-}
 
 
 def same_values_caution(conn: Connection, saga: SagaState) -> str:
@@ -82,15 +77,9 @@ def _name_of(conn: Connection, other: SagaState, own: SagaState) -> str:
 
 
 def _outcome_in_words(conn: Connection, saga: SagaState) -> str:
-    if undo_id := undone_by(conn, saga.root):
-        is_partial = command_outcome(registry.load_saga(conn, undo_id)).incomplete_steps
-        return "was partly undone" if is_partial else "was undone"
-    outcome = outcome_of(saga)
-    if outcome is Outcome.FAILED and saga.root.ending == "rejected":
-        return "was rejected"
-    if outcome is Outcome.DONE and command_outcome(saga).extent is Extent.PARTIAL:
-        return "has run in part"
-    return _OUTCOMES[outcome]
+    if reversal := reversal_of(conn, saga.root):
+        return (PARTLY_UNDONE if reversal.is_partial else UNDONE).predicate
+    return "may run too" if outcome_of(saga) is Outcome.OPEN else own_ending(saga).predicate
 
 
 def _correction_note(corrected: SagaState) -> str:

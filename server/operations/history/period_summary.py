@@ -13,6 +13,7 @@ from execution.core.plans.groups import listed_calls
 from execution.proposal import CommandView
 from execution.store.commands import registry
 from execution.store.connection import Connection
+from execution.views.ending import Ending, ending_of
 from execution.views.history.jobs import kinds_of_plan
 from server.operations.history.audit.commands import outcome_of, roots_in_period
 from server.operations.history.audit.entry import system_name
@@ -45,6 +46,7 @@ class Job:
     title: str
     call_count: int
     outcome: str
+    ending: Ending
 
 
 async def jobs_of_period(at: Installation, query: AuditQuery) -> list[Job]:
@@ -89,6 +91,7 @@ def _job(root: Command, view: CommandView, at_ms: int) -> Job:
         title=view.short_title,
         call_count=len(listed_calls(root)) if is_plan else 1,
         outcome=outcome_of(view),
+        ending=ending_of(view),
     )
 
 

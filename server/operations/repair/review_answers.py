@@ -6,6 +6,7 @@ import re
 from typing import Final, NamedTuple, assert_never
 
 from execution.core.calls.tools import wrapped_tool_name
+from execution.core.command import Command, Review
 from execution.core.decisions.restored_steps import STATE_CHANGED
 from execution.core.left_unknown import INCONCLUSIVE_READINGS, rules_out_and_rolls_back
 from execution.core.next_action import steps_to_compensate
@@ -31,6 +32,19 @@ _QUESTIONS: Final = {
     ReviewKind.POISON: "Try again, or give up?",
     ReviewKind.COMPENSATION_FAILED: "Roll back again, or keep the change?",
     ReviewKind.REVOKED_AFTER_PIVOT: "Should the remaining step still run?",
+}
+_LABELS: Final = {
+    Verdict.PRESENT: "It happened",
+    Verdict.ABSENT: "It did not happen",
+    Verdict.REBASE: "Replace the other version",
+    Verdict.COMPENSATE: "Remove the duplicate",
+    Verdict.ABANDON: "Give it up",
+    Verdict.CONTINUE: "Continue",
+}
+_ROLLBACK_LABELS: Final = {
+    Verdict.PRESENT: "It is already rolled back",
+    Verdict.REBASE: "Roll back anyway",
+    Verdict.ABANDON: "Abandon the rollback",
 }
 
 
@@ -65,26 +79,33 @@ def answers_of(case: ReviewCase) -> list[Answer]:
     return answers
 
 
+def ruling_label(review: Review, row: Command, verdict: str) -> str:
+    """Name a verdict in words that stay true after it was applied. An offered answer may add what follows from it."""
+    if verdict == Verdict.COMPENSATE and rules_out_and_rolls_back(review, verdict):
+        return f"{_LABELS[Verdict.ABSENT]}: roll back"
+    labels = _LABELS | _ROLLBACK_LABELS if _is_rollback(review, row) else _LABELS
+    return labels[Verdict(verdict)]
+
+
 def _label_and_gist(case: ReviewCase, verdict: Verdict) -> tuple[str, str]:
+    label = ruling_label(case.review, case.row, verdict)
     match verdict:
         case Verdict.PRESENT if is_about_rollback(case):
-            return "It is already rolled back", "Remit records that, and sends nothing."
+            return label, "Remit records that, and sends nothing."
         case Verdict.PRESENT:
-            return "It happened", "Remit records it as done, and does not send it again."
+            return label, "Remit records it as done, and does not send it again."
         case Verdict.ABSENT if case.row.receipt or case.row.error_code == STATE_CHANGED:
-            return "It did not happen", ""
+            return label, ""
         case Verdict.ABSENT if is_stopping(case.saga.root):
-            return "It did not happen", "Remit records that, and the command ends."
+            return label, "Remit records that, and the command ends."
         case Verdict.ABSENT:
-            return "It did not happen: send it again", _MAY_REPEAT
+            return f"{label}: send it again", _MAY_REPEAT
         case Verdict.REBASE if is_about_rollback(case):
-            return "Roll back anyway", "The edit that was made outside Remit is lost."
+            return label, "The edit that was made outside Remit is lost."
         case Verdict.REBASE:
-            return "Replace the other version", "Remit first asks for a new approval, which shows what is lost."
-        case Verdict.COMPENSATE if rules_out_and_rolls_back(case.review, verdict):
-            return "It did not happen: roll back", ""
+            return label, "Remit first asks for a new approval, which shows what is lost."
         case Verdict.COMPENSATE:
-            return "Remove the duplicate", ""
+            return label, ""
         case Verdict.ABANDON:
             return _abandon_label(case), _abandon_gist(case)
         case Verdict.CONTINUE:
@@ -97,7 +118,7 @@ def _abandon_label(case: ReviewCase) -> str:
     if case.row.removes:
         return "Keep the duplicate"
     if is_about_rollback(case):
-        return "Abandon the rollback"
+        return _ROLLBACK_LABELS[Verdict.ABANDON]
     if has_unknown_outcome(case.saga, case.review):
         return "Give it up and roll back" if _abandoning_rolls_back(case) else "Give it up without rolling back"
     return "Abandon: keep the other version" if case.review.kind is ReviewKind.CONFLICT else "Abandon"
@@ -154,7 +175,11 @@ def _continue_wording(case: ReviewCase) -> tuple[str, str]:
 
 def is_about_rollback(case: ReviewCase) -> bool:
     """Whether the verdicts apply to a step's rollback, and not to the step."""
-    return case.row.kind is CommandKind.COMPENSATION or case.review.kind is ReviewKind.COMPENSATION_FAILED
+    return _is_rollback(case.review, case.row)
+
+
+def _is_rollback(review: Review, row: Command) -> bool:
+    return row.kind is CommandKind.COMPENSATION or review.kind is ReviewKind.COMPENSATION_FAILED
 
 
 def without_step_name(case: ReviewCase, text: str) -> str:

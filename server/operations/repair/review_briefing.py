@@ -23,7 +23,7 @@ from execution.text.phrases import for_people, join_phrases, phrase, timestamp
 from execution.text.plurals import list_first
 from execution.text.titles import shorten_title
 from execution.views.attempts import shown_attempts
-from execution.views.plans.groups import CallState
+from execution.views.plans.call_endings import describe_calls
 from execution.views.review_case import LastLookup, ReviewCase
 from execution.views.step_titles import reviewed_title
 from server.intents.declared.previews.summaries import fill_in_summary
@@ -191,8 +191,7 @@ def _quote_system(case: ReviewCase, view: CommandView) -> str:
 def _describe_main_change(case: ReviewCase, view: CommandView) -> str:
     """Say where the article or plan stands, unless that is the very thing in question."""
     if view.group:
-        done = sum(call.state == CallState.DONE for call in view.group.calls)
-        return f"The journal lists {done} of {len(view.group.calls)} calls as done."
+        return " ".join(describe_calls(view.group))
     if view.object_kind != ARTICLE:
         return ""
     if duplicate := public_duplicate(case.saga):

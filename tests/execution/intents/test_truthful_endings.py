@@ -11,6 +11,7 @@ from pydantic import BaseModel
 
 import remit
 from execution.intents.calls import BoundIntent
+from execution.views.ending import ending_of
 from server.operations.repair.review_answers import answers_of
 from tests.support.intents.orders import RECORD, decline, find, open_case, order, write
 from tests.support.intents.undoing_harness import UndoingHarness as Harness
@@ -224,7 +225,7 @@ async def test_an_undo_that_leaves_a_step_is_reported_as_partial_by_the_original
         ended = await harness.status(command)
     assert waiting.say_to_user == "Order o1 was carried out, and is being undone. Not undone: SEAT_B, SEAT_A."
     assert ended.say_to_user == "Order o1 was carried out, and was only partly undone later. Not undone: SEAT_B."
-    assert (ended.undone_by, ended.undone_label) == (undo, "partly undone")
+    assert (ended.undone_by, ending_of(ended).badge) == (undo, "partly undone")
 
 
 async def test_a_cancellation_says_which_job_it_waits_for():

@@ -4,6 +4,9 @@ import re
 from dataclasses import dataclass
 
 _STEP = re.compile(r"\bstep_[a-z]\w*", re.IGNORECASE)
+_FAILURE = re.compile(r"failed|FAILED|COMPENSATED|rolled back|cancelled|did not succeed|not be completed")
+_SUCCESS = re.compile(r"^(done|SUCCESS)$|has run$")
+_REMAINS = re.compile(r"not fully rolled back|without a complete rollback")
 
 
 class Violation(AssertionError):
@@ -87,6 +90,7 @@ def check_status(shape, system, view):
     missing, named = _missing(shape, system, view), steps_named(said)
     claims_all = view.verified or " is completed" in said or view.extent == "whole" or view.ending == "completed"
     require("a claim of success is true", not (claims_all and missing), f"{missing}: {said}")
+    require("a whole command has no error", not (view.extent == "whole" and view.error_code), view.error_code)
     if view.answers.executed == "yes":
         require("a claim of success is true", shape.pivot.name in system.standing, said)
     if view.answers.executed == "no" or " was not completed" in said:
@@ -163,6 +167,22 @@ def check_history(shape, system, view, listing):
         require("the inbox has what went wrong", listing.needs_attention != is_whole, listing)
 
 
+def check_endings(shape, system, view, endings):
+    """`endings` has the few words in which each view says how the command stands."""
+    has_pivot = shape.pivot.name in system.standing
+    for where, said in endings.items():
+        detail = f"{where}: {said} ({view.say_to_user})"
+        is_doubt = "outcome unknown" in said or "may have had an effect" in said
+        is_failure = bool(_FAILURE.search(said)) and not is_doubt
+        is_success = bool(_SUCCESS.search(said))
+        require("no view denies a pivot that stands", not (is_failure and has_pivot), detail)
+        require("no view claims what is missing", not (is_success and _missing(shape, system, view)), detail)
+        if view.answers.executed == "unknown" and (view.done or view.reviews):
+            require("every view admits an unknown outcome", is_doubt, detail)
+        if is_failure and view.ending in ("failed", "abandoned") and _lasting(shape, system):
+            require("every view admits what a failure has left", _REMAINS.search(said), detail)
+
+
 def check_undone(shape, system, view, badge, *, has_begun):
     """Judge the status of a command that has an undo, and its badge in History once that has ended."""
     said = view.say_to_user
@@ -173,6 +193,8 @@ def check_undone(shape, system, view, badge, *, has_begun):
         require("what an undo has left is named", left <= steps_named(said), f"{left}: {said}")
     if has_begun:
         require("an undo that has begun is reported", "undone" in said, said)
+    if view.extent == "partial":
+        require("what ran in part is not called carried out", "was carried out" not in said, said)
 
 
 def check_waiting_undo(view, badge, undo_id, earlier, earlier_badge):

@@ -125,6 +125,7 @@ class _Run:
                 require("a command whose pivot stands keeps its key", False, view.say_to_user)
         reached = {
             "late pivot": any(step.outcome == "standing" for step in view.steps) and self._has_landed_late,
+            "left unknown": view.answers.executed == "unknown",
             "gone step": "gone" in invariants.step_outcomes(view).values(),
             "nested failure": view.extent == "partial" and "part failed" in view.say_to_user,
             "loop of steps": any(isinstance(part, LoopShape) for part in self.shape.parts) and self.shape.items > 1,
@@ -240,6 +241,7 @@ class _Run:
         else:
             invariants.check_writes(self.shape, self.system)
             invariants.check_status(self.shape, self.system, view)
+            invariants.check_endings(self.shape, self.system, view, await views.load_endings(self._harness, view))
             attempts = await views.load_attempts(self._harness, view)
             invariants.check_timeline(self.system, attempts, view.say_to_user, self._promises)
             if self._requests_at_stop is not None:

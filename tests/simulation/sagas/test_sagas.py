@@ -21,6 +21,7 @@ MUST_REACH = {
     "Stop here",
     "PARTLY_DONE",
     "late pivot",
+    "left unknown",
     "gone step",
     "half undo",
     "nested failure",

@@ -53,7 +53,7 @@ async def test_the_rest_of_a_partly_done_plan_is_proposed_under_the_same_id(note
         refused = await agent.plan(failing, last, **TICKET)
         assert refused["code"] == "call_already_made"
         resending = await agent.plan(failing | advised_options(refused["fix"]), last, **TICKET)
-        assert "has run in part" in await agent.page(resending)
+        assert "ran in part" in await agent.page(resending)
         await notes.asks("reject", resending["command_id"], "--reason", "it is still full")
         await agent.ended(resending)
         status = await agent.send("query_command_status", TICKET)

@@ -29,6 +29,7 @@ from execution.store.objects import name_index
 from execution.store.objects.name_index import RootRow
 from execution.store.objects.search import with_plain_i
 from execution.text.timestamps import format_timestamp
+from execution.views.ending import state_remark
 from execution.views.history.caveats import caveat_of
 from execution.views.history.changed_objects import (
     ChangedObject,
@@ -238,12 +239,14 @@ def _relevance_of_objects(objects: Sequence[ChangedObject], name: str) -> _Relev
 
 
 def outcome_of(view: CommandView) -> str:
-    """Return the state, with the cause of a failure and any undo."""
+    """Return the state, with the cause of a failure, and what the state alone would hide."""
     cause = (view.error_code or view.ending) if view.ending == "failed" or view.state == PARTLY_DONE else view.ending
     outcome = view.state if view.state == "SUCCESS" or not cause else f"{view.state}: {cause}"
     if view.progress:
         outcome += f", after {describe_count(view.progress)}"
-    return f"{outcome}, {view.undone_label} by {view.undo_ids}" if view.undo_ids else outcome
+    if remark := state_remark(view):
+        outcome += f", {remark}"
+    return f"{outcome} by {view.undo_ids}" if view.undo_ids else outcome
 
 
 def _load_with_decisions(rows: Sequence[RootRow], conn: Connection) -> list[_Loaded]:

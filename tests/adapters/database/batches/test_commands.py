@@ -67,7 +67,7 @@ async def test_the_rest_of_a_stopped_change_is_proposed_under_the_same_request_i
         remaining = arguments("UPDATE item SET n = n + 1 WHERE n = 0")
         remaining["statements"][0]["rows"] = ROWS - SIZE
         rest = await agent.propose(TOOL, remaining, request_id="T-1")
-        assert "has run in part" in await agent.page(rest)
+        assert "ran in part" in await agent.page(rest)
         assert ((await agent.approve(rest))["state"], total(lite)) == ("SUCCESS", ROWS)
 
 

@@ -7,9 +7,12 @@ import sqlite3
 import pytest
 
 from adapters.database.write import tool
+from execution.core.states import State
 from execution.store.approvals.dropped_writes import FAILED, DroppedWrite
+from execution.views.status import build_status
 from server.jobs.alerts import dropped_writes
 from server.jobs.alerts.digest import TURN_S, WRITTEN_WITHIN_MS, claim_due_alerts
+from tests.execution.core.rows import saga
 from tests.server.operations.people.conftest import in_both, rename
 
 
@@ -120,7 +123,8 @@ async def approve_in_text(team, status):
 async def test_how_many_failures_each_message_has(team, monkeypatch, failures, sizes):
     start_ms = team.at.clock.now_ms()
     writes = [DroppedWrite(f"cmd_{at_s}", FAILED, code, start_ms + at_s * 1000) for at_s, code in failures.items()]
-    monkeypatch.setattr(dropped_writes, "_describe_outcome", lambda at, conn, command_id: command_id)
+    failed = build_status(saga(state=State.FAILED, ending=FAILED))
+    monkeypatch.setattr(team.at.status, "_load_status_view", lambda conn, command_id: failed)
     monkeypatch.setattr(dropped_writes, "describe_change", lambda conn, command_id: command_id)
     messages = []
     for now_ms in range(start_ms, start_ms + 700_000, int(TURN_S * 1000)):

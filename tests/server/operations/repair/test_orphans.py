@@ -145,7 +145,7 @@ async def test_orphan_review_can_be_ruled_on_in_the_console(world: World, office
     assert (await olivia.does(page, "review take")).json() == {"go": place}
     ruled = await olivia.does(await olivia.get(place), "review rule", verdict="continue", reason="somebody needs it")
     assert ruled.json() == {"go": place}
-    assert "Ruled continue by olivia: somebody needs it" in text(await olivia.get(place))
+    assert "olivia answered “Keep it”: somebody needs it" in text(await olivia.get(place))
     assert await questions(office) == []
 
 

@@ -204,7 +204,7 @@ async def test_the_list_and_the_pages_give_the_order(desk, work):
 
         await desk.asks("reject", rename["command_id"], "--reason", "Not needed")
         await agent.settled(rename)
-        assert "that did not succeed" in text(await operator.get(f"/approvals/{fresh['command_id']}"))
+        assert "that was rejected" in text(await operator.get(f"/approvals/{fresh['command_id']}"))
         assert (await decided(agent, fresh))["state"] == DONE
 
 

@@ -93,7 +93,8 @@ async def test_an_error_holds_the_rest_of_a_selection_and_is_shown_as_an_error(u
     assert ("No such folder" in went_wrong, "Held, because" in waiting, "index.md" in decided) == (True,) * 3
     assert (count_of(inbox), "data-held" in inbox.text) == (2, True)
     page = text(await operator.proposal(write))
-    assert ("Held, because" in page, "which you approved, did not succeed" in page) == (True, True)
+    assert re.search("Held, because .* may have had an effect", page)
+    assert "which you approved, returned an error and may have had an effect" in page
     table = csv.DictReader(io.StringIO((await operator.get("/approvals.csv")).content.decode("utf-8-sig")))
     states = {row["command_id"]: row["command_state"] for row in table}
     assert (states[first["command_id"]], states[move["command_id"]]) == ("SUCCESS", "TOOL_ERROR")

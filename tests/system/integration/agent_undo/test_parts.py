@@ -8,6 +8,7 @@ from functools import partial
 import pytest
 
 from execution.outcome_events.events import outcome_of
+from execution.views.ending import ending_of
 from tests.adapters.database.batches.running import in_batches
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.killing import AFTER_COMMIT, BEFORE_COMMIT, fault_at
@@ -89,6 +90,16 @@ async def test_parts_run_once_after_a_lost_response_and_the_last_one_undoes_the_
         assert await event_of(bot, last) == "succeeded"
         assert (await asks(bot, done))["code"] == "already_undone"
         assert await audited(desk, done, *parts, last) == ["superseded"] + ["still_there"] * 3
+
+
+async def test_a_plan_says_that_one_of_its_calls_is_partly_undone(bot, lite):
+    plan = await bot.run_plan(sql_call(RAISE["statements"][0]["sql"], 4), sql_call("INSERT INTO orders VALUES (0, 5)"))
+    await undoes(bot, plan["untrusted"]["results"]["call_1"], 1)
+    assert totals(lite) == [5, 10, 21, 31, 41]
+    assert "Call 1 was partly undone since." in (await bot.settled(plan))["say_to_user"]
+    view = await bot.installation.status.view(plan["command_id"])
+    assert not view.live
+    assert ending_of(view).badge == "partly undone"
 
 
 async def test_a_person_undoes_some_rows_and_then_the_rest_of_the_agents_work(bot, lite, tmp_path):
