@@ -13,7 +13,7 @@ Example::
 Start with `Intent` and `Step`, and test with `remit.testing.Harness`. `Prepared`, `Bounds` and the outcome types are
 for adapters that manage their own connections. A `Connector` gives a whole system reads, previews and undo.
 It can send its requests with `HttpSystem`, read files with `read_text`, and hide secrets with `mask_credentials`.
-The preview of an undo shows a person what someone has changed with `report_edit`.
+The preview of an undo shows a person what someone has changed with `report_edit` and `report_reference`.
 Slow code keeps running with `timed_request` and `report_progress`. `libpq_parameters` prepares a PostgreSQL login.
 Names load on first use, because every Remit process imports this file.
 """
@@ -57,7 +57,7 @@ if TYPE_CHECKING:
         Unsent,
     )
     from execution.core.plans.readiness import Readiness, ReadinessState, Startup
-    from execution.core.plans.undo_notes import report_edit
+    from execution.core.plans.undo_notes import report_edit, report_reference
     from execution.core.quiescence import Bounds
     from execution.core.request import Prepared
     from execution.core.retry import RetryPolicy
@@ -204,6 +204,7 @@ __all__ = [
     "read_text",
     "report_edit",
     "report_progress",
+    "report_reference",
     "timed_request",
 ]
 _MODULES = (

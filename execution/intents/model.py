@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 ArgsT = TypeVar("ArgsT")
 ClientT = TypeVar("ClientT")
 RESULT_BYTES_MAX: Final = 16_384
+_LONE_SURROGATE: Final = re.compile(r"[\ud800-\udfff]")
 KEY_LIFETIME_S: Final = 23 * 3_600.0
 """Just below the 24 hours for which many APIs keep an idempotency key."""
 _ITEMS_MAX: Final = 200
@@ -38,6 +39,10 @@ RESERVED_ARGUMENTS: Final = frozenset({"place", "wait_seconds", "preview", "repe
 
 class DefinitionError(ValueError):
     """An intent is invalid or could not be run safely. The message says how to fix it."""
+
+
+class ResultTooLarge(ValueError):
+    """A `Result` exceeds `RESULT_BYTES_MAX`."""
 
 
 class Rejected(Unprepared):
@@ -168,8 +173,10 @@ class Result:
         """Convert to the engine's form. Raises ValueError or TypeError if it is too large or is not JSON."""
         notice = {NOTICE: str(self.notice)} if self.notice else {}
         text = canonical([str(self.id), str(self.url), str(self.version), dict(self.data) | notice])
+        # A system that cuts a text in UTF-16 can return half an emoji, which no journal can store.
+        text = _LONE_SURROGATE.sub("\N{REPLACEMENT CHARACTER}", text)
         if len(text.encode()) > RESULT_BYTES_MAX:
-            raise ValueError(f"a Result is limited to {RESULT_BYTES_MAX} bytes")
+            raise ResultTooLarge(f"a Result is limited to {RESULT_BYTES_MAX} bytes")
         resource_id, url, version, data = json.loads(text)
         return Receipt(resource_id=resource_id, reference=url, version=version, data=data, output=self.output)
 

@@ -7,16 +7,47 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from enum import StrEnum
-from typing import Final
+from typing import Final, NamedTuple
 
 from _remit.error_codes import ErrorCode
 from execution.core.calls.tools import TOOL_ERROR
 from execution.core.calls.undo import NOTHING_TO_UNDO
-from execution.core.plans.readiness import ReadinessState
 from execution.core.saga_outcome import Extent
 from execution.core.states import ApprovalState, Blocker, RejectionReason, State
 from execution.proposal import CommandView
-from execution.text.endings import ENDINGS
+
+
+class EndingWords(NamedTuple):
+    """A way of stopping a command, as a badge, and as the clause that says what happened. `advice` follows it in a status."""
+
+    badge: str
+    clause: str
+    advice: str = ""
+
+    @property
+    def sentence(self) -> str:
+        """The clause as a sentence of its own."""
+        return f"{self.clause[0].upper()}{self.clause[1:]}."
+
+
+ENDINGS: Final = {
+    "rejected": EndingWords("rejected", "an approver rejected it"),
+    "approval_expired": EndingWords(
+        "expired", "nobody approved it in time", "If it is still wanted, it can be proposed again."
+    ),
+    "cancelled": EndingWords("cancelled", "it was cancelled"),
+    "superseded": EndingWords("replaced", "a later version was proposed in its place"),
+    "withdrawn": EndingWords("withdrawn", "its withdrawal was requested"),
+    "withdrawn_by_agent": EndingWords("withdrawn", "the agent withdrew it"),
+    "revoked": EndingWords("revoked", "its authorization was revoked"),
+    "abandoned": EndingWords("", "an administrator abandoned it"),
+}
+"""By `Command.ending`, or the code of an agent's withdrawal. Without a badge, a page shows the command's state."""
+
+
+def ending_sentences(*endings: str) -> dict[str, str]:
+    """Return the sentences of these endings."""
+    return {ending: ENDINGS[ending].sentence for ending in endings}
 
 
 class Result(StrEnum):
@@ -61,9 +92,9 @@ _FAILED: Final = Ending(Result.FAILED, "failed", "failed", "bad", may_stand=Fals
 _ROLLED_BACK: Final = replace(_FAILED, badge="rolled back", tone="quiet")
 _LEFT_BEHIND: Final = Ending(Result.FAILED, "failed without a complete rollback", "not fully rolled back", "bad")
 _READINESS: Final[dict[str | None, Ending]] = {
-    ReadinessState.PENDING: Ending(Result.DONE, "has run, and is not ready yet", "not ready yet", "calm"),
-    ReadinessState.STUCK: Ending(Result.DONE, "has run, and is stuck", "stuck", "bad"),
-    ReadinessState.REVERTED: Ending(Result.DONE, "has run, and was reverted", "reverted", "ask"),
+    "pending": Ending(Result.DONE, "has run, and is not ready yet", "not ready yet", "calm"),
+    "stuck": Ending(Result.DONE, "has run, and is stuck", "stuck", "bad"),
+    "reverted": Ending(Result.DONE, "has run, and was reverted", "reverted", "ask"),
 }
 _NEEDS_ATTENTION: Final = "needs attention"
 

@@ -31,7 +31,6 @@ from execution.core.states import (
 from execution.core.stop_here import is_stopping, was_stopped_here
 from execution.policy.approvers import approvers_needed, describe_awaited_approvers
 from execution.proposal import StatusMessage, WaitingFor
-from execution.text.endings import ENDINGS
 from execution.text.phrases import (
     ForAgent,
     OffPage,
@@ -44,6 +43,7 @@ from execution.text.phrases import (
     with_review_hint,
 )
 from execution.text.timestamps import format_timestamp
+from execution.views.ending import ENDINGS
 from execution.views.presenter import Presenter, is_correctable, presenter_of
 
 _SOON: Final = frozenset(

@@ -316,7 +316,7 @@ class StatusReader:
         if view.state == Blocker.AWAITING_TURN or held_after(saga) or outdated_by(saga):
             from execution.views.waits.turns import with_turn
 
-            view = with_turn(conn, view, saga, self._catalog)
+            view = with_turn(conn, view, saga, self._catalog, own_ending)
         if is_erased(saga):
             view = replace(view, warnings=(*view.warnings, "The command's arguments were erased or archived."))
         if view.approval.state == ApprovalState.PENDING:
@@ -334,14 +334,16 @@ class StatusReader:
     def _with_plan_details(
         self, conn: Connection, view: CommandView, saga: SagaState, *, with_contents: bool
     ) -> CommandView:
-        from execution.views.plans.group_status import with_group_status  # only plans need these
+        from execution.views.plans.call_endings import describe_calls_left  # only plans need these
+        from execution.views.plans.group_status import with_group_status
         from execution.views.results.readiness import with_plan_readiness
 
         # The calls are read on the same connection, so they come from the same snapshot as their plan.
         status_of_call = partial(self._load_status_view, conn)
         view = with_group_status(conn, view, saga, self._catalog, status_of_call, contents=with_contents)
         view = self._with_preview_progress(conn, view, saga)
-        view = with_undo_status(conn, view, saga, self._catalog)
+        calls_left = describe_calls_left(view.group) if view.group else []
+        view = with_undo_status(conn, view, saga, self._catalog, calls_left)
         view = _with_withdrawal(view, saga)
         view = with_plan_readiness(conn, view, saga, self._catalog, self._clock.now_ms())
         view = self._with_schedule_obstacle(conn, view, saga)

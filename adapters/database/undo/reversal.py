@@ -32,7 +32,7 @@ from adapters.database.undo.extent import Extent
 from adapters.database.undo.newer_times import NewerTimes
 from adapters.database.undo.restorer import Restorer
 from adapters.database.undo.saved_rows import Saved, automatic_stamps, dependent_digest
-from remit import ErrorCode, Rejected
+from remit import ErrorCode, Rejected, report_reference
 
 
 @dataclass
@@ -240,18 +240,24 @@ async def _follow(source: RowSource, saved: Saved, changes: Sequence[RowChange])
     try:
         cascade = await follow(replace(source, budget=Budget(rows=2 * Budget().rows)), changes, follows_hidden=True)
     except TooManyRows:
-        raise Rejected(CHANGED_SINCE, "Many rows have come to refer to the rows of this command.") from None
+        raise _referenced("Many rows have come to refer to the rows of this command.") from None
     await Restorer.of(source.session.settings.kind)(source).require_safe(cascade)
     for link, parent in cascade.blockers:
         if link.child.root not in saved.blocked_by and not _may_be_repaired(saved, link, parent):
-            raise _changed(source, parent.table, parent.before or {}, f"gained rows in {link.child.label}")
+            name = display.row_name(source.dialect, parent.table, parent.before or {})
+            raise _referenced(f"{name} gained rows in {link.child.label} after this command.")
     for place, change in cascade.changes.items():
         if place in own:
             continue
         if dependent_digest(change, saved.migration.former_names(change.table)) not in saved.dependents:
             name = display.row_name(source.dialect, change.table, change.before or {})
-            raise Rejected(CHANGED_SINCE, f"{name} now refers to a row of {change.cause} that this command wrote.")
+            raise _referenced(f"{name} now refers to a row of {change.cause} that this command wrote.")
     return cascade
+
+
+def _referenced(message: str) -> Rejected:
+    report_reference()
+    return Rejected(CHANGED_SINCE, message)
 
 
 def _may_be_repaired(saved: Saved, link: Link, parent: RowChange) -> bool:

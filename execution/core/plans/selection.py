@@ -53,6 +53,7 @@ class StayReason(StrEnum):
     """Why a command is not undone, in the order in which pages list them.
 
     BLOCKED: a later command that wrote the same field, or may have, stays. WITH_PLAN: another call of its plan stays.
+    REFERENCED: its undo would remove an object that newer ones refer to, whoever has written those.
     OWN_UNDO: it ran in batches, cannot be checked for later changes, or its plan reaches beyond the chosen systems.
     NOT_ALLOWED: its undo takes a post down, which needs the `repair` role. HARMLESS: there is nothing to put back.
     CHOICE_NEEDED: its undo was rolled back, and the next round's page shows what triggers did in it.
@@ -60,6 +61,7 @@ class StayReason(StrEnum):
 
     CHOICE_NEEDED = "choice_needed"
     EDITED = "edited"
+    REFERENCED = "referenced"
     BLOCKED = "blocked"
     WITH_PLAN = "with_plan"
     NO_UNDO = "no_undo"

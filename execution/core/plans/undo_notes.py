@@ -42,6 +42,7 @@ class UndoNotes:
     edits: list[EditedValue] = field(default_factory=list)
     restorations: list[Restoration] = field(default_factory=list)
     requests: str = ""
+    is_referenced: bool = False
     mask: Callable[[str], str] = str
 
 
@@ -91,6 +92,15 @@ def report_edit(name: str, field: str, *, earlier: object, written: object, pres
         present=_excerpt(new, max(_start_of_difference(own, new), _start_of_difference(old, new))),
     )
     notes.edits.append(edit)
+
+
+def report_reference() -> None:
+    """Call this in the preview of a connector's undo, before it refuses because newer objects refer to one of its own.
+
+    The report on an agent's work then does not list the change as edited, which it may not be.
+    """
+    if notes := active_notes():
+        notes.is_referenced = True
 
 
 def _masked_text(value: object, mask: Callable[[str], str]) -> str:

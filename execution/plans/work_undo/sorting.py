@@ -173,6 +173,8 @@ class _Sorter:
 
 def _refused(write: AgentWrite, found: CallRefusal | CannotTell, notes: UndoNotes) -> Stay:
     detail = str(for_people(found.message)) or (found.detail if isinstance(found, CallRefusal) else "")
+    if found.code == CHANGED_SINCE and notes.is_referenced:
+        return Stay(write, StayReason.REFERENCED, detail)
     if found.code == CHANGED_SINCE:
         return Stay(write, StayReason.EDITED, detail, values=tuple(notes.edits))
     return Stay(write, StayReason.REFUSED, detail or f"The check of its undo ended with {found.code}.")

@@ -29,10 +29,9 @@ from execution.core.states import ApprovalState, Blocker, RejectionReason, State
 from execution.proposal import CallView, CommandView, GroupView, StatusMessage
 from execution.store.commands import registry
 from execution.store.connection import Connection
-from execution.text.endings import ending_sentences
 from execution.text.phrases import OffPage, join_phrases, with_review_hint
 from execution.text.plurals import plural
-from execution.views.ending import UNKNOWN
+from execution.views.ending import UNKNOWN, ending_sentences
 from execution.views.messages import WORKING
 from execution.views.outages import describe_outage
 from execution.views.plans.call_endings import CALL_WORDS, call_clause, describe_calls, ranges

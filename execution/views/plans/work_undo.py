@@ -55,6 +55,7 @@ from execution.views.titles import command_title
 REASONS: Final = {
     StayReason.CHOICE_NEEDED: "In need of your choice about what triggers change",
     StayReason.EDITED: "Edited since",
+    StayReason.REFERENCED: "Needed by rows that were added later",
     StayReason.BLOCKED: "Blocked by a later change that stays",
     StayReason.WITH_PLAN: "Part of a plan that stays",
     StayReason.NO_UNDO: "Without an undo",
@@ -74,6 +75,7 @@ BELONGS_TOGETHER: Final = (
 )
 WORTH_A_CHECK: Final = "Undone, but worth a check"
 STILL_DIFFERENT: Final = "Undone, but still different"
+_NEED_NOTHING: Final = (StayReason.EXCLUDED, StayReason.HARMLESS)
 _DETAILS_MAX: Final = 8
 _NAMED_MAX: Final = 5
 _GOES_ON: Final = (
@@ -204,6 +206,16 @@ class WorkUndo:
         return any(stay.reason is StayReason.CHOICE_NEEDED for stay in self.stays)
 
     @property
+    def left_to_do(self) -> tuple[StayingChange, ...]:
+        """The changes that stay, although they should have been undone."""
+        return tuple(stay for stay in self.stays if stay.reason not in _NEED_NOTHING)
+
+    @property
+    def left_alone(self) -> tuple[StayingChange, ...]:
+        """The changes that stay, and need nothing from anyone."""
+        return tuple(stay for stay in self.stays if stay.reason in _NEED_NOTHING)
+
+    @property
     def undone_count(self) -> int:
         return sum(change.state == CallState.DONE for change in self.changes)
 
@@ -327,7 +339,7 @@ def _with_advice(
 
 
 def _staying_change(stay: Stay, saga: SagaState) -> StayingChange:
-    extent = _describe_extent(saga) if stay.reason is StayReason.EDITED else ""
+    extent = _describe_extent(saga) if stay.reason in (StayReason.EDITED, StayReason.REFERENCED) else ""
     return StayingChange(
         command_id=stay.write.command_id,
         title=command_title(saga),

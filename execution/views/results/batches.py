@@ -25,9 +25,8 @@ from execution.proposal import CommandView, ProgressView, StatusMessage
 from execution.store.commands.registry import load_saga
 from execution.store.connection import Connection
 from execution.store.objects.undone import is_whole_undo, undos_of
-from execution.text.endings import ending_sentences
 from execution.text.phrases import phrase, with_review_hint
-from execution.views.ending import describe_run
+from execution.views.ending import describe_run, ending_sentences
 from execution.views.results.read_back import was_stored_differently
 
 _MEASURED_BATCHES: Final = 20

@@ -39,8 +39,13 @@ class _ShownValuesSupport(Protocol):
         """Whether the command's undo writes back what a read returned, which may have altered it."""
 
 
-def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog) -> CommandView:
-    """Report a command as undone, or add what an undo leaves behind. `saga` is unsealed."""
+def with_undo_status(
+    conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog, calls_left: Sequence[str] = ()
+) -> CommandView:
+    """Report a command as undone, or add what an undo leaves behind.
+
+    `saga` is unsealed. `calls_left` are sentences about the calls of a plan that no undo has wholly reversed.
+    """
     root = saga.root
     if plan_id := root.plan_id:
         view = replace(view, group_id=plan_id)
@@ -52,7 +57,10 @@ def with_undo_status(conn: Connection, view: CommandView, saga: SagaState, catal
         return view
     if root.saga_kind is Kind.PLAN:
         undo_id = _undo_of_plan(conn, saga, catalog)
-        return view if undo_id is None else _with_undo(conn, view, saga, catalog, undo_id)
+        if undo_id is None:
+            return view
+        view = replace(view, revision_advice=None)  # it would offer this undo
+        return _with_undo(conn, view, saga, catalog, undo_id, calls_left)
     undos = _own_undos(conn, root, catalog)
     standing = next((each for each in undos if is_standing_undo(conn, each)), None)
     if standing is not None:
@@ -89,18 +97,14 @@ def notes_of_undo(undo: SagaState) -> list[str]:
     return [note] if note else []
 
 
-def _with_undo(conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog, undo_id: str) -> CommandView:
+def _with_undo(
+    conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog, undo_id: str, left: Sequence[str] = ()
+) -> CommandView:
     """Describe a command whose undo has run to its end."""
     is_as_shown = is_undone_as_shown(conn, catalog, call_ids(saga))
     reversal = f"Remit later put back {AS_SHOWN}" if is_as_shown else "was undone later"
     calls = registry.load_calls(conn, registry.load_saga(conn, undo_id))
     partial = [call for call in calls if call.root.state is State.SUCCESS and command_outcome(call).incomplete_steps]
-    left: list[str] = []
-    if view.group:
-        from execution.views.plans.call_endings import describe_calls_left  # only plans need it
-
-        left = describe_calls_left(view.group)
-        view = replace(view, revision_advice=None)  # it would offer this undo
     if partial or left or command_outcome(saga).steps_that_are(StepOutcome.UNKNOWN):
         outcome = f"{describe_run(view)}, and was only partly undone later"
         view = view.with_outcome(outcome, *left, *_describe_rest(saga, partial))

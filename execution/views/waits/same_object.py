@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -21,7 +21,7 @@ from execution.store.objects.prerequisites import unmet_prerequisites
 from execution.store.objects.same_object import Unfinished, overwritten_among, unfinished_on_same_object
 from execution.text.phrases import Quotation, join_phrases
 from execution.text.plurals import and_more
-from execution.views.status import own_ending
+from execution.views.ending import Ending
 from execution.views.titles import command_title
 
 _NAMED_MAX: Final = 3
@@ -59,21 +59,23 @@ def warnings_for_agent(conn: Connection, root: Command) -> list[str]:
     return warnings
 
 
-def notes_for_approver(conn: Connection, root: Command, unfinished: Unfinished | None = None) -> list[str]:
+def notes_for_approver(
+    conn: Connection, root: Command, own_ending: Callable[[SagaState], Ending], unfinished: Unfinished | None = None
+) -> list[str]:
     """Name the calls that it depends on, and the other unfinished commands on the same object."""
     needed = unmet_prerequisites(conn, root)
     named_ids = {saga.root.command_id for saga in needed}
     others = [each for each in unfinished_on_same_object(conn, root, unfinished) if each.command_id not in named_ids]
-    notes = list(map(_note_on_prerequisite, needed))
+    notes = [_note_on_prerequisite(earlier, own_ending(earlier)) for earlier in needed]
     notes += [_note_for_approver(root, saga) for saga in _load(conn, others[-_NAMED_MAX:])]
     if len(others) > _NAMED_MAX:
         notes.append(f"In all, {len(others)} other proposals {_relation(root, others)} are unfinished.")
     return notes
 
 
-def _note_on_prerequisite(earlier: SagaState) -> str:
+def _note_on_prerequisite(earlier: SagaState, ending: Ending) -> str:
     if earlier.root.ending is not None:
-        state = f"that {own_ending(earlier).predicate}"
+        state = f"that {ending.predicate}"
         advice = "Approve this one only if it is safe without that."
     elif Blocker.AWAITING_APPROVAL in earlier.root.blocked_by:
         state = "that still waits"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 
 from execution.catalog import Catalog
@@ -16,9 +17,9 @@ from execution.store.commands.registry import find, load_saga
 from execution.store.connection import Connection
 from execution.store.objects.exclusive import read_queue
 from execution.text.phrases import with_agent_advice
+from execution.views.ending import Ending
 from execution.views.messages import next_action, poll_after_s
 from execution.views.outages import describe_outage, outage_advice, outage_cause
-from execution.views.status import own_ending
 
 _OPERATOR_ENDS = {
     Blocker.HELD: "is paused",
@@ -35,7 +36,9 @@ _PREVIEWED_AGAIN = with_agent_advice(
 )
 
 
-def with_turn(conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog) -> CommandView:
+def with_turn(
+    conn: Connection, view: CommandView, saga: SagaState, catalog: Catalog, own_ending: Callable[[SagaState], Ending]
+) -> CommandView:
     """Name the earlier call that the command waits for, and say so if only a person can get that call going."""
     if earlier := held_after(saga):
         if is_held_by_paths(saga):

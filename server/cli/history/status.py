@@ -431,7 +431,7 @@ async def _work_undo_advice(at: Installation, view: CommandView) -> str:
     from server.cli.work_undo import find_work_undo
 
     work = await find_work_undo(at, view.command_id) if view.group and view.done else None
-    if work is None or not (work.stays or work.rest):
+    if work is None or not (work.left_to_do or work.rest):
         return ""
     return f"Some changes were not undone. Run `remit status {view.command_id}` to see which, and how to go on."
 

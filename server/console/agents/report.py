@@ -106,4 +106,4 @@ async def report_csv(visit: OperatorRequest) -> Response:
         raise CommandFailed(
             "not_found", "Only the undo of an agent's work has this report, and only once it has ended."
         )
-    return stays_as_csv(work.stays, work.caveats, work.still_different, has_rest=work.rest is not None)
+    return stays_as_csv(work.left_to_do, work.caveats, work.still_different, has_rest=work.rest is not None)

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple
 
 from execution.core.calls.all_changes import unpack_keys
+from execution.core.calls.changes import ChangeAction
+from execution.core.calls.footprint import Footprint, previewed_write
 from execution.core.calls.signed_changes import signed_changes
 from execution.store.approvals.signed_results import results_of_pending
 from execution.store.connection import Connection
@@ -59,17 +62,42 @@ def _first_conflict(own: _Reach, command_ids: Sequence[str], conn: Connection) -
 
 
 def earlier_conflicts(listed: Sequence[approvals.RequestScreen]) -> dict[str, str]:
-    """Return, by command ID, the title of an earlier call in the list that is known to change one of its objects."""
-    titles: dict[tuple[str, str, str], str] = {}
+    """Return, by command ID, the title of an earlier call in the list that changes what this one reads or sets."""
+    writers: dict[tuple[str, str, str], list[approvals.RequestScreen]] = defaultdict(list)
+    footprints = {shown.saga.root.command_id: _footprint_of_edit(shown) for shown in listed}
     conflicts = {}
     for shown in listed:
         root = shown.saga.root
+        own = footprints[root.command_id]
         keys = _objects(signed_results(shown)) or ()
         objects = [(root.object_kind, root.site, key) for key in sorted(keys)]
-        if shared := [each for each in objects if each in titles]:
-            conflicts[root.command_id] = titles[shared[0]]
-        titles |= dict.fromkeys(objects, shown.title)
+        earlier = {other.saga.root.command_id: other for each in objects for other in reversed(writers[each])}
+        for command_id, other in earlier.items():
+            if _may_outdate(footprints[command_id], own):
+                conflicts[root.command_id] = other.title
+                break
+        for each in objects:
+            writers[each].append(shown)
     return conflicts
+
+
+def _footprint_of_edit(shown: approvals.RequestScreen) -> Footprint | None:
+    """Return None unless the call only edits, and it is known which fields it reads and sets."""
+    listed = signed_changes(signed_results(shown))
+    if not listed.is_complete or any(each.action is not ChangeAction.CHANGE for each in listed.changes):
+        return None
+    write = previewed_write(shown.saga)
+    return write.footprint if write else None
+
+
+def _may_outdate(earlier: Footprint | None, later: Footprint | None) -> bool:
+    if earlier is None or later is None:
+        return True
+    for name, uses in earlier.objects.items():
+        written = {field for field, use in uses.items() if use.source != "unchanged"}
+        if not written.isdisjoint(later.objects.get(name, ())):
+            return True
+    return False
 
 
 def _objects(results: Sequence[Mapping[str, Any]]) -> set[str] | None:

@@ -15,7 +15,7 @@ from execution.core.calls.media import ToolOutput
 from execution.core.calls.read_back import ACCEPTED_FIELD, REMARK
 from execution.core.calls.tools import ELICITATION, REFUSED_REQUESTS, TOOL_ERROR
 from execution.core.outcomes import IN_PROGRESS, FailureClass, Landed, Lost, Refused, Unprepared, WriteOutcome
-from execution.intents.model import Result
+from execution.intents.model import Result, ResultTooLarge
 from execution.intents.redaction import contains_secret, safe_fields
 from server.intents.declared.expressions import (
     BadValue,
@@ -163,8 +163,9 @@ def result_of(fields: Mapping[str, str], scope: Scope, fallback_id: str, secrets
     result = Result(found or fallback_id, url=url, version=version, data=data)
     try:
         result.receipt()
-    except ValueError:
-        raise BadValue("result_too_large", f"the result fields {', '.join(fields)} cannot be stored") from None
+    except ValueError as error:
+        code = "result_too_large" if isinstance(error, ResultTooLarge) else "result_not_json"
+        raise BadValue(code, f"the result fields {', '.join(fields)} cannot be stored") from None
     return result
 
 

@@ -81,7 +81,7 @@ def approval_notes(
     notes += _open_reviews(saga) or _restored_plan(saga)
     notes += _outdated_diff(conn, saga, now_ms)
     notes += request_notes(conn, saga, now_ms)
-    notes += notes_for_approver(conn, root, unfinished)
+    notes += notes_for_approver(conn, root, own_ending, unfinished)
     if not wrapped_tool_name(root.command_type) or _reads_its_objects(saga):
         return tuple(notes)
     if others := attention.calls_by_others(conn, root):

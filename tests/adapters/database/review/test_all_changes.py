@@ -15,10 +15,11 @@ from execution.core.calls.check_fields import ALL_CHANGES_FIELD
 from remit import Change, ChangeAction, DecimalText
 from server.operations.approvals.all_changes import as_csv, cut_values_note, fields_of
 from tests.adapters.database.conftest import on_all_databases
-from tests.adapters.database.wrapping import change
+from tests.adapters.database.wrapping import change, wrapped
 from tests.adapters.database.writing import Writer, numbers
 from tests.server.console.visitor import text
 from tests.server.operations.people.conftest import rename, running_team
+from tests.server.setup.wrapping.console import operating
 from tests.support.connectors import connected
 from tests.support.database.writes import home_for
 
@@ -110,6 +111,21 @@ async def test_the_overlap_warning_compares_with_every_earlier_proposal(tmp_path
         ann = await team.console("ann")
         assert "overtakes" not in text(await ann.get(f"/approvals/{first['command_id']}"))
         assert "still waits: Rename to first" in text(await ann.get(f"/approvals/{second['command_id']}"))
+
+
+@pytest.mark.parametrize(
+    ("second", "is_same_data"), [("stock = 9", False), ("price = 7", True), ("stock = price + 1", True)]
+)
+async def test_two_edits_of_a_row_change_the_same_data_only_if_they_share_a_column(desk, lite, second, is_same_data):
+    lite.sql("CREATE TABLE item (id integer PRIMARY KEY, price integer, stock integer)")
+    lite.sql("INSERT INTO item VALUES (1, 1, 1)")
+    await wrapped(desk, lite)
+    async with connected(desk) as agent, operating(desk) as operator:
+        edits = [change(f"UPDATE item SET {each} WHERE id = 1", 1) for each in ("price = 5", second)]
+        first, later = [await agent.propose("shop_sql", each) for each in edits]
+        assert ("changes the same data" in text(await operator.get("/"))) == is_same_data
+        await agent.approve(first)
+        assert ((await agent.approve(later))["state"] != "SUCCESS") == is_same_data
 
 
 async def test_two_inserts_overlap_only_if_they_give_the_same_key(tmp_path):

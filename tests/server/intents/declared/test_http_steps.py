@@ -81,6 +81,30 @@ async def test_the_status_names_the_key_and_what_a_check_waits_for(shop):
     assert view.waiting_for.system == "refund/test"
 
 
+def refund_that_reads_a_note():
+    check = 'require = "body.paid && body.total >= args.amount"'
+    return parse_declared_intent(REFUND.replace(check, f'{check}\nresult = {{ note = "body.note" }}'))
+
+
+async def test_half_an_emoji_in_a_value_that_a_check_reads_stops_nothing(shop):
+    shop.routes["GET /orders/Ab.1"] = 200, {"paid": True, "total": 20, "note": "Thanks \ud83d"}
+    async with harness(shop, refund_that_reads_a_note()) as h:
+        out = await h.run(order_id="Ab.1", amount=1)
+    assert (out.state, out.reviews, len(shop.refunds)) == ("SUCCESS", (), 1)
+
+
+@pytest.mark.parametrize(
+    ("note", "code"),
+    [(f'"{"x" * 17_000}"', "result_too_large"), ("[1e999]", "result_not_json")],
+    ids=["long", "infinite"],
+)
+async def test_a_value_that_cannot_be_stored_is_reported_with_its_cause(shop, note, code):
+    shop.routes["GET /orders/Ab.1"] = 200, f'{{"paid": true, "total": 20, "note": {note}}}'
+    async with harness(shop, refund_that_reads_a_note()) as h:
+        out = await h.run(order_id="Ab.1", amount=1)
+    assert (out.error, shop.refunds) == (code, [])
+
+
 async def test_a_check_is_repeated_after_the_approval(shop):
     async with harness(shop, parse_declared_intent(REFUND)) as h:
         assert (await h.run(order_id="missing", amount=1)).error == "not_paid"

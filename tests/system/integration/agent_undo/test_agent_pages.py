@@ -97,9 +97,12 @@ async def test_stopping_and_one_approval_put_back_what_nobody_else_touched(bot, 
 
     report = await report_after_approval(bot, olivia, undo, approval)
     assert bodies(lite) == ["a", "<b>mine</b>", "right"]
-    assert "2 changes undone. 2 changes left." in text(report)
+    assert "2 changes undone. 1 change left." in text(report)
+    to_do, _, left_alone = text(report).partition("Left as they are")
+    assert "Left out on request" in left_alone
+    assert "Left out on request" not in to_do
     rows = rows_of(await olivia.get(f"/commands/{undo}/left.csv"))
-    assert [row["command_id"] for row in rows] == [edited, kept]
+    assert [row["command_id"] for row in rows] == [edited]
     assert (rows[0]["title"], rows[0]["agent_value"]) == ("'=1+1", "wrong")
     assert f"/commands/{undo}" in (await olivia.get(PAGE)).text
     assert "shop · 2 calls" in text(await olivia.get("/history"))

@@ -38,6 +38,23 @@ async def csv_rows(bot, work):
     return list(csv.DictReader(io.StringIO(download.content.decode("utf-8-sig"))))
 
 
+@pytest.mark.parametrize("on_delete", ["", "ON DELETE CASCADE"])
+async def test_a_row_that_a_kept_child_row_needs_is_not_called_edited(desk, lite, on_delete):
+    lite.sql("CREATE TABLE team (id integer PRIMARY KEY, name text)")
+    lite.sql(f"CREATE TABLE member (id integer PRIMARY KEY, team_id integer REFERENCES team {on_delete})")
+    await wrapped(desk, lite)
+    async with working(desk) as bot:
+        await bot.sql("INSERT INTO team VALUES (2, 'free')")
+        parent = await bot.sql("INSERT INTO team VALUES (1, 'needed')")
+        child = await bot.sql("INSERT INTO member VALUES (7, 1)")
+        result = await bot.operator.approves(await bot.operator.proposes("--except", child))
+        page = text(await opened(bot, f"/commands/{result['command_id']}"))
+    assert lite.read("SELECT id FROM team") == [(1,)]
+    assert reasons(result) == {parent: "referenced", child: "excluded"}
+    assert "Needed by rows that were added later" in page
+    assert "Edited since" not in page
+
+
 @pytest.mark.parametrize("calls_max", [200, 3])
 async def test_what_triggers_have_left_is_listed_once_for_each_cause(desk, lite, monkeypatch, calls_max):
     monkeypatch.setattr(selection, "CALLS_MAX", calls_max)
