@@ -18,7 +18,7 @@ from execution.proposal import CommandView
 
 
 class EndingWords(NamedTuple):
-    """A way of stopping a command, as a badge, and as the clause that says what happened. `advice` follows it in a status."""
+    """A way of stopping, as a badge and as the clause that says what happened. `advice` follows it in a status."""
 
     badge: str
     clause: str
