@@ -166,7 +166,7 @@ def _worded_subjects(wording: Sequence[WordedChange]) -> list[Subject]:
         values = [RowValue(plain=cut_text(" ".join(text.split()), _NOTE_CHARS_MAX)) for text in texts]
         if consequences and not subjects:
             values = [*values, *consequences]
-        subjects.append(Subject(verb=each.verb, names=[each.objects], values=values))
+        subjects.append(Subject(verb=each.verb, names=[each.objects], values=values, is_phrase=True))
     return subjects
 
 

@@ -68,6 +68,8 @@ class Subject:
     """The references of a new row that are among its `facts`, and so not among its `values`."""
     is_maximum: bool = False
     """Some objects may be in `count` several times."""
+    is_phrase: bool = False
+    """Its name is a connector's own wording, which a narrow row wraps instead of cutting it."""
 
     @property
     def kind(self) -> str:

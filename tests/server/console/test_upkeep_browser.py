@@ -14,6 +14,11 @@ HEADINGS = "return [...document.querySelectorAll('.worded .outcome')].map((each)
 FITS = """return [document.documentElement, ...document.querySelectorAll('.worded')]
   .every((each) => each.scrollWidth <= each.clientWidth)"""
 
+SEEN_PHRASES = """return [...document.querySelectorAll('.r-what strong')]
+  .filter((each) => each.scrollWidth <= each.clientWidth)
+  .filter((each) => each.getBoundingClientRect().right <= each.parentNode.getBoundingClientRect().right + 1)
+  .map((each) => each.textContent)"""
+
 
 async def test_each_page_fits_and_has_a_heading_for_each_outcome(site, ids, desk, window):
     long_word = {"author": "A" * 200, "author_url": f"https://{'b' * 150}.example/", "content": "c" * 900}
@@ -32,3 +37,11 @@ async def test_each_page_fits_and_has_a_heading_for_each_outcome(site, ids, desk
                 await window.resize(*size)
                 assert await window.run(FITS), (tool, size)
             await check_page(window, tool, ".worded")
+        await window.resize(*SIZES[0])
+        await window.open(url)
+        assert await window.run(SEEN_PHRASES) == [
+            "1 comment",
+            "1 comment as spam",
+            'the tag "Expresso" into "Espresso"',
+            'the category "Brews"',
+        ]
