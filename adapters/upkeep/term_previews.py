@@ -71,7 +71,7 @@ async def describe_removal(call: SiteCall, found: Found) -> Preview:
     if target := found["redirect_to"]:
         (await visit_all(call.client, [target]))[target].require_live()
     keys = ", ".join(found["meta_keys"])
-    own_notes = [f"Its custom fields are deleted with it: {keys}."] if keys else []
+    own_notes = [f"The custom fields of {words.quoted(term)} are deleted with it: {keys}."] if keys else []
     notes = [*_removal_notes(found), *own_notes]
     wording = tuple(words.removal_wording(found, own_notes))
     deletion = replace(_term_change(found, term), action=ChangeAction.DELETE, before=_fields(term))

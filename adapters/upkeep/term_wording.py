@@ -67,7 +67,7 @@ def removal_wording(found: Found, notes: Sequence[str]) -> Iterator[WordedChange
     term, heir = found["term"], found["heir"]
     deletion = term_wording("Delete", found["kind"], term, notes)
     if found["is_merge"]:
-        outcome = f"{quoted(term)} is deleted, and {quoted(heir)} stays."
+        outcome = f"{quoted(heir)} stays, and {quoted(term)} is deleted."
         sentences = (outcome, *term_wording("Delete", found["kind"], {**term, "url": ""}, notes).notes)
         yield replace(deletion, verb="Merge", result=f"into {quoted(heir)}", notes=sentences, is_removal=False)
         yield from _posts(found, "Move", f"from {quoted(term)} to {quoted(heir)}")

@@ -43,7 +43,7 @@ class WordedChange:
         notes: Sentences below the heading. One that is also among the list's `notes` is shown only here.
         items: The objects.
         is_removal: Something is deleted or stops working, so the heading stands out.
-        is_consequence: It only follows from another outcome, so sums leave it out.
+        is_consequence: It only follows from another outcome, so sums leave it out unless it is a removal.
     """
 
     verb: str
@@ -94,7 +94,7 @@ def added_up(wording: Iterable[WordedChange]) -> list[WordedChange]:
 
 def worded_sum(wording: Iterable[WordedChange]) -> str:
     """Return a sentence such as `Publish 14 comments, trash 5 comments.`, or an empty string."""
-    headings = [each.heading for each in added_up(wording) if not each.is_consequence]
+    headings = [each.heading for each in added_up(wording) if each.is_removal or not each.is_consequence]
     if not headings:
         return ""
     later = [f"{text[:1].lower()}{text[1:]}" for text in headings[1:]]

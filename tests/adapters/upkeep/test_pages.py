@@ -106,6 +106,7 @@ async def test_a_merge_by_ids_is_shown_by_names_with_its_posts_linked(site, ids,
     title = 'Merge tag "Expresso" into "Espresso" on blog'
     page = await approval_page(agent, waiting)
     assert title in page
+    assert 'The custom fields of "Expresso" are deleted' in page
     assert 'Move 3 posts from "Expresso" to "Espresso"' in page
     assert f"tag {ids['expresso']}" not in page.partition("All signed fields")[0]
     html = await html_of(agent, f"/approvals/{waiting['command_id']}")
@@ -129,6 +130,7 @@ async def test_a_plan_words_a_deletion_a_move_and_a_redirect(site, ids, agent):
         call("blog_upkeep_add_redirects", redirects=[{"from_url": "/dead/", "to_url": "/cup-one/"}]),
     )
     page = await approval_page(agent, plan)
-    assert 'Delete the tag "Expresso", move the category "Brews" below "Beans", add 1 redirect.' in page
+    losses = 'Delete the tag "Expresso", delete 1 menu link, break 1 URL'
+    assert f'{losses}, move the category "Brews" below "Beans", add 1 redirect.' in page
     assert "/dead/ to /cup-one/ It now answers with not found (404)" in page
     assert page.count("/tag/expresso/ will not be found") == 1

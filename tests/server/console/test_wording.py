@@ -32,6 +32,7 @@ def test_a_long_sum_starts_with_its_removals():
     renames = [WordedChange(verb="Rename", noun="tag", name=f"t{each}", result=f"to u{each}") for each in range(9)]
     deletions = [WordedChange(verb="Delete", noun="category", name=name, is_removal=True) for name in "ab"]
     consequence = WordedChange(verb="Break", noun="URL", is_removal=True, is_consequence=True)
-    text = worded_sum([*renames, *deletions, consequence])
-    assert text.startswith("Delete 2 categories, rename the tag t0 to u0, ")
-    assert text.endswith(" and 4 more.")
+    harmless = WordedChange(verb="Redirect", noun="URL", is_consequence=True)
+    text = worded_sum([harmless, *renames, *deletions, consequence])
+    assert text.startswith("Delete 2 categories, break 1 URL, rename the tag t0 to u0, ")
+    assert text.endswith(" and 5 more.")
