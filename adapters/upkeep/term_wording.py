@@ -147,7 +147,7 @@ def _post(post: Found, gain: str) -> WordedItem:
 
 
 def _post_kind(post: Found) -> str:
-    status: str = STATUSES.get(post["status"], post["status"])
+    status = STATUSES.get(post["status"]) or str(post["status"])
     return status if post["type"] == "post" else f"{status} ({post['type']})"
 
 

@@ -165,5 +165,5 @@ def _changed_words(old: str, new: str) -> Iterator[RowValue]:
             before = " ".join(texts["same"].split()[-2:])[-2 * _CONTEXT_CHARS :]
         else:
             removed, added = (texts.get(kind, "") for kind in ("del", "ins"))
-            sides = (text.strip() or text.replace(" ", "␣") for text in (removed, added))
-            yield RowValue("", *around_difference(*sides), plain=before)
+            old, new = (text.strip() or text.replace(" ", "␣") for text in (removed, added))
+            yield RowValue("", *around_difference(old, new), plain=before)
