@@ -185,7 +185,8 @@ def _labels(call: SignedCall, listed: ChangeList) -> Iterator[Risk]:
     deleted = [change for change in listed.changes if change.action is ChangeAction.DELETE]
     if deleted:
         count = sum(change.count for change in deleted)
-        yield Risk(RiskKind.DELETION, f"Deletes {counted(deleted)}.", count=count, unit=unit_of(deleted))
+        verbs = " or ".join(dict.fromkeys(f"{change.verb or 'delete'}s" for change in deleted)).capitalize()
+        yield Risk(RiskKind.DELETION, f"{verbs} {counted(deleted)}.", count=count, unit=unit_of(deleted))
     if call.is_undo:  # no undo can be undone, and its page shows the call that it reverses
         return
 

@@ -95,6 +95,7 @@ class Change:
         caution: A few words on what is unusual about it, such as `removes 38 of 40 lines`.
         count: How many objects this entry stands for.
         key: Identifies the object if `name` also describes it, as `customer 41` does for `customer 41 (Ann Lee)`.
+        verb: A regular verb in lower case that replaces the action's own, such as `end` for a session that is removed.
         whole: The values before and after, if `before` and `after` are only excerpts. They are never shown or stored.
             Remit tells from them whether much of a text is removed.
         full_name: A name that says more than `name`, such as `releases 19 (2.1.0) of packages 4 (httpx)`. Like the
@@ -119,6 +120,7 @@ class Change:
     caution: str = ""
     count: int = 1
     key: str = ""
+    verb: str = ""
     whole: tuple[ChangeValue, ChangeValue] | None = field(default=None, compare=False, repr=False)
     full_name: str = field(default="", compare=False, repr=False)
     context: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)

@@ -40,6 +40,11 @@ def changes_of(call: CallView) -> ChangeList:
     return call.changes or UNKNOWN
 
 
+def past_of(change: Change) -> str:
+    """Return what a sum or a history says has happened to the object, such as `deleted`."""
+    return f"{change.verb.removesuffix('e')}ed" if change.verb else PAST[change.action]
+
+
 def count_changes(lists: Sequence[ChangeList], repeats: Repeats = _NO_REPEATS) -> str:
     """Return, for example, `8 moved, 1 edited, 2 created.` The kind is named if there is only one."""
     changes = [change for each in lists for change in each.changes]
@@ -52,7 +57,8 @@ def count_changes(lists: Sequence[ChangeList], repeats: Repeats = _NO_REPEATS) -
     parts: list[str] = []
     for action in (action for action in PAST if counts[action]):
         noun = f" {plural(kind, counts[action])}" if kind and not parts else ""
-        part = f"{counts[action]:,}{noun} {PAST[action]}"
+        verbs = dict.fromkeys(past_of(change) for change in changes if change.action is action)
+        part = f"{counts[action]:,}{noun} {' or '.join(verbs)}"
         if action is ChangeAction.CHANGE and repeats.may_be_more:
             part = f"up to {part}" if parts else f"Up to {part}"
         parts.append(part)

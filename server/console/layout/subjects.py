@@ -229,7 +229,7 @@ def _subject(entries: Sequence[signed.Change], change: Change | None, title: str
     elif first.headline is None:
         names = [(each.full_name or each.name).removeprefix(f"{headline.noun} ") for each in entries if each.count == 1]
     return Subject(
-        verb=_VERBS[first.action],
+        verb=first.verb.capitalize() or _VERBS[first.action],
         noun="" if headline.noun == PLAIN_KIND and count == 1 else headline.noun,
         count=count,
         names=[cut_middle(_STATED_LENGTH.sub("", name)) for name in names if name != "(new)"],

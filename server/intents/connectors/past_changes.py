@@ -36,7 +36,7 @@ from execution.views.history.changed_objects import (
     names_to_look_up,
 )
 from execution.views.history.stored_values import WrittenRows, with_stored_values, written_rows
-from execution.views.results.change_lists import PAST
+from execution.views.results.change_lists import past_of
 
 PAGE_CHARS: Final = 12_000
 _VALUE_CHARS_MAX: Final = 1_000
@@ -144,7 +144,7 @@ async def _readable(
 
 
 def _entry(change: Change) -> dict[str, Any]:
-    entry: dict[str, Any] = {"action": PAST[change.action], change.kind: change.name}
+    entry: dict[str, Any] = {"action": past_of(change), change.kind: change.name}
     if is_counted(change):
         return entry | {"note": "These were only counted, so Remit knows neither their names nor their values."}
     if change.identifiers:

@@ -38,7 +38,7 @@ from execution.views.history.named_writes import (
     writes_before,
     writes_by_name,
 )
-from execution.views.results.change_lists import PAST
+from execution.views.results.change_lists import past_of
 from server.jobs.journal.name_index import index_next_batch
 from server.operations.history.lookup import find_status
 from server.permissions.viewer import ADMINISTRATOR, Viewer
@@ -232,7 +232,7 @@ def _summarize(found: ChangedObject) -> ObjectSummary:
     name = f"{change.kind} {page_name(change)}"
     if change.destination:
         name += f" to {change.destination}"
-    return ObjectSummary(action=PAST[change.action], name=name, lines=tuple(shown))
+    return ObjectSummary(action=past_of(change), name=name, lines=tuple(shown))
 
 
 async def person_behind(at: Installation, root: Command) -> tuple[str, str]:

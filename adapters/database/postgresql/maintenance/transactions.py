@@ -67,6 +67,7 @@ async def preview(call: _Call) -> Preview:
         name=f"process {session.pid} ({session.application_name or session.usename})",
         key=f"process {session.pid}",
         action=ChangeAction.DELETE,
+        verb="end",
         before={name: value for name, value in details.items() if value},
         irreversible="A transaction that was rolled back cannot be resumed.",
     )

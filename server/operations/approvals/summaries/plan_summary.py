@@ -28,6 +28,7 @@ from execution.views.results.change_lists import (
     count_plan_changes,
     describe_reversibility,
     is_undo,
+    past_of,
     repeated_edits,
 )
 from server.operations.approvals.summaries.list_highlights import compare_calls
@@ -195,7 +196,7 @@ def _single_change(call: CallView, change: Change, folder: str) -> str:
     name = change.full_name or _relative(change.name, folder)
     name = name if change.kind in ("file", "object") else f"{change.kind} {name}"
     target = f" to {_relative(change.destination, folder)}" if change.destination else ""
-    return f"{name} {PAST[change.action]}{target}"
+    return f"{name} {past_of(change)}{target}"
 
 
 def _several_changes(call: CallView, changes: Sequence[Change], folder: str, objects: str) -> str:
@@ -204,7 +205,7 @@ def _several_changes(call: CallView, changes: Sequence[Change], folder: str, obj
         return f"{len(changes):,} calls of {call.tool.removeprefix('propose_')}"
     source, target = (_place(name, folder) for name in (first.name, first.destination))
     if first.action is not ChangeAction.MOVE:
-        verb = "reverted" if call.undoes and first.action is ChangeAction.CHANGE else PAST[first.action]
+        verb = "reverted" if call.undoes and first.action is ChangeAction.CHANGE else past_of(first)
         return f"{objects} {verb}" + (f" in {source}" if source else "")
     back = " back" if call.undoes else ""
     if source == target:

@@ -9,7 +9,7 @@ from typing import Final
 from execution.core.calls.page_names import page_name
 from execution.views.history.changed_objects import ChangedObject, is_counted
 from execution.views.history.stored_values import WrittenRows, with_stored_values
-from execution.views.results.change_lists import PAST
+from execution.views.results.change_lists import past_of
 from server.operations.history.audit.entry import Entry
 from server.operations.history.csv_cells import csv_fields
 
@@ -21,7 +21,7 @@ def value_entries(written: Entry, objects: Sequence[ChangedObject], rows: Writte
     for each in objects:
         change = with_stored_values(each, rows)
         name = f"{change.name} to {change.destination}" if change.destination else page_name(change)
-        entry = replace(written, subject=f"{PAST[change.action]} {change.kind} {name}".strip())
+        entry = replace(written, subject=f"{past_of(change)} {change.kind} {name}".strip())
         if "\n… " in each.diff:
             entry = replace(entry, remark=f"{_CUT} {entry.remark}".strip())
         if is_counted(change):

@@ -28,6 +28,8 @@ from tests.adapters.database.postgresql.maintenance.shop import (
     waiting_pids,
 )
 from tests.adapters.database.wrapping import doctors_warnings, section
+from tests.server.console.visitor import text
+from tests.server.setup.wrapping.console import operating
 from tests.support.connectors import call, connected, message
 from tests.testbeds.postgres_cluster import private_postgres
 
@@ -74,6 +76,20 @@ async def test_activity_shows_who_blocks_whom_while_a_table_is_locked(pg, desk):
             await waiter
             assert not is_alive(blocker)
     assert pg.sql("SELECT state FROM orders WHERE id = 17") == [("paid",)]
+
+
+async def test_a_transaction_is_said_to_be_ended_and_not_deleted(pg, desk):
+    await set_up(desk, pg, maintainer=False)
+    async with connected(desk) as agent, operating(desk) as operator:
+        with holding(pg.owner_url) as connection:
+            proposed = await agent.propose(END, await transaction_of(agent, connection))
+            printed = (await desk.asks("approve", proposed["command_id"], "--show", as_json=False)).stdout
+            pages = [text(await operator.get("/")), text(await operator.proposal(proposed))]
+    assert "1 transaction ended" in printed
+    assert "End transaction" in pages[0]
+    for shown in (printed, *pages):
+        assert "deleted" not in shown
+        assert "Delete" not in shown
 
 
 async def test_no_value_of_a_statement_reaches_the_agent_or_the_approver(pg, desk):
