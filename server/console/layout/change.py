@@ -134,7 +134,7 @@ def _signed_parts(text: str, listed: ChangeList) -> list[Diff | FieldTable]:
 
 
 def _object_diff(found: ObjectDiff) -> Diff:
-    heading = f"{found.action.capitalize()} {found.shown_name}".strip() or "More"
+    heading = f"{found.verb} {found.shown_name}".strip() or "More"
     return Diff(heading, diff_lines(found.lines), found.listed.context)
 
 

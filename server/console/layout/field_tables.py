@@ -53,6 +53,11 @@ class ObjectDiff:
     listed: Change = field(default_factory=lambda: _UNLISTED)
 
     @property
+    def verb(self) -> str:
+        """The first word of its heading."""
+        return (self.listed.verb or self.action).capitalize()
+
+    @property
     def shown_name(self) -> str:
         """Its fuller name, if it has one."""
         return f"{self.listed.kind} {self.listed.full_name}" if self.listed.full_name else self.name
