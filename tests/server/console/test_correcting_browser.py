@@ -217,12 +217,15 @@ return false"""
 async def test_the_first_screen_says_what_a_whole_article_removes_or_makes_public(chain, window):
     await chain.room.token("--site blog --allow-rules")
     await chain.room.remit("rule add drafts --intent publish --drafts --count 20 --pictures --new-tags")
-    name, hidden = fresh_name(), fresh_name()
+    name, hidden, live = fresh_name(), fresh_name(), fresh_name()
     cover = str((await add_to_library(chain, png(1, 90, 40)))["id"])
     first = await chain.article(name, status="draft", tags=[f"{name}-a", f"{name}-b"], featured_image=cover)
     assert (await chain.status(first))["state"] == "SUCCESS"
     await chain.post(slug=hidden, status="private")
+    await chain.run(await chain.article(live, tags=[f"{name}-a"], featured_image=cover))
+    with_warnings = await chain.article(live, version=2, content="<p>On 3 May. [video]</p>", content_format="html")
     expected = [
+        (with_warnings, ("Removed from", f"{name}-a", "featured image")),
         (await chain.article(name, version=2, status="draft"), ("Removed from", f"{name}-a", "featured image")),
         (await chain.article(hidden, take_over=True), ("from private to public",)),
     ]

@@ -114,7 +114,9 @@ class ApprovalScreen(RequestScreen):
 
     def risks(self) -> list[Risk]:
         subject = self.subject
-        risks = [*self._signed_risks(), *self._advised_risks(), *self._risks_of_steps()]
+        # Removals come first, because nothing in the proposed article shows what it omits.
+        removals = risks_of_kind(RiskKind.REMOVAL, [*self._describe_removals(), *self._removed_structured_data()])
+        risks = [*removals, *self._signed_risks(), *self._advised_risks(), *self._risks_of_steps()]
         if self.draft and self.draft.is_risk:
             risks.append(Risk(RiskKind.DRAFT_STATE, self.draft.text_with_url, own_heading=self.draft.heading))
         risks += risks_of_kind(RiskKind.CLAIM, self._claim_warnings())
@@ -125,7 +127,6 @@ class ApprovalScreen(RequestScreen):
             risks.append(Risk(RiskKind.CORRECTED, _NOT_KEPT.get(name) or field_label(name)))
         risks += risks_of_kind(RiskKind.KEPT_DRAFT, self.kept_drafts)
         risks += risks_of_kind(RiskKind.LOST_TEXT, self._describe_lost_text())
-        risks += risks_of_kind(RiskKind.REMOVAL, [*self._describe_removals(), *self._removed_structured_data()])
         for name, text in {"content": self.proposed, **flatten_fields(subject)}.items():
             if collapse_whitespace(text) != text:
                 risks.append(Risk(RiskKind.WHITESPACE, f"in {field_label(name)}"))
