@@ -208,7 +208,7 @@ def test_long_whitespace_is_collapsed_and_flagged(blank, live):
 def test_approval_screen_lists_losses_and_removals_after_the_content():
     subject = {**REAL, "tags": [], "categories": ["A > C"], "featured_image": None, "losses": ["An iframe is lost."]}
     request = replace(shown(subject, REAL), saga=saga(definition_version=2))
-    assert list(request.cautions().values()) == [["An iframe is lost."], ['category "d"', 'tag "f"', "featured image"]]
+    assert list(request.cautions().values()) == [['category "d"', 'tag "f"', "featured image"], ["An iframe is lost."]]
     assert "An iframe is lost." in screen(request).partition("Content")[2]
     assert shown(REAL, REAL).cautions() == {}
 

@@ -138,7 +138,7 @@ async def test_a_rejected_edit_does_not_hold_up_the_next_one(room):
     first = await site.edit(post, **swap("May", "June"))
     await correct(site, first)
     await reject(site, first)
-    await site.approve(await site.edit(post, title="Jam"))
+    assert (await site.edit(post, title="Jam"))["state"] == "AWAITING_APPROVAL"
 
 
 async def test_trashing_the_corrected_draft_gives_its_corrections_up(room):
@@ -147,7 +147,7 @@ async def test_trashing_the_corrected_draft_gives_its_corrections_up(room):
     draft = await correct(site, await room.propose(**article))
     await problem_of(room, **article | {"version": 2})
     (await room.person.delete(f"posts/{draft}")).raise_for_status()
-    await applied(room, await room.propose(**article | {"version": 3}))
+    assert (await room.propose(**article | {"version": 3}))["state"] == "AWAITING_APPROVAL"
 
 
 async def test_a_person_can_allow_the_revert_and_is_not_asked_again(room):

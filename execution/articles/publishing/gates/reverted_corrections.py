@@ -13,6 +13,7 @@ from html import unescape
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
+from execution.admission.history import load_earlier_versions
 from execution.articles.ports.wordpress import Article
 from execution.articles.publishing.content.pictures import library_label
 from execution.articles.publishing.params import DRAFT, PublishParams, article_of, new_categories, new_tags
@@ -20,7 +21,7 @@ from execution.articles.publishing.site.target import PUBLISH, site_of
 from execution.articles.publishing.steps.draft_revision import draft_revision, revised_subject
 from execution.articles.publishing.steps.wordpress import TRASH_DRAFT, draft_receipt
 from execution.articles.text.corrections import COVER, ValueChange, lost_corrections
-from execution.core.command import Command, SagaState, StepContext, parse_params
+from execution.core.command import SagaState, StepContext, parse_params
 from execution.core.decisions.stale_gates import pivot_done
 from execution.core.definition import CheckFinding
 from execution.core.editor_changes import corrected_fields, latest_revision
@@ -29,24 +30,13 @@ from execution.core.outcomes import CannotTell, Unprepared
 from execution.core.states import RejectionReason
 from execution.engine.observer import step_receipts
 from execution.ports import Ports
-from execution.store.batches.lockstep import read_each
 from execution.store.commands import registry
-from execution.store.connection import Connection
-from execution.store.objects import history as object_history
 from execution.text.phrases import with_agent_advice
 
 CORRECTION_REVERTED: Final = "correction_reverted"
-_VERSIONS_MAX: Final = 10
 _LISTED_MAX: Final = 12
 _SENT_BACK: Final = RejectionReason.CHANGES_REQUESTED.code
 _Values = dict[str, Any]
-
-
-def load_earlier_versions(conn: Connection, root: Command) -> list[SagaState]:
-    """Return the other recent proposals of a command's article, newest first."""
-    roots = object_history.newest_roots(conn, root.tenant, root.workflow_id, _VERSIONS_MAX)
-    ids = [each.command_id for each in roots if each.command_type == root.command_type]
-    return list(read_each(conn, [each for each in ids if each != root.command_id], registry.load_saga))
 
 
 async def check_corrections(
