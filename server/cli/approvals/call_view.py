@@ -15,6 +15,7 @@ from rich.table import Table
 from execution.core.calls.changes import Change, ChangeAction, ChangeList
 from execution.core.calls.wording import WordedChange
 from execution.text.invisible_chars import escape_invisible
+from server.cli.approvals.abridging import DiffSection, with_few_rows
 from server.cli.output import render_fields, text_line
 from server.cli.quoting import DIFF_STYLES, quote_untrusted
 from server.operations.approvals.argument_layout import ArgumentBlock
@@ -31,31 +32,33 @@ _COMMAND_CHARS_MAX: Final = 74
 _CONTEXT_MAX: Final = 6
 
 
-def diff_with_context(lines: Sequence[str], listed: ChangeList) -> list[str]:
+def diff_with_context(lines: Sequence[str], listed: ChangeList, *, whole: bool) -> list[str]:
     """Return a signed diff with each object's fuller name, and below its values what helps to recognize it.
 
     A connector's own wording stands in for the diff.
     """
     if listed.wording:
         return [line for each in listed.wording for line in _worded_lines(each)]
+    sections = _sections(lines[2:] if list(lines[:2]) == _PLAIN_HEADER else lines, listed)
+    for change, own in sections:
+        if change and change.count == 1:
+            own[0] = _heading(change, change.full_name or change.name)
+            own.extend(_context_lines(change))
+    return [line for each in (sections if whole else with_few_rows(sections, listed)) for line in each.lines]
+
+
+def _sections(lines: Sequence[str], listed: ChangeList) -> list[DiffSection]:
     entries: defaultdict[str, deque[Change]] = defaultdict(deque)
     for change in listed.changes:  # objects can share a name, as new rows do
         if change.action is not ChangeAction.MOVE:
-            entries[_heading(change, change.name)].append(change)
-    shown: list[str] = []
-    pending: list[str] = []
-    for line in lines[2:] if list(lines[:2]) == _PLAIN_HEADER else lines:
-        is_next_object = line.startswith(("@@ create ", "@@ change ", "@@ move ", "@@ delete ", "… "))
-        if is_next_object:
-            shown += pending
-            pending = []
-        if entries.get(line):
-            change = entries[line].popleft()
-            shown.append(_heading(change, change.full_name or change.name))
-            pending = list(_context_lines(change))
-        else:
-            shown.append(line)
-    return [*shown, *pending]
+            count = f" ({change.count:,})" if change.count != 1 else ""
+            entries[_heading(change, change.name + count)].append(change)
+    sections = [DiffSection(None, [])]
+    for line in lines:
+        if line.startswith(("@@ create ", "@@ change ", "@@ move ", "@@ delete ", "… ")) or entries.get(line):
+            sections.append(DiffSection(entries[line].popleft() if entries.get(line) else None, []))
+        sections[-1].lines.append(line)
+    return sections
 
 
 def _worded_lines(worded: WordedChange) -> Iterator[str]:

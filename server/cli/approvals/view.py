@@ -1,6 +1,6 @@
 """The terminal approval screen: the request, the content or its diff, cautions, and the commands to decide.
 
-Every signed field is shown; digests and IDs appear only with `--full`.
+Every signed field is shown. Digests, IDs and most of a long list of rows appear only with `--full`.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from execution.views.plans.work_undo import WorkUndo
 from execution.views.results.change_lists import changes_of
 from execution.views.status import approval_view
 from server.cli.approvals import call_view
+from server.cli.approvals.abridging import with_short_lists
 from server.cli.approvals.allowing import Allowing
 from server.cli.options import advice_with_home
 from server.cli.output import render_fields, text_block, text_line
@@ -142,7 +143,7 @@ def render_approval(
         ]
     told = [part for name in shown.changes() for part in _render_changed_field(shown, name, whole=whole)]
     if isinstance(shown, CustomApprovalScreen):
-        told += render_custom_intent(shown, now_ms)
+        told += render_custom_intent(shown, now_ms, whole=whole)
         told += _render_all_changes(shown) if whole else ()
     return [
         text_line(f"{heading}\n", "bold"),
@@ -172,7 +173,8 @@ def _render_call(
         part for block in blocks for part in call_view.render_block(call_view.with_descriptions(block, descriptions))
     ]
     listed = shown.listed_changes()
-    change = list(_render_diff(shown.diff(whole=True), listed, f"on {summary.target}" if summary.target else ""))
+    place = f"on {summary.target}" if summary.target else ""
+    change = list(_render_diff(shown.diff(whole=True), listed, place, whole=False))
     if summary.highlights:
         change += [text_line("\nHow they compare:", "bold"), quote_untrusted(summary.highlights, {})]
     is_long = call_view.line_count(blocks) > call_view.SCREEN_LINES
@@ -199,7 +201,8 @@ def _call_blocks(
     shown: CustomApprovalScreen, *, is_connector: bool
 ) -> tuple[list[ArgumentBlock], list[tuple[str, str]]]:
     """Return the blocks of a call, and the row that stands for the step of a tool that has only one."""
-    blocks = call_view.with_joined_statements(shown.blocks(), shown.arguments)
+    blocks = list(map(with_short_lists, shown.blocks())) if is_connector else shown.blocks()
+    blocks = call_view.with_joined_statements(blocks, shown.arguments)
     steps = next(block for block in blocks if block.heading == "Steps")
     if len(steps.rows) > 1 or "." not in shown.saga.root.command_type:
         folded = call_view.without_later_items(steps, shown.subject["steps"])
@@ -218,11 +221,11 @@ def _render_call_risks(shown: CustomApprovalScreen) -> Iterator[RenderableType]:
     yield from render_summary(shown, follows_change=True)
 
 
-def _render_diff(diff: Sequence[str], listed: ChangeList, place: str = "") -> Iterator[RenderableType]:
+def _render_diff(diff: Sequence[str], listed: ChangeList, place: str = "", *, whole: bool) -> Iterator[RenderableType]:
     if diff:
         heading = "As it is now" if is_unpredicted(diff[0]) else "Changes to the current value"
         yield text_line(f"{heading}, {place}:" if place else f"\n{heading}:", "bold")
-        yield quote_untrusted(call_view.diff_with_context(diff, listed))
+        yield quote_untrusted(call_view.diff_with_context(diff, listed, whole=whole))
 
 
 def _render_work_undo(
@@ -233,7 +236,7 @@ def _render_work_undo(
     yield text_line(f"{requester_of(shown.saga.root)} asks to undo the work of {work.selection.agent}:\n", "bold")
     yield render_fields([("period", describe_period(work)), *(row for row in facts if row[0] not in hidden)])
     yield from render_request(work)
-    yield from _render_plan(shown) if whole else ()
+    yield from _render_plan(shown, whole=True) if whole else ()
     yield from render_added_steps(shown.added_steps())
     yield from _render_headings(by_heading(shown.risks_beside_calls()))  # `work` has those of the single undos
     yield from (text_line(f"\n{note}", "yellow") for note in shown.notes)
@@ -279,14 +282,14 @@ def _render_revision(revision: RevisionComparison, *, whole: bool) -> Iterator[R
         yield text_line(revision.note, "yellow")
 
 
-def render_custom_intent(shown: CustomApprovalScreen, now_ms: int) -> Iterator[RenderableType]:
+def render_custom_intent(shown: CustomApprovalScreen, now_ms: int, *, whole: bool = True) -> Iterator[RenderableType]:
     """The diff follows the arguments, so that a long text cannot scroll it out of view."""
     if isinstance(shown, PlanApprovalScreen):
-        yield from _render_plan(shown)
+        yield from _render_plan(shown, whole=whole)
         return
     for block in shown.blocks():
         yield from call_view.render_block(block)
-    yield from _render_diff(shown.diff(whole=True), shown.listed_changes())
+    yield from _render_diff(shown.diff(whole=True), shown.listed_changes(), whole=whole)
     if highlights := summarize_call(shown).highlights:
         yield from (text_line("\nHow they compare:", "bold"), quote_untrusted(highlights, {}))
     if note := shown.missing_diff_note():
@@ -302,7 +305,7 @@ def render_custom_intent(shown: CustomApprovalScreen, now_ms: int) -> Iterator[R
         yield quote_untrusted([" ".join((each.short_title or each.title).split())], {})
 
 
-def _render_plan(shown: PlanApprovalScreen) -> Iterator[RenderableType]:
+def _render_plan(shown: PlanApprovalScreen, *, whole: bool) -> Iterator[RenderableType]:
     edits = shown.post_edits()
     for call in shown.group.calls:
         introduction, *blocks = shown.call_blocks(call)
@@ -310,9 +313,10 @@ def _render_plan(shown: PlanApprovalScreen) -> Iterator[RenderableType]:
         if call.diff:
             heading = "As it is now, for" if is_unpredicted(call.diff) else "Changes by"
             yield text_line(f"\n{heading} call {call.position}:", "bold")
-            yield quote_untrusted(call_view.diff_with_context(call.diff.split("\n"), changes_of(call)))
+            yield quote_untrusted(call_view.diff_with_context(call.diff.split("\n"), changes_of(call), whole=whole))
+        is_abridged = not whole and bool(changes_of(call).target)
         for block in blocks:
-            yield from call_view.render_block(block)
+            yield from call_view.render_block(with_short_lists(block) if is_abridged else block)
         if (edit := edits.get(call.position)) and edit.search:
             yield from _render_search(edit.search)
 

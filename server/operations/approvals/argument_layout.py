@@ -190,11 +190,14 @@ def _statement_label(path: str) -> str:
     return f"Statement {int(found[1]) + 1}: {member}"
 
 
+def has_certain_quoting(sql: str) -> bool:
+    """Whether every dialect reads the same parts of a statement as quoted, and none as a comment."""
+    return "\\" not in sql and not re.search(r"[$`\[#]|--|/\*", re.sub(_QUOTED, " ", sql))
+
+
 def _with_clause_breaks(sql: str) -> str:
     """Start each clause of a long line on a new one. Text whose quoting is not certain stays as it is."""
-    if len(sql) <= _SQL_LINE_CHARS_MAX or re.search(r"[\n\\]", sql):
-        return sql
-    if re.search(r"[$`\[#]|--|/\*", re.sub(_QUOTED, " ", sql)):
+    if len(sql) <= _SQL_LINE_CHARS_MAX or "\n" in sql or not has_certain_quoting(sql):
         return sql
     return _QUOTED_OR_CLAUSE.sub(lambda found: found[0] if found[0].strip() else "\n", sql)
 

@@ -98,6 +98,66 @@ async def test_a_terminal_needs_at_most_30_lines_for_one_column(desk):
     assert_in_order(await terminal_of(desk, waiting, "--full"), "Steps:", "An earlier call")
 
 
+def lines_at_80_columns(shown):
+    return sum(len(line) // 80 + 1 for line in shown.splitlines())
+
+
+NEW_PAGES = [(key, f"/it''s/{key * key}") for key in range(1, 735)]
+FROM_VALUES = ", ".join(f"({key}, '{page}')" for key, page in NEW_PAGES)
+CASES = "\n".join(f"WHEN {key} THEN '{page}'" for key, page in NEW_PAGES)
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "UPDATE visit SET page = page || '/' WHERE id <= 734",
+        f"UPDATE visit SET page = v.column2 FROM (VALUES {FROM_VALUES}) AS v WHERE id = v.column1 AND id <= 734",
+        f"UPDATE visit SET page = CASE id {CASES} END WHERE id <= 734",
+        f"DELETE FROM visit WHERE id IN {tuple(range(1, 735))} OR id <= 734",
+    ],
+    ids=["rule", "values", "case", "in"],
+)
+async def test_many_rows_take_about_a_screen_of_a_terminal(desk, statement):
+    async with connected(desk) as agent:
+        waiting = await agent.propose("shop_sql", sql(statement, 734))
+        plan = await agent.plan(call("shop_sql", **sql(f"{statement} AND id > 0", 734)))
+    for status, lines_max in ((waiting, 50), (plan, 75)):
+        shown = await terminal_of(desk, status)
+        assert lines_at_80_columns(shown) <= lines_max, shown
+        assert_in_order(shown, "visit 1 ", "visit 734 ", "731 more rows of visit", "id <= 734", "--full")
+    full = await terminal_of(desk, waiting, "--full")
+    assert "visit 400:" in full
+    assert "more values" not in full
+
+
+async def test_a_terminal_keeps_the_exception_among_many_rows(desk):
+    statement = "UPDATE visit SET page = CASE id WHEN 300 THEN '/a' WHEN 400 THEN '/b' WHEN 500 THEN '/c' ELSE '/' END"
+    async with connected(desk) as agent:
+        waiting = await agent.propose("shop_sql", sql(f"{statement} WHERE id <= 734", 734))
+    assert_in_order(await terminal_of(desk, waiting), '+page: "/a"', '+page: "/b"', '+page: "/c"', '+page: "/"')
+    assert "/a, /b, /c (3)" in await row_of(desk, waiting)
+
+
+@pytest.mark.parametrize("is_one_statement", [True, False])
+async def test_a_transfer_shows_each_old_and_new_value(desk, is_one_statement):
+    changes = ["price + CASE id WHEN 1 THEN -5 ELSE 5 END WHERE id <= 2"]
+    if not is_one_statement:
+        changes = ["price - 5 WHERE id = 1", "price + 5 WHERE id = 2"]
+    statements = [{"sql": f"UPDATE delivery SET price = {each}", "rows": 2 // len(changes)} for each in changes]
+    async with connected(desk) as agent:
+        waiting = await agent.propose("shop_sql", {"statements": statements, "title": "Move 5"})
+    assert "1 price 13 → 8 2 price 12 → 17" in await row_of(desk, waiting)
+
+
+async def test_a_long_text_of_one_row_is_shown_beside_the_value_of_another(desk):
+    with contextlib.closing(sqlite3.connect(desk.home.parent / "shop.db")) as db, db:
+        db.execute("UPDATE visit SET page = ? WHERE id = 2", ["A line of text.\n" * 90 + "Old page"])
+    async with connected(desk) as agent:
+        statement = "UPDATE visit SET page = replace(page, 'page', 'post') WHERE id <= 2"
+        row = await row_of(desk, await agent.propose("shop_sql", sql(statement, 2)))
+    assert re.search(r"1 page /page/1 → /post/1 2 page .*Old page → .*Old post", row), row
+
+
 async def test_a_statement_with_a_comment_keeps_its_lines_in_a_terminal(desk):
     async with connected(desk) as agent:
         waiting = await agent.propose("shop_sql", sql("UPDATE delivery SET state = 10 -- one\nWHERE id = 3"))
