@@ -193,8 +193,6 @@ class _Rows:
             groups = sorted(column.groups().items(), key=lambda item: -item[1].count)
             if name not in readable_columns(self._table) or (len(groups) > 1 and len(self._rows) <= _RULE_ROWS_MIN):
                 continue
-            if groups[0][0] is None and len(groups) == 1:  # the values of the first rows say more
-                continue
             texts = [self._rule_text(name, rule, group) for rule, group in groups]
             if len(groups) > 1 and self._patterns.all.count > len(self._rows) * self._is_sample:
                 texts = [f"{text} ({group.count:,})" for text, (_, group) in zip(texts, groups, strict=True)]
@@ -210,7 +208,7 @@ class _Rows:
         example = group.examples[0]
         if rule is None:
             texts = [self._value(name, each.row) or "…" for each in group.examples[:_NAMES_MAX]]
-            return " / ".join(texts) + (" / …" if group.count > len(texts) else "")
+            return ", ".join(texts) + (", …" if group.count > len(texts) else "")
         if rule.kind == "value" and (text := self._value(name, example.row)):
             return text
         if self._key_of(name) and rule.kind in ("amount", "percent"):  # IDs are no quantities

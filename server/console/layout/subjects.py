@@ -259,41 +259,48 @@ def _values(entries: Sequence[signed.Change], headline: Headline, change: Change
     own = set(map(id, entries))
     tables = [part for part in change.parts if isinstance(part, FieldTable)]
     objects = [each for table in tables for each in table.objects if id(each.listed) in own]
-    count = max(headline.count, sum(entry.count for entry in entries))
-    if first.action is ChangeAction.CHANGE and len(objects) > 1 and count <= _NAMED_MAX:
-        return list(_values_of_each(objects, headline))
+    diffs = [part for part in change.parts if isinstance(part, Diff)]
+    is_few = max(headline.count, sum(entry.count for entry in entries)) <= _NAMED_MAX
+    if first.action is ChangeAction.CHANGE and is_few and objects and len(entries) > 1:
+        owners = _owners(entries, headline)
+        return [*_values_of_each(objects, owners), *_words_of_each(diffs, entries, owners)]
     if objects:
         return list(_field_values(objects, first, headline))
-    diffs = [part for part in change.parts if isinstance(part, Diff)]
-    named = [part for part in diffs if any(each.name and each.name in part.heading for each in entries[:_DIFFS_MAX])]
-    words = list(_diff_values(named or ([] if tables else diffs), entries))
+    words = list(_words_of_each(diffs, entries[:_DIFFS_MAX], _owners(entries[:_DIFFS_MAX], headline)))
+    if not words and not tables:
+        words = [value for part in diffs[:_DIFFS_MAX] for value in words_of_diff(part.lines)]
     if first.action is ChangeAction.UNKNOWN:
         return [*words, *argument_values(change)]
     given = _given_values(headline)
-    if given and headline.count > 1:
+    if given and headline.count > 1 and not (is_few and words and first.action is ChangeAction.CHANGE):
         return given
     return [*given, *words] or ([] if first.headline else argument_values(change))
 
 
-def _diff_values(diffs: Sequence[Diff], entries: Sequence[signed.Change]) -> Iterator[RowValue]:
-    """Among several objects, the changed words say whose they are."""
-    names = [each.name for each in entries] if len(entries) > 1 else []
-    for diff in diffs[:_DIFFS_MAX]:
-        owner = max((name for name in names if diff.heading.endswith(f" {name}")), key=len, default="")
-        for value in words_of_diff(diff.lines):
-            yield value._replace(owner=cut_middle(owner)) if any(value) else value
+def _words_of_each(
+    diffs: Sequence[Diff], entries: Sequence[signed.Change], owners: Mapping[str, str]
+) -> Iterator[RowValue]:
+    """Yield the changed words of those objects that have a diff instead of fields."""
+    for diff in diffs:
+        names = [each.name for each in entries if _is_about(diff, each)]
+        if names:
+            owner = owners[max(names, key=len)]
+            yield from (value._replace(owner=owner) if any(value) else value for value in words_of_diff(diff.lines))
 
 
-def _values_of_each(objects: Sequence[ObjectDiff], headline: Headline) -> Iterator[RowValue]:
+def _is_about(diff: Diff, entry: signed.Change) -> bool:
+    return any(name and name in diff.heading for name in (entry.name, entry.full_name))
+
+
+def _values_of_each(objects: Sequence[ObjectDiff], owners: Mapping[str, str]) -> Iterator[RowValue]:
     """A few objects show each old and new value. What is the same in all of them is shown once."""
-    owners = _owners(objects, headline)
     for name in dict.fromkeys(name for each in objects for name in each.fields or ()):
         own = [_own_values(each, name) for each in objects]
-        if all(values == own[0] for values in own):
+        if len(objects) >= len(owners) and all(values == own[0] for values in own):
             yield from own[0]
             continue
-        for owner, values in zip(owners, own, strict=True):
-            yield from (value._replace(owner=owner) for value in values)
+        for each, values in zip(objects, own, strict=True):
+            yield from (value._replace(owner=owners[each.listed.name]) for value in values)
 
 
 def _own_values(found: ObjectDiff, name: str) -> list[RowValue]:
@@ -303,15 +310,14 @@ def _own_values(found: ObjectDiff, name: str) -> list[RowValue]:
     return _cell_values(name, cell, found.listed.value_notes)
 
 
-def _owners(objects: Sequence[ObjectDiff], headline: Headline) -> list[str]:
-    """Return the label of each object, with its key if another has the same label. One object needs none."""
-    names = [each.listed.name.removeprefix(f"{headline.noun} ") for each in objects]
-    distinct = set(names)
-    if len(distinct) == 1:
-        return [""] * len(names)
-    labels = {name: _label(name) if objects[0].listed.kind == "row" else name for name in distinct}
+def _owners(entries: Sequence[signed.Change], headline: Headline) -> dict[str, str]:
+    """Map each object's name to its label, with its key if another has the same label. One object needs none."""
+    names = {each.name: each.name.removeprefix(f"{headline.noun} ") for each in entries}
+    if len(names) == 1:
+        return dict.fromkeys(names, "")
+    labels = {name: _label(short) if entries[0].kind == "row" else short for name, short in names.items()}
     uses = Counter(labels.values())
-    return [cut_middle(labels[name] if uses[labels[name]] == 1 else name) for name in names]
+    return {name: cut_middle(label if uses[label] == 1 else names[name]) for name, label in labels.items()}
 
 
 def _label(name: str) -> str:

@@ -5,6 +5,7 @@
 const LENGTHS = [160, 110, 80, 64, 52, 44, 38, 32, 27, 23, 19, 16, 13, 10];
 const FACT_LENGTH_MIN = 23;
 const CONTEXT_MIN = 3;
+const HALF_LINE_PX = 9;
 const wholeTexts = new WeakMap();
 const segmenter = new Intl.Segmenter();
 
@@ -95,7 +96,8 @@ function cut(found, length) {
 }
 
 const isTooWide = (element) => element.scrollWidth > element.clientWidth;
-const overflows = (part) => isTooWide(part) || [...part.querySelectorAll(".fit")].some(isTooWide);
+const hasHiddenLine = (element) => element.scrollHeight > element.clientHeight + HALF_LINE_PX;
+const overflows = (part) => isTooWide(part) || hasHiddenLine(part) || [...part.querySelectorAll(".fit")].some(isTooWide);
 const partsOf = (row) => [...row.querySelectorAll(".r-what, .r-where, .item:not(.spare)")];
 
 // Return the parts that hide something. Each round measures all rows at once, so the page is laid out only a few times.

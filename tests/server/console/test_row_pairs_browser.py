@@ -8,9 +8,8 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.server.console.test_rows_browser import OVERFLOWS, SCREENS, WHOLE_ROWS
 from tests.support.connectors import call, connected, connector_home
-from tests.support.console.browsing import BROWSER_MARKS, browsing, check_page
+from tests.support.console.browsing import BROWSER_MARKS, OVERFLOWS, SCREENS, WHOLE_ROWS, browsing, check_page
 from tests.support.first_screens import sql
 from tests.system.integration.plans.conftest import Notes
 from tests.testbeds.tools_mcp import Upstream, tool
@@ -24,6 +23,7 @@ function isInView(node, box) {
     const edge = parent.getBoundingClientRect();
     const hasEllipsis = style.textOverflow === "ellipsis" && parent.scrollWidth > parent.clientWidth;
     if (style.overflowX === "hidden" && box.right > edge.right + 1 - (hasEllipsis ? 14 : 0)) return false;
+    if (style.overflowY === "hidden" && box.top + box.height / 2 > edge.bottom) return false;
   }
   return box.width > 0;
 }
@@ -143,6 +143,11 @@ class Draw:
         shared, *names = (self.file(f"{folder}/{each}.md") for each in self.words(3))
         return Pair(*([self.notes.edit(shared, "3", "5"), self.notes.edit(name, "3", "4")] for name in names))
 
+    def deleted_row_in_plan(self):
+        edit = self.notes.edit(self.file(f"{self.word()}.md"), "3", "4")
+        deletions = [call("shop_sql", **sql(f"DELETE FROM client WHERE id = {self.client()}")) for _ in range(2)]
+        return Pair(*([edit, each] for each in deletions))
+
     def indented_line(self):
         first, second = self.words(2)
         name = self.file(f"{self.word()}.yaml", f"top:\n  {first}: 1\n  {second}: 1\n")
@@ -161,7 +166,7 @@ class Draw:
 
     def pairs(self):
         rows = [self.amount, self.amount_in_plan, self.address, self.word_in_text, self.new_text, self.name]
-        files = [self.path, self.destination, self.file_in_plan, self.indented_line]
+        files = [self.path, self.destination, self.file_in_plan, self.deleted_row_in_plan, self.indented_line]
         kinds = [*rows, self.namesake, self.one_of_many, *files, self.argument, self.one_argument_of_many]
         return [kind() for kind in self.random.sample(kinds, len(kinds))]
 

@@ -3,19 +3,11 @@
 import contextlib
 import sqlite3
 
-from tests.support.console.browsing import BROWSER_MARKS, browsing, check_page
+from tests.support.console.browsing import BROWSER_MARKS, OVERFLOWS, SCREENS, WHOLE_ROWS, browsing, check_page
 from tests.support.console.busy_home import KINDS, busy_home
 
 pytestmark = BROWSER_MARKS
 LONG_NAME = "Hubert Blaine Wolfeschlegelsteinhausenbergerdorff of the Northern Marches"
-SCREENS = ((390, 844, 5), (1280, 800, 6))
-"""The width, the height, and how many rows must fit."""
-WHOLE_ROWS = """
-const bottom = document.querySelector('.decide').getBoundingClientRect().top;
-const rows = [...document.querySelectorAll('.proposals > li')];
-return rows.filter((row) => row.getBoundingClientRect().bottom <= bottom).length;
-"""
-OVERFLOWS = "const page = document.documentElement; return page.scrollWidth > page.clientWidth"
 LINK_TOPS = "return [...document.querySelectorAll('%s a')].map((link) => link.offsetTop)"
 STATES = """
 return [...document.querySelectorAll('.proposals > li')].slice(0, 3).map((row) =>

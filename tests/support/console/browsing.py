@@ -28,6 +28,14 @@ axe.run({iframes: false, resultTypes: ["violations"], ...OPTIONS}).then((result)
 COLOUR_RULES = '{runOnly: ["color-contrast", "link-in-text-block"]}'
 """The schemes differ only in their colours, so the other rules run once."""
 SIZES = ((390, 664), (1280, 800))
+SCREENS = ((390, 844, 5), (1280, 800, 6))
+"""The width, the height, and how many rows must fit."""
+WHOLE_ROWS = """
+const bottom = document.querySelector('.decide').getBoundingClientRect().top;
+const rows = [...document.querySelectorAll('.proposals > li')];
+return rows.filter((row) => row.getBoundingClientRect().bottom <= bottom).length;
+"""
+OVERFLOWS = "const page = document.documentElement; return page.scrollWidth > page.clientWidth"
 
 
 class Threaded:
