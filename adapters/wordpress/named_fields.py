@@ -14,6 +14,8 @@ from execution.articles.ports.categories import PRIMARY_CATEGORY
 from execution.articles.ports.custom_fields import ACF, TERMS
 from execution.articles.ports.post_fields import META, TEXTS, changed_fields, field_hash
 from execution.articles.ports.search import DEFAULTS
+from execution.articles.ports.term_history import TAXONOMIES
+from execution.articles.ports.terms import WRITTEN_TERMS
 from execution.articles.ports.wordpress import Article
 from execution.core.events import canonical
 from execution.core.kinds import STAMPS
@@ -79,7 +81,9 @@ def with_written_stamps(seen: Present, post: Post, article: Article) -> Present:
     whole = [name for name in values if not name.startswith(META)]
     names = whole if article.only is None else article.only
     stamps = {name: field_hash(name, values.get(name)) for name in (*names, *article.fields)}
-    return replace(seen, receipt=replace(seen.receipt, data={**seen.receipt.data, STAMPS: canonical(stamps)}))
+    terms = {name: values[name] for name in TAXONOMIES if name in stamps}
+    data = {**seen.receipt.data, STAMPS: canonical(stamps), WRITTEN_TERMS: canonical(terms)}
+    return replace(seen, receipt=replace(seen.receipt, data=data))
 
 
 def _rest_field_name(name: str) -> str:

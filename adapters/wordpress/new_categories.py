@@ -46,6 +46,8 @@ async def with_created_categories(read: WordPressReader, article: Article) -> Ar
     for category in article.new_categories:
         if category.is_primary:
             fields[PRIMARY_CATEGORY] = ids.get(category.path, 0)
+        if category.listed_as and "categories" in fields:
+            fields["categories"] = [*fields["categories"], ids.get(category.path, 0)]
     return replace(article, categories=(*article.categories, *listed), fields=fields, new_categories=())
 
 

@@ -211,11 +211,16 @@ class WordPressReader:
         """Let `find_terms` know a tag that was just created."""
         self.cache.put(Keep.FOR_RUN, ("tags", self.language.get("lang"), match.name, ()), match)
 
-    async def term_ids(self, taxonomy: str, names: tuple[str, ...]) -> tuple[int, ...] | UnknownTerm | CannotTell:
+    async def term_ids(
+        self, taxonomy: str, names: tuple[str, ...], known: Mapping[str, int] = {}
+    ) -> tuple[int, ...] | UnknownTerm | CannotTell:
         """Return the IDs of these `categories` or `tags`, or the first name that does not identify one."""
-        matches = await self.find_terms(taxonomy, names)
-        if isinstance(matches, CannotTell):
-            return matches
+        unknown_names = tuple(name for name in names if name not in known)
+        found = await self.find_terms(taxonomy, unknown_names)
+        if isinstance(found, CannotTell):
+            return found
+        by_name = dict(zip(unknown_names, found, strict=True))
+        matches = tuple(by_name.get(name) or TermMatch(name=name, term_id=known[name]) for name in names)
         for match in matches:
             if match.term_id is None:
                 unknown = "unknown_tag" if taxonomy == "tags" else "unknown_category"

@@ -63,9 +63,17 @@ from adapters.wordpress.structure import WordPressStructure
 from adapters.wordpress.terms import WordPressTerms
 from adapters.wordpress.transport import WordPressHttp
 from adapters.wordpress.type_access import check_post_types
+from adapters.wordpress.upkeep_reads import (
+    earlier_states,
+    has_version_but_for_upkeep,
+    read_redirects_to,
+    read_term_removals,
+)
 from execution.articles.ports.categories import PRIMARY_CATEGORY
-from execution.articles.ports.post_fields import FURTHER_FIELDS, REDIRECTS_MOVES, TEXTS
+from execution.articles.ports.post_fields import FURTHER_FIELDS, REDIRECTS_MOVES, TEXTS, changed_fields, field_hash
 from execution.articles.ports.site_extras import Move
+from execution.articles.ports.term_history import TAXONOMIES, TERM_FIELDS, TermRemoval, changed_by_upkeep
+from execution.articles.ports.terms import TERM_IDS
 from execution.articles.ports.wordpress import Article, PublicPage, Rendering
 from execution.core.events import canonical
 from execution.core.outcomes import (
@@ -308,9 +316,17 @@ class WordPressSite:
         if isinstance(complete, CannotTell):
             return complete
         article = complete
-        if article.only is not None:
-            return await self._observe_edit(post, article, baseline_hash, expected_version)
-        unchanged = _is_unchanged(post, expected_version, article)
+        if self._use and self._use.is_audit:
+            post = await self._as_before_upkeep(post, article)
+        observe = self._observe_article if article.only is None else self._observe_edit
+        return await observe(post, article, baseline_hash, expected_version)
+
+    async def _observe_article(
+        self, post: Post, article: Article, baseline_hash: str, expected_version: str
+    ) -> LookupResult:
+        unchanged = await self._is_unchanged(post, expected_version, article)
+        if isinstance(unchanged, CannotTell):
+            return unchanged
         approved = {article_hash(article), baseline_hash or baseline_hash_of(expected_version)}
         if has_status(post, article) and post.raw_hash in approved:
             missing = await self._missing_fields(post, article, leftovers=article.exact)
@@ -332,6 +348,11 @@ class WordPressSite:
         if isinstance(missing, CannotTell):
             return missing
         seen = observe_edit(post, article, missing, baseline_hash, version)
+        if article.follows_upkeep and not (isinstance(seen, Present) and seen.complete):
+            expected = await self._stamps_after_upkeep(post, article.expected)
+            if isinstance(expected, CannotTell):
+                return expected
+            seen = observe_edit(post, replace(article, expected=expected), missing, baseline_hash, version)
         if isinstance(seen, Present):
             return replace(seen, difference=(*seen.difference, *self._unsupported_fields(post, article)))
         if not isinstance(seen, Absent):
@@ -345,6 +366,46 @@ class WordPressSite:
         if endangered:
             return Foreign(code=ErrorCode.CHANGED, receipt=post.receipt(), difference=tuple(endangered))
         return await self._absent_unless_slug_taken(post, article)
+
+    async def _is_unchanged(self, post: Post, version: str, article: Article) -> bool | CannotTell:
+        if _has_version(post, version, article):
+            return True
+        if not article.follows_upkeep or post.has_same_metadata(version):
+            return False
+        states = await earlier_states(self._read, post, version)
+        if isinstance(states, CannotTell):
+            return states
+        return any(_has_version(each, version, article) for each in states)
+
+    async def _as_before_upkeep(self, post: Post, article: Article) -> Post:
+        """Return the post with the article's terms if only Remit's merges and deletions have taken them away."""
+
+        async def has_terms(candidate: Post) -> bool:
+            missing = await self._missing_fields(candidate, article, leftovers=True)
+            return isinstance(missing, CannotTell) or TERM_FIELDS.isdisjoint(missing)
+
+        states = [] if await has_terms(post) else await earlier_states(self._read, post, post.version)
+        for earlier in () if isinstance(states, CannotTell) else states:
+            if await has_terms(earlier):
+                return earlier
+        return post
+
+    async def _stamps_after_upkeep(self, post: Post, stamps: Mapping[str, str]) -> Mapping[str, str] | CannotTell:
+        """Renew the stamps of the fields that only Remit's merges and deletions of terms have changed."""
+        values = post.values
+        if TERM_FIELDS.isdisjoint(changed_fields(values, stamps)):
+            return stamps
+        removals = await self.term_removals(str(post.post_id))
+        if isinstance(removals, CannotTell):
+            return removals
+        renewed = {name: field_hash(name, values[name]) for name in changed_by_upkeep(values, stamps, removals)}
+        return {**stamps, **renewed}
+
+    async def term_removals(self, post_id: str) -> tuple[TermRemoval, ...] | CannotTell:
+        return await read_term_removals(self._read, post_id)
+
+    async def redirects_to(self, url: str) -> tuple[str, ...] | CannotTell:
+        return await read_redirects_to(self._read, url)
 
     async def _absent_unless_slug_taken(self, post: Post, article: Article) -> LookupResult:
         """Report that the article can be written to this post, unless another post has its slug."""
@@ -368,8 +429,9 @@ class WordPressSite:
             return Present(receipt=answers.deleted_post_receipt(post_id, "gone"))
         if post.is_trashed:
             return Present(receipt=post.receipt())
-        if post.has_version(expected_version) and post.status != "publish":
-            return Absent(receipt=post.receipt())
+        unchanged = post.status != "publish" and await has_version_but_for_upkeep(self._read, post, expected_version)
+        if unchanged:
+            return unchanged if isinstance(unchanged, CannotTell) else Absent(receipt=post.receipt())
         return Foreign(code=ErrorCode.LIVE if post.status == "publish" else ErrorCode.CHANGED, receipt=post.receipt())
 
     def unpublish(self, *, post_id: str, expected_version: str) -> Prepared:
@@ -397,8 +459,9 @@ class WordPressSite:
             return post
         if isinstance(post, PostNotFound):
             return Present(receipt=answers.deleted_post_receipt(post_id, "gone"))
-        if post.status == "publish" and post.has_version(expected_version):
-            return Absent(receipt=post.receipt())
+        unchanged = post.status == "publish" and await has_version_but_for_upkeep(self._read, post, expected_version)
+        if unchanged:
+            return unchanged if isinstance(unchanged, CannotTell) else Absent(receipt=post.receipt())
         if post.status in ("publish", "future"):
             return Foreign(
                 code=ErrorCode.CHANGED if post.status == "publish" else ErrorCode.SCHEDULED, receipt=post.receipt()
@@ -562,7 +625,9 @@ class WordPressSite:
         """
         if self._plugin and (baseline_hash_of(expected_version) or article.ignore_time):
             post = await self._read.by_id(post_id, self._kind)
-            if isinstance(post, Post) and (article.only is not None or _is_unchanged(post, expected_version, article)):
+            if not isinstance(post, Post):
+                return self._if_match_header(expected_version)
+            if article.only is not None or await self._is_unchanged(post, expected_version, article) is True:
                 return self._if_match_header(post.version)
         return self._if_match_header(expected_version)
 
@@ -586,16 +651,29 @@ class WordPressSite:
     async def _fields_written_after_row(self, article: Article) -> dict[str, object]:
         """Return the fields that WordPress writes after the post row, and loses if it crashes in between."""
         fields: dict[str, object] = {}
-        for taxonomy, names in (("categories", article.categories), ("tags", article.tags)):
-            if not names:
-                continue
-            ids = await self._read.term_ids(taxonomy, names)
+        for taxonomy in TAXONOMIES:
+            ids = await self._term_ids(article, taxonomy)
             if isinstance(ids, CannotTell):
                 raise Unprepared(FailureClass.TRANSIENT, ids.code)
             if isinstance(ids, UnknownTerm):
                 raise Unprepared(FailureClass.BUSINESS, ids.code)
-            fields[taxonomy] = list(ids)
+            if ids:
+                fields[taxonomy] = list(ids)
         return {**fields, "featured_media": int(article.featured_media)} if article.featured_media else fields
+
+    async def _term_ids(self, article: Article, taxonomy: str) -> tuple[int, ...] | UnknownTerm | CannotTell:
+        """Resolve the article's names, unless its `fields` replace them. Such a name may no longer exist."""
+        names = () if taxonomy in article.fields else getattr(article, taxonomy)
+        return await self._read.term_ids(taxonomy, names, article.term_ids.get(taxonomy, {}))
+
+    async def _with_term_ids(self, receipt: Receipt, article: Article) -> Receipt:
+        """Record which terms the names of a complete draft stand for."""
+        known = {}
+        for taxonomy in TAXONOMIES:
+            ids = await self._term_ids(article, taxonomy)
+            if isinstance(ids, tuple) and ids:
+                known[taxonomy] = dict(zip(getattr(article, taxonomy), ids, strict=True))
+        return replace(receipt, data={**receipt.data, TERM_IDS: canonical(known)}) if known else receipt
 
     def _prepare_post_request(
         self,
@@ -621,7 +699,7 @@ class WordPressSite:
         missing = parts if post.status == "draft" else ("status", *parts)
         named = (*differing_fields(post, article), *self._unsupported_fields(post, article), *missing)
         return Present(
-            receipt=post.receipt(named),
+            receipt=post.receipt(named) if parts else await self._with_term_ids(post.receipt(named), article),
             rows=rows,
             complete=not missing,
             mendable=bool(parts) and post.status == "draft",
@@ -636,11 +714,8 @@ class WordPressSite:
         With `leftovers`, terms or an image that the article does not have are differences too.
         """
         missing = []
-        for taxonomy, names, stored in (
-            ("categories", article.categories, post.categories),
-            ("tags", article.tags, post.tags),
-        ):
-            ids = await self._read.term_ids(taxonomy, names) if names else ()
+        for taxonomy, stored in (("categories", post.categories), ("tags", post.tags)):
+            ids = await self._term_ids(article, taxonomy)
             if isinstance(ids, CannotTell):
                 return ids
             pending: tuple[int, ...] | CannotTell = ()
@@ -692,7 +767,7 @@ class WordPressSite:
         return plugin if isinstance(plugin, CannotTell) else CannotTell(code="plugin_missing")
 
 
-def _is_unchanged(post: Post, version: str, article: Article) -> bool:
+def _has_version(post: Post, version: str, article: Article) -> bool:
     """Only a version's time covers the meta description, so the time counts if the article would replace one."""
     stored = tuple(filter(None, (post.description, *post.seo_descriptions)))
     return post.has_version(version, ignore_time=article.ignore_time and all_match(stored, article.meta_description))

@@ -19,6 +19,12 @@ UNAPPLIED: Final = "unapplied"
 """A key of a revision: the fields that were changed in the draft, but are not written to the post."""
 KEPT: Final = "kept"
 """A key of a revision: the settings that a new post keeps from its draft, in words. Remit does not write them."""
+TAG_IDS: Final = "tag_ids"
+"""A key of a revision that changes the tags: the ID of each, by its name."""
+BY_UPKEEP: Final = "by_upkeep"
+"""A key of a revision: those of its changed fields that only Remit's merges and deletions of terms have changed."""
+TERM_REMOVALS: Final = "term_removals"
+"""A key of a revision: those merges and deletions, oldest first, with the term's `term_id`, `name` and `heir`."""
 _NOT_CORRECTIONS: Final = ("status", "slug", "protected", SCHEDULE)
 """A draft's own visibility. Publishing it in WordPress changes these, and corrects nothing."""
 _TEXTS: Final = frozenset({"title", "content", "excerpt"})
@@ -29,7 +35,16 @@ def latest_revision(saga: SagaState) -> Mapping[str, Any]:
     """Return the `revision` of an article's latest approval request. It is empty if nobody changed the draft."""
     if not saga.kind.writes_article or not saga.approvals:
         return {}
-    subject = saga.approvals[-1].subject
+    return _revision_in(saga.approvals[-1].subject)
+
+
+def is_asked_again_for_upkeep(saga: SagaState, approval_id: str) -> bool:
+    """Whether Remit has merged, deleted or restored one of the article's terms since that request."""
+    earlier = next(_revision_in(each.subject) for each in saga.approvals if each.approval_id == approval_id)
+    return earlier.get(TERM_REMOVALS) != latest_revision(saga).get(TERM_REMOVALS)
+
+
+def _revision_in(subject: str) -> Mapping[str, Any]:
     if '"revision"' not in subject:  # lists call this for every row, and few articles have one
         return {}
     try:
@@ -38,9 +53,32 @@ def latest_revision(saga: SagaState) -> Mapping[str, Any]:
         return {}
 
 
+def fields_changed_by_people(revision: Mapping[str, Any]) -> list[str]:
+    """Name the fields of the post that were changed in the draft itself."""
+    return [name for name in revision.get("changed", ()) if name not in revision.get(BY_UPKEEP, ())]
+
+
+def is_upkeep_only(revision: Mapping[str, Any]) -> bool:
+    """Whether the draft differs from the proposal, but has none of an editor's work."""
+    return BY_UPKEEP in revision and not fields_changed_by_people(revision) and not revision.keys() & {UNAPPLIED, KEPT}
+
+
+def upkeep_notes(revision: Mapping[str, Any]) -> list[str]:
+    """Say what Remit's merges and deletions of terms have done to the article since it was proposed."""
+    notes = []
+    for each in revision.get(TERM_REMOVALS, ()):
+        term = f'the {"tag" if each["field"] == "tags" else "category"} "{each["name"]}"'
+        if each["is_merge"]:
+            notes.append(f'Remit has merged {term} into "{each["heir"]}" since this was proposed.')
+        else:
+            default = f', so the article got "{each["heir"]}"' if each["heir"] else ""
+            notes.append(f"Remit has deleted {term} since this was proposed{default}.")
+    return notes
+
+
 def corrected_fields(revision: Mapping[str, Any]) -> tuple[str, ...]:
     """Name the fields that the editor changed, as a proposal names them."""
-    changed = (name for name in revision.get("changed", ()) if name not in _NOT_CORRECTIONS)
+    changed = (name for name in fields_changed_by_people(revision) if name not in _NOT_CORRECTIONS)
     return tuple(_PROPOSAL_NAMES.get(name, name) for name in changed)
 
 

@@ -248,14 +248,19 @@ function undoable_receipt($name, $body) {
 
 /** Yield what the changes of this kind saved, if they contain this text and have not been undone. */
 function standing_changes($name, $text) {
+    foreach (receipts_containing($text) as $receipt) {
+        if (($receipt['kind'] ?? null) === $name && empty($receipt['is_undone'])) {
+            yield $receipt['saved'];
+        }
+    }
+}
+
+function receipts_containing($text) {
     global $wpdb;
     $find = "SELECT option_name FROM $wpdb->options
         WHERE option_name LIKE %s AND LOCATE(%s, FROM_BASE64(SUBSTRING_INDEX(option_value, ':', -1)))";
     foreach ($wpdb->get_col($wpdb->prepare($find, $wpdb->esc_like(RECEIPT_PREFIX) . '%', $text)) as $option) {
-        $receipt = read_receipt(substr($option, strlen(RECEIPT_PREFIX)));
-        if (($receipt['kind'] ?? null) === $name && empty($receipt['is_undone'])) {
-            yield $receipt['saved'];
-        }
+        yield read_receipt(substr($option, strlen(RECEIPT_PREFIX)));
     }
 }
 

@@ -15,6 +15,18 @@ defined('ABSPATH') || exit;
 
 const REDIRECT_OPTION = 'remit_redirect_';
 
+// Remit asks for these before it takes a post down.
+add_action('rest_api_init', fn() => register_rest_route('remit/v1', '/redirects-to', [
+    'methods' => 'GET',
+    'args' => ['url' => ['type' => 'string', 'required' => true]],
+    'callback' => function ($request) {
+        $target = location(path_of($request['url']));
+        $rows = array_filter(list_redirects(''), fn($row) => location($row['to']) === $target);
+        return ['paths' => array_column($rows, 'from')];
+    },
+    'permission_callback' => fn() => current_user_can('edit_posts'),
+]));
+
 function stored_redirect($location) {
     global $wpdb;
     $find = "SELECT option_value FROM $wpdb->options WHERE option_name = %s";

@@ -31,6 +31,7 @@
  *   terms.php                Lists, creates, renames and moves categories and tags.
  *   term-removal.php         Merges and deletes them.
  *   menu-links.php           The menus that link to a removed term.
+ *   term-history.php         Tells Remit which merges and deletions changed a post.
  *   deactivation.php         Hands Remit's descriptions to the SEO plugin and unmarks pictures, on each site of a network.
  */
 
@@ -71,6 +72,7 @@ require __DIR__ . '/includes/redirect-list.php';
 require __DIR__ . '/includes/terms.php';
 require __DIR__ . '/includes/term-removal.php';
 require __DIR__ . '/includes/menu-links.php';
+require __DIR__ . '/includes/term-history.php';
 require __DIR__ . '/includes/deactivation.php';
 
 register_deactivation_hook(__FILE__, 'Remit\on_deactivation');

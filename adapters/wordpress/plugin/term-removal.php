@@ -309,6 +309,9 @@ function remove_term($plan) {
     $plan['mark'] = $plan['is_merge'] ? "Merged into term $heir[term_id]." : '';
     $plan['time'] = microtime(true);
     $result = ['removed_term_id' => $row['term_id'], 'posts' => count($plan['object_ids']) - count($plan['orphan_ids'])];
+    if (!$plan['is_merge'] && $plan['gaining_ids']) {
+        $result['default_term_id'] = $heir['term_id'];
+    }
     return ['result' => $result + ($plan['is_merge'] ? term_result($heir) : []), 'saved' => $plan];
 }
 

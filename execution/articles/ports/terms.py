@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Final, Protocol
 
 from execution.core.outcomes import CannotTell, Receipt
 from execution.core.request import Prepared
+
+TERM_IDS: Final = "term_ids"
+"""A key in a draft's receipt, which holds `Article.term_ids` as JSON."""
+WRITTEN_TERMS: Final = "written_terms"
+"""A key in a publication's receipt: JSON with the IDs that the post got, for each taxonomy that was written."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -35,6 +35,8 @@ class Article:
     ignore_time: a save that changed no text, term, image, slug or status does not count as a change.
     save_revision: save the post unchanged first, so that WordPress keeps its old text as a revision.
     raw_description: write the description like the `seo.` fields: with its variables, and without a copy for Remit.
+    term_ids: by taxonomy and name, the terms that are known by ID, so that one may be renamed or moved meanwhile.
+    follows_upkeep: Remit's merges and deletions of the terms of the post to be overwritten do not count as a change.
     """
 
     title: str
@@ -57,6 +59,8 @@ class Article:
     save_revision: bool = False
     raw_description: bool = False
     new_categories: tuple[NewCategory, ...] = ()
+    term_ids: Mapping[str, Mapping[str, int]] = field(default_factory=dict, hash=False)
+    follows_upkeep: bool = False
 
     def writes(self, name: str) -> bool:
         """Return whether publishing the article writes this field."""

@@ -18,6 +18,7 @@ from execution.articles.ports.categories import NewCategory
 from execution.articles.ports.custom_fields import proposed_added_fields
 from execution.articles.ports.post_fields import VISIBILITY
 from execution.articles.ports.search import seo_fields
+from execution.articles.ports.terms import TERM_IDS
 from execution.articles.ports.wordpress import Article
 from execution.articles.publishing.content.inline_images import UploadedImage, with_uploaded_images
 from execution.articles.publishing.content.picture_markup import with_pictures
@@ -25,10 +26,10 @@ from execution.articles.publishing.content.pictures import featured_item
 from execution.articles.text.escaping import escape_text
 from execution.bundled.frozen_params import frozen_fields, frozen_json, params_digest
 from execution.core.command import StepContext
-from execution.core.editor_changes import SCHEDULE
+from execution.core.editor_changes import SCHEDULE, TAG_IDS, fields_changed_by_people
 from execution.core.frozen import fast_init
 from execution.core.identity import BusinessKey, marker
-from execution.core.outcomes import REPLACES_VERSION, FailureClass, Unprepared
+from execution.core.outcomes import REPLACES_VERSION, FailureClass, Receipt, Unprepared
 from execution.ports import Artifacts, Ports
 
 REF: Final = "artifact://sha256/"
@@ -290,6 +291,8 @@ async def article_of(ports: Ports, context: StepContext) -> Article:
         fields=resolved_site_fields(context),
         ignore_time=params.shared,
         raw_description=_has_raw_description(context),
+        term_ids=known_term_ids(context.receipts.get(DRAFT), context.revision),
+        follows_upkeep=params.shared and _overwrites_post(context) and not params.undoes,
     )
     if params.edit is not None:
         kept = {name: params.edit[name] for name in ("title", "excerpt") if name not in params.named}
@@ -300,6 +303,19 @@ async def article_of(ports: Ports, context: StepContext) -> Article:
     if params.edit is None:
         return article
     return replace(article, expected=guarded_stamps(params, (*(article.only or ()), *article.fields)))
+
+
+def known_term_ids(draft: Receipt | None, revision: Mapping[str, Any]) -> dict[str, dict[str, int]]:
+    """Return `Article.term_ids`. Once the draft has a term, its name stands for that term."""
+    known: dict[str, dict[str, int]] = json.loads(str(draft.data.get(TERM_IDS, "{}"))) if draft else {}
+    if "tags" in revision.get("changed", ()):
+        known["tags"] = revision.get(TAG_IDS, {})
+    return known
+
+
+def _overwrites_post(context: StepContext) -> bool:
+    """Otherwise the pivot writes to the draft, whose changes need a new approval."""
+    return context.params["mode"] != PublishMode.FIRST and _existing_post_data(context).get("status") != "gone"
 
 
 def guarded_stamps(params: PublishParams, more: Iterable[str] = ()) -> dict[str, str]:
@@ -361,7 +377,8 @@ async def _with_editor_changes(ports: Ports, context: StepContext, article: Arti
         own["tags"] = (*values.pop("tags"), *(tag for tag in new_tags(context) if tag in article.tags))
     only = None if article.only is None else (*article.only, *own)
     publish_now = article.publish_now or SCHEDULE in context.revision["changed"]
-    return replace(article, **own, fields={**article.fields, **values}, only=only, publish_now=publish_now)
+    fields = {name: value for name, value in article.fields.items() if name != "tags" or "tags" not in own}
+    return replace(article, **own, fields=fields | values, only=only, publish_now=publish_now)
 
 
 def new_tags(context: StepContext) -> tuple[str, ...]:
@@ -373,7 +390,7 @@ def new_tags(context: StepContext) -> tuple[str, ...]:
 
 def new_categories(context: StepContext) -> tuple[NewCategory, ...]:
     """Return the categories that the pivot creates. An editor's choices in the draft replace the proposed ones."""
-    changed = context.revision.get("changed", ())
+    changed = fields_changed_by_people(context.revision)
     if "categories" in changed:
         return ()
     if "primary_category" in changed:

@@ -22,7 +22,13 @@ from execution.articles.status.kept_drafts import (
 from execution.articles.text.advice import INSTALL_PLUGIN, NOT_A_DRAFT, layout_notes
 from execution.core.command import Command, SagaState, parse_params, parse_receipt
 from execution.core.definition import AGENT_ADVICE, REMEDY
-from execution.core.editor_changes import as_of_the_proposal, corrected_fields, corrected_title, latest_revision
+from execution.core.editor_changes import (
+    as_of_the_proposal,
+    corrected_fields,
+    corrected_title,
+    latest_revision,
+    upkeep_notes,
+)
 from execution.core.events import FactType
 from execution.core.host_obstacles import FIREWALL, HOST_ADVICE, UNSTORABLE
 from execution.core.kinds import DESCRIPTION_DROPPED
@@ -322,6 +328,7 @@ def _approver_notes(saga: SagaState) -> tuple[str, ...]:
     if corrected := corrected_fields(latest_revision(saga)):
         names = list_first([name.replace("_", " ") for name in corrected], _CORRECTED_NAMED_MAX)
         notes.append(Remark(f"It includes changes that an editor made to the draft: {names}."))
+    notes += map(Remark, upkeep_notes(latest_revision(saga)))
     if not saga.root.is_terminal and (duplicate := public_duplicate(saga)):
         notes.append(duplicate)
     return tuple(notes)

@@ -12,7 +12,11 @@ from execution.articles.ports.sites import wordpress_sites
 from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.edits.undone_posts import describe_edited_fields, restored_fields
 from execution.articles.publishing.params import PublishParams, content_of
-from execution.articles.publishing.site.consequences import consequences_of_unpublishing, losses_on_save
+from execution.articles.publishing.site.consequences import (
+    broken_redirects,
+    consequences_of_unpublishing,
+    losses_on_save,
+)
 from execution.articles.publishing.site.target import for_post_type
 from execution.articles.withdrawal.params import _OF_NEWEST_VERSION, WithdrawParams
 from execution.catalog import CallPreview, GroupSupport
@@ -45,8 +49,11 @@ async def consequences_for_post(
         notes = await consequences_of_unpublishing(site, params.post_id, url)
     if isinstance(notes, CannotTell):
         return notes
+    broken = await broken_redirects(site, url) if scheduled_at is None and not params.redirect_to else []
+    if isinstance(broken, CannotTell):
+        return broken
     losses = await losses_on_save(site, params.post_id)
-    return losses if isinstance(losses, CannotTell) else [*notes, *losses]
+    return losses if isinstance(losses, CannotTell) else [*notes, *broken, *losses]
 
 
 async def _preview_call(

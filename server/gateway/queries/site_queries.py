@@ -33,6 +33,7 @@ from execution.articles.ports.site_parts import (
 from execution.articles.text.phone_numbers import is_number
 from execution.core.calls.tools import GET_POST, LIST
 from execution.core.command import Command
+from execution.core.editor_changes import is_upkeep_only, latest_revision
 from execution.core.identity import ARTICLE, workflow_id
 from execution.core.states import State
 from execution.ports.reads import AS_PRINTED, BASE_VERSION, PARTS_SCOPE, UNPUBLISHED_SCOPE
@@ -394,7 +395,8 @@ def _load_article(conn: Connection, tenant: str, site: str, article_id: str) -> 
 
 def _was_revised(conn: Connection, command_id: str) -> bool:
     """Whether the command's latest approval request includes an editor's changes to its draft."""
-    return any("revision" in json.loads(each.subject) for each in registry.load_saga(conn, command_id).approvals[-1:])
+    revision = latest_revision(registry.load_saga(conn, command_id))
+    return bool(revision) and not is_upkeep_only(revision)
 
 
 def _plan_of(root: Command) -> dict[str, Any]:

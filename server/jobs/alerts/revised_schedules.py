@@ -1,10 +1,11 @@
-"""Finds the approved articles that will miss their time, because a save of the draft has voided the approval."""
+"""Finds the approved articles that will miss their time, because a change of the draft has voided the approval."""
 
 from __future__ import annotations
 
 from typing import Final
 
 from execution.core.decisions.run_later import earlier_run_time_ms
+from execution.core.editor_changes import is_asked_again_for_upkeep
 from execution.store.approvals.deadlines import roots_asked_again
 from execution.store.commands import registry
 from execution.store.connection import Connection
@@ -29,11 +30,14 @@ def times_at_stake(settings: Settings, now_ms: int, conn: Connection) -> list[Re
             fix = "Approve it again before then, or it will miss that time."
         else:
             fix = "That time has passed. Approve it again to publish it."
+        cause = "its draft was saved since"
+        if is_asked_again_for_upkeep(saga, voided_id):
+            cause = "upkeep by Remit has changed its categories or tags since"
         reminders.append(
             Reminder(
                 kind=TIME_AT_STAKE,
                 subject=command_id,
-                headline=f"The article {command_id} was approved for {time}, but its draft was saved since.",
+                headline=f"The article {command_id} was approved for {time}, but {cause}.",
                 fix=fix,
                 stage=voided_id,
                 page=("approvals", command_id),

@@ -16,7 +16,13 @@ from execution.core.calls.unread import NOW_READABLE
 from execution.core.command import Command, SagaState, parse_receipt
 from execution.core.decisions.restored_steps import NOTHING_CHANGED, asks_whether_it_ran
 from execution.core.decisions.stale_approvals import OUTDATED, STALE, WAIVED, is_untouched
-from execution.core.editor_changes import REVISED, is_idle_save, latest_revision
+from execution.core.editor_changes import (
+    REVISED,
+    is_asked_again_for_upkeep,
+    is_idle_save,
+    latest_revision,
+    upkeep_notes,
+)
 from execution.core.person import responsible_person
 from execution.core.plans.groups import NOT_REPRODUCIBLE, NOT_REPRODUCIBLE_MESSAGE
 from execution.core.plans.selection import is_work_undo
@@ -74,9 +80,11 @@ def approval_notes(
     root = saga.root
     if is_idle_save(latest_revision(saga)):
         notes.append("Nothing changed when the draft was saved. The article is as the agent proposed it.")
+    notes += upkeep_notes(latest_revision(saga))
     notes += _finished_batches(saga)
     notes += run_time_notes(saga) or earlier_time_notes(saga, now_ms)
     if config is not None:
+        notes += _affected_articles(conn, saga, config)
         notes += _proposer_without_access(config, root, now_ms)
     notes += _open_reviews(saga) or _restored_plan(saga)
     notes += _outdated_diff(conn, saga, now_ms)
@@ -91,6 +99,14 @@ def approval_notes(
             "The call may now act on something else, such as another open page."
         )
     return tuple(notes)
+
+
+def _affected_articles(conn: Connection, saga: SagaState, config: Config) -> list[str]:
+    if not config.settings.site_intents():
+        return []
+    from server.operations.approvals.articles.affected_articles import affected_articles  # only upkeep needs it
+
+    return affected_articles(conn, saga, config.settings)
 
 
 def _finished_batches(saga: SagaState) -> list[str]:
@@ -207,6 +223,8 @@ def _why_asked_again(saga: SagaState) -> list[str]:
     why = why or _ASKED_AGAIN.get(earlier.reason or "")
     if earlier.reason == REVISED and is_idle_save(latest_revision(saga)):
         why = "The draft was saved in WordPress since then, so Remit asks again."
+    if earlier.reason == REVISED and is_asked_again_for_upkeep(saga, earlier.approval_id):
+        why = "Upkeep by Remit has changed its categories or tags since then."
     if earlier.reason == STALE and is_untouched(saga):
         why = f"{why} This preview is new, and may differ from the earlier one."
     names = " and ".join(name.removeprefix(PERSON) for name in earlier.decided_by.split())

@@ -24,20 +24,28 @@ from server.permissions.viewer import ADMINISTRATOR, Viewer
 from server.runtime.installation import Installation
 
 _NAMED_MAX: Final = 10
+_NO_WAY_BACK: Final = "No undo clears the way, so ask the agent for a new change, or make it in WordPress."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BlockedUndo:
-    """`later` has the newest commands that changed the same objects, newest first. `unnamed_count` counts the rest."""
+    """`later` has the newest commands that changed the same objects, newest first. `unnamed_count` counts the rest.
+
+    `lasting` are in the way too, but no undo removes them.
+    """
 
     original_id: str
     later: Sequence[Command]
     unnamed_count: int
+    lasting: Sequence[Command] = ()
     titles: Mapping[str, str]
 
     def advice(self) -> str:
         """Return the next step, for the terminal."""
         again = f"`remit undo {self.original_id}`"
+        if self.lasting:
+            names = ", ".join(f"{each.command_id} ({_describe_origin(each)})" for each in self.lasting)
+            return f"Later commands have changed or use the same categories or tags: {names}. {_NO_WAY_BACK}"
         if not self.later:
             return (
                 "Remit finds no later command in the way now, so the object may have been changed outside Remit. "
@@ -67,10 +75,27 @@ async def find_blocked_undo(at: Installation, view: CommandView, viewer: Viewer 
     if not standing:
         return None
     later = await later_changes(at, standing)
+    lasting: list[Command] = []
+    if at.config.settings.site_intents():
+        from server.operations.history.term_obstacles import term_obstacles  # a home without upkeep does not need it
+
+        of_sites = [each for each in standing if _is_on_site(at, each.root)]
+        others = await at.store.read(lambda conn: [registry.load_saga(conn, each.command_id) for each in later])
+        found = await at.store.read(lambda conn: term_obstacles(conn, [*of_sites, *others] if of_sites else []))
+        later = sorted([*later, *found.undoable], key=lambda each: each.completed_at_ms or 0, reverse=True)
+        lasting = [each for each in found.lasting or ([] if later else found.suspects) if viewer.sees(each)][
+            :_NAMED_MAX
+        ]
     named = [each for each in later if viewer.sees(each)][:_NAMED_MAX]
-    sagas = await at.store.read(lambda conn: [registry.load_saga(conn, each.command_id) for each in named])
+    sagas = await at.store.read(lambda conn: [registry.load_saga(conn, each.command_id) for each in (*named, *lasting)])
     titles = {saga.root.command_id: command_title(saga) for saga in sagas}
-    return BlockedUndo(original_id=original_id, later=named, unnamed_count=len(later) - len(named), titles=titles)
+    return BlockedUndo(
+        original_id=original_id, later=named, unnamed_count=len(later) - len(named), lasting=lasting, titles=titles
+    )
+
+
+def _is_on_site(at: Installation, root: Command) -> bool:
+    return root.saga_kind.writes_article or root.object_kind in at.config.settings.site_intents()
 
 
 def _load_original(undo_id: str, conn: Connection) -> tuple[str, list[SagaState]]:

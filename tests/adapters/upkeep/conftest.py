@@ -8,6 +8,7 @@ import tomlkit
 import remit
 from adapters.upkeep.client import SiteClient
 from tests.adapters.upkeep.filing import furnished
+from tests.adapters.upkeep.office import office_of
 from tests.adapters.upkeep.site import Tools
 from tests.support.connectors import connected, connector_home
 from tests.support.wordpress.plugins import with_plugins
@@ -50,3 +51,9 @@ async def agent(desk):
 def ids(site):
     with furnished(site) as ids:
         yield ids
+
+
+@pytest.fixture
+async def office(site, ids, tmp_path):
+    async with office_of(tmp_path, site) as office:
+        yield office

@@ -40,6 +40,7 @@ from execution.articles.publishing.site.search.support import check_search_field
 from execution.articles.publishing.site.target import resolved_params, site_of
 from execution.core.command import StepContext
 from execution.core.definition import CheckFinding, CheckGate
+from execution.core.editor_changes import fields_changed_by_people
 from execution.core.events import canonical
 from execution.core.outcomes import CannotTell, Receipt
 from execution.ports import Ports
@@ -227,7 +228,8 @@ async def shown_settings(ports: Ports, context: StepContext) -> dict[str, Any]:
         for each in () if isinstance(languages, CannotTell) else languages:
             shown |= {"language": f"{each.name} (the site's default)"} if each.is_default else {}
     edited = context.revision.get("changed", ())  # an editor's value in the draft replaces the proposed one
-    if "categories" in edited and not resolved_site_fields(context).get(PRIMARY_CATEGORY):
+    is_chosen = "categories" in fields_changed_by_people(context.revision)
+    if is_chosen and not resolved_site_fields(context).get(PRIMARY_CATEGORY):
         shown.pop(PRIMARY_CATEGORY, None)  # it was to be one of the new categories
     labelled = {
         _LABELS.get(name, added_field_label(name) or name.replace(META, "custom field ", 1)): text

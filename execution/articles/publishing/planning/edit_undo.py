@@ -22,6 +22,7 @@ from execution.articles.ports.site_parts import TERM_KINDS, part_kind
 from execution.articles.publishing.params import ATTACH_TAGS, FIND_POST, REF, PublishParams
 from execution.articles.publishing.planning.edit_plan import PlanWhole, check_base, frozen_edit, plan_as_whole
 from execution.articles.publishing.planning.edit_summary import describe_change, label_of, read_of, value_pairs
+from execution.articles.publishing.site.replaced_post import load_replaced_post
 from execution.articles.publishing.site.target import PUBLISH
 from execution.articles.text.escaping import escape_text
 from execution.catalog import Plan, PreviousVersion
@@ -98,7 +99,9 @@ def reversal_of_edit(conn: Connection, original: SagaState, params: PublishParam
     if "status" in stamps and "scheduled_at" in receipt_of(original, FIND_POST).data:
         stamps["date_gmt"] = field_hash("date_gmt", receipt_of(original, PUBLISH).data.get("published_at"))
         shown["date_gmt"] = f"{before.date_gmt} UTC"
-    return Reversal(before=before, after=after, stamps=stamps, shown=shown)
+    terms = load_replaced_post(conn, original.root.command_id) or {}
+    shown = {name: text for name, text in shown.items() if name not in terms}  # the read has outdated names
+    return Reversal(before=before, after=after, stamps=stamps, shown=shown, values=terms)
 
 
 def plan_undo(plan_whole: PlanWhole, proposal: Proposal, previous: PreviousVersion) -> Plan:

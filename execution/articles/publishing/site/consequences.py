@@ -7,6 +7,7 @@ from typing import Any, Final
 from urllib.parse import unquote
 
 from execution.articles.ports.post_fields import REDIRECTS_MOVES
+from execution.articles.ports.term_history import HasUpkeep
 from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.params import PublishParams
 from execution.core.outcomes import CannotTell
@@ -21,6 +22,9 @@ _NOT_REDIRECTED: Final = (
     "The address {} will stop working, because WordPress does not redirect pages. "
     "The current version of Remit's plugin does.",
     "The pages below it will move too: {}.",
+)
+_BROKEN_REDIRECTS: Final = (
+    "These URLs redirect to it, and will lead to a page that is not found: {}. The agent can redirect them elsewhere."
 )
 _UNPUBLISHED_ROLES: Final = {
     "front": "This is the site's front page. The home page will stop working until another page takes its place.",
@@ -42,6 +46,9 @@ async def consequences_of_write(
             f"{autosave.author or 'Someone'} has unsaved work on this post in the editor. After this change, WordPress "
             "discards that autosave, and saving from the open editor would overwrite this change."
         )
+    if post["status"] == "publish" and params.status not in ("", "publish"):
+        broken = await broken_redirects(site, post["url"])
+        return broken if isinstance(broken, CannotTell) else [*notes, *broken]
     renamed = (params.edit is None or "slug" in params.named) and params.slug != unquote(post["slug"])
     moved = fields.get("parent", post["parent"]) != post["parent"]
     if params.post_type != "page" or post["status"] != "publish" or not (renamed or moved) or "?" in post["url"]:
@@ -64,6 +71,14 @@ async def consequences_of_unpublishing(site: WordPress, post_id: str, url: str) 
     """Say what else stops working when this page becomes a draft."""
     role = await site.structure.page_role(post_id, url) if site.structure else ""
     return role if isinstance(role, CannotTell) else [_UNPUBLISHED_ROLES[role]] if role else []
+
+
+async def broken_redirects(site: WordPress, url: str) -> list[str] | CannotTell:
+    """Name the redirects of Remit's plugin that lead nowhere once the public post at this URL is taken down."""
+    paths = await site.redirects_to(url) if isinstance(site, HasUpkeep) else ()
+    if isinstance(paths, CannotTell):
+        return paths
+    return [_BROKEN_REDIRECTS.format(list_first(sorted(paths), CHILDREN_SHOWN_MAX))] if paths else []
 
 
 async def losses_on_save(site: WordPress, post_id: str) -> list[str] | CannotTell:

@@ -24,6 +24,7 @@ from typing import Final
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.post_fields import FOOTNOTES, SETTINGS, TEXTS, VISIBILITY, field_hash
 from execution.articles.ports.search import DESCRIPTION
+from execution.articles.ports.terms import TERM_IDS
 from execution.articles.ports.wordpress import Article, PublicPage, Rendering, WordPress
 from execution.articles.publishing.content.content import plain_text
 from execution.articles.publishing.params import (
@@ -125,7 +126,7 @@ async def with_rendering(ports: Ports, context: StepContext, seen: LookupResult)
         return seen
     known = context.receipts.get(DRAFT)
     if known is not None and "losses" in known.data:
-        recorded = ("losses", "categories", "stamps", SEARCH_STAMPS, FURTHER_STAMPS)
+        recorded = ("losses", "categories", "stamps", SEARCH_STAMPS, FURTHER_STAMPS, TERM_IDS)
         return _with_receipt_data(seen, **{name: str(known.data[name]) for name in recorded if name in known.data})
     rendering = await site_of(ports, context).rendering(post_id=seen.receipt.resource_id)
     if isinstance(rendering, CannotTell):

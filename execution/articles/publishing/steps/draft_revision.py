@@ -6,6 +6,8 @@ article. The approver therefore sees and signs the editor's version, and an appr
 If the editor publishes the draft of a new article, the approval gives the post the proposed slug. The published preview
 of an update is a duplicate, which the request names. A review opens if they delete or schedule the draft, or make it
 private.
+
+Remit's own merge or deletion of a term changes the draft too. That needs a new approval, but is no correction.
 """
 
 from __future__ import annotations
@@ -23,15 +25,16 @@ from execution.articles.ports.post_fields import FOOTNOTES, VISIBILITY, changed_
 from execution.articles.ports.search import DEFAULTS
 from execution.articles.ports.wordpress import Article, WordPress
 from execution.articles.publishing.content.pictures import library_label
-from execution.articles.publishing.params import DRAFT, PublishParams, artifact_ref, new_tags, status_of
+from execution.articles.publishing.params import DRAFT, PublishParams, artifact_ref, new_categories, new_tags, status_of
 from execution.articles.publishing.site.draft_state import accepts_draft_status
 from execution.articles.publishing.site.kept_settings import kept_settings
 from execution.articles.publishing.site.search.guard import REPORTED, current_values, recorded_stamps
 from execution.articles.publishing.site.target import NEW_POST, rebased_version, resolved_params, site_of
 from execution.articles.publishing.site.unapplied_fields import unapplied_fields
+from execution.articles.publishing.steps.draft_upkeep import read_draft_upkeep
 from execution.articles.publishing.steps.saved_text import text_to_sign
 from execution.core.command import StepContext
-from execution.core.editor_changes import KEPT, REWRITTEN, SCHEDULE, UNAPPLIED
+from execution.core.editor_changes import BY_UPKEEP, KEPT, REWRITTEN, SCHEDULE, TAG_IDS, UNAPPLIED
 from execution.core.outcomes import CannotTell, Present
 from execution.ports import Ports
 
@@ -61,6 +64,10 @@ async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any
         *REPORTED,
     } - values.keys()  # a plugin was deactivated, which is no editor's change
     changed = tuple(name for name in changed_fields(values, stamps) if name not in unreadable)
+    upkeep = await read_draft_upkeep(ports, context, values, {name: stamps[name] for name in changed})
+    if isinstance(upkeep, CannotTell):
+        return upkeep
+    changed = tuple(name for name in changed if name not in upkeep.unwritten)
     is_dated = "date_gmt" not in stamps and await _has_future_date(site, context, values)
     if isinstance(is_dated, CannotTell):
         return is_dated
@@ -81,14 +88,11 @@ async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any
         "version": values["version"],
         "raw_hash": values["raw_hash"],
         "values": {name: values.get(name) for name in changed if name not in _NOT_COPIED},
+        **upkeep.recorded,
     }
     revision |= {name: values[name] for name in REPORTED if name in changed}
-    if text.rewritten:
-        revision[REWRITTEN] = list(text.rewritten)
-    if unapplied:
-        revision[UNAPPLIED] = unapplied
-    if kept:
-        revision[KEPT] = kept
+    optional = {REWRITTEN: list(text.rewritten), UNAPPLIED: unapplied, KEPT: kept}
+    revision |= {key: value for key, value in optional.items() if value}
     _add_term_names(revision, post, values, context)
     if "content" in changed:
         revision["content_ref"] = artifact_ref(hashlib.sha256(text.content.encode()).hexdigest())
@@ -99,15 +103,34 @@ async def draft_revision(ports: Ports, context: StepContext) -> Mapping[str, Any
 
 
 def _add_term_names(revision: dict[str, Any], post: Article, values: Mapping[str, Any], context: StepContext) -> None:
+    """While a field has the same terms, it keeps the known names, so that a renamed term voids no approval."""
     changed = revision["changed"]
+    known = context.revision
+    known_values = known.get("values", {})
     if "tags" in changed:
-        revision["values"]["tags"] = list(post.tags)
-        revision["tags"] = list(dict.fromkeys((*post.tags, *new_tags(context))))
+        ids = dict(zip(post.tags, values["tags"], strict=False))
+        names = list(post.tags)
+        if TAG_IDS in known and sorted(known[TAG_IDS].values()) == sorted(values["tags"]):
+            ids, names = known[TAG_IDS], known_values["tags"]
+        revision["values"]["tags"] = names
+        revision["tags"] = list(dict.fromkeys((*names, *new_tags(context))))
+        # Requests of releases up to 0.14.0 have no IDs, and stay valid until the tags change.
+        if TAG_IDS in known or known_values.get("tags") != names:
+            revision[TAG_IDS] = ids
     if "categories" in changed:
-        revision["categories"] = list(post.categories)
+        pending = [] if "categories" not in revision.get(BY_UPKEEP, ()) else _proposed_new_categories(context)
+        revision["categories"] = [*post.categories, *pending]
+        if sorted(known_values.get("categories", ())) == sorted(values["categories"]) and "categories" in known:
+            revision["categories"] = known["categories"]
+            revision["values"]["categories"] = known_values["categories"]
     if PRIMARY_CATEGORY in changed:
-        names = dict(zip(values["categories"], post.categories, strict=False))
-        revision[PRIMARY_CATEGORY] = names.get(values[PRIMARY_CATEGORY], "none")
+        by_id = dict(zip(values["categories"], post.categories, strict=False))
+        is_same = known_values.get(PRIMARY_CATEGORY) == values[PRIMARY_CATEGORY]
+        revision[PRIMARY_CATEGORY] = known[PRIMARY_CATEGORY] if is_same else by_id.get(values[PRIMARY_CATEGORY], "none")
+
+
+def _proposed_new_categories(context: StepContext) -> list[str]:
+    return [name for each in new_categories(replace(context, revision={})) for name in each.listed_as]
 
 
 async def _has_future_date(site: WordPress, context: StepContext, values: Mapping[str, Any]) -> bool | CannotTell:

@@ -223,7 +223,7 @@ async def _prepare_attach_tags(ports: Ports, context: StepContext) -> Prepared:
     post, article = publication_receipt(context), await _with_all_tags(ports, context)
     site = site_of(ports, context)
     if article.new_categories:  # the pivot has written them, and this request would lack the new ones
-        fields = {name: value for name, value in article.fields.items() if name != PRIMARY_CATEGORY}
+        fields = {name: value for name, value in article.fields.items() if name not in (PRIMARY_CATEGORY, "categories")}
         article = replace(article, categories=(), fields=fields)
     if not _may_be_new(context):
         article = replace(article, categories=(), tags=())  # never sent, so preparing it must not need the site

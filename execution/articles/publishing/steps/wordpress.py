@@ -14,6 +14,7 @@ from typing import Final
 
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.site_extras import DELETED, DeletesDrafts
+from execution.articles.ports.term_history import TERM_FIELDS
 from execution.articles.publishing.content.content import plain_text
 from execution.articles.publishing.params import (
     DRAFT,
@@ -27,7 +28,7 @@ from execution.articles.publishing.params import (
 from execution.articles.publishing.site.altered_fields import without_futile_repair
 from execution.articles.publishing.site.deleted_posts import accept_missing_with_receipt, found_no_trace
 from execution.articles.publishing.site.former_address import with_former_address
-from execution.articles.publishing.site.replaced_post import with_replaced_post
+from execution.articles.publishing.site.replaced_post import with_replaced_post, with_replaced_terms
 from execution.articles.publishing.site.search.guard import with_search_guard
 from execution.articles.publishing.site.search.stale_head import with_second_save, with_stale_head
 from execution.articles.publishing.site.target import (
@@ -338,6 +339,8 @@ async def _prepare_publication(ports: Ports, context: StepContext) -> Prepared:
     request = with_second_save(request, site, context, article)
     if params.shared and params.edit is None and params.mode not in NEW_POST:
         return await with_replaced_post(request, site, target.post_id, article)
+    if article.follows_upkeep and not TERM_FIELDS.isdisjoint(article.expected):
+        return await with_replaced_terms(request, site, target.post_id, article)
     return request
 
 

@@ -7,8 +7,9 @@ from functools import partial
 
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.live_post import LivePost
-from execution.articles.ports.post_fields import field_hash, field_hashes
+from execution.articles.ports.post_fields import changed_fields, field_hash, field_hashes
 from execution.articles.ports.site_parts import SiteParts
+from execution.articles.ports.term_history import TERM_FIELDS, HasUpkeep, changed_by_upkeep
 from execution.articles.publishing.edits.parts import is_part_edit, parts_of
 from execution.articles.publishing.params import PublishParams
 from execution.articles.publishing.planning.edit_summary import label_of, read_of
@@ -73,12 +74,19 @@ def _part_stamps(parts: SiteParts, part: LivePost, names: Collection[str]) -> Ma
 
 
 async def _read_post_stamps(
-    ports: Ports, context: StepContext, post_id: str, names: Collection[str]
+    ports: Ports, context: StepContext, post_id: str, left: Mapping[str, str]
 ) -> Mapping[str, str] | CannotTell | None:
-    """Return None if the post was deleted or is in the trash."""
-    post = await site_of(ports, context).field_values(post_id=post_id)
+    """Return None if the post was deleted or is in the trash. Remit's own upkeep of terms changes no stamp."""
+    site = site_of(ports, context)
+    post = await site.field_values(post_id=post_id)
     if isinstance(post, CannotTell):
         return None if post.code == ErrorCode.GONE else post
     if post.get("status") == "trash":
         return None
-    return {name: field_hash(name, post.get(name)) for name in names}
+    stamps = {name: field_hash(name, post.get(name)) for name in left}
+    if TERM_FIELDS.isdisjoint(changed_fields(post, left)) or not isinstance(site, HasUpkeep):
+        return stamps
+    removals = await site.term_removals(post_id)
+    if isinstance(removals, CannotTell):
+        return removals
+    return stamps | {name: left[name] for name in changed_by_upkeep(post, left, removals)}

@@ -10,7 +10,7 @@ from execution.articles.text.reading.html_text import readable_lines
 from execution.core.calls.risk_kinds import SIGNED_IN_ARTICLES, Lists, Risk, RiskKind, risks_of_kind
 from execution.core.command import parse_receipt
 from execution.core.decisions.schedules import RENEWS_UNTIL
-from execution.core.editor_changes import SCHEDULE, as_of_the_proposal
+from execution.core.editor_changes import SCHEDULE, as_of_the_proposal, fields_changed_by_people
 from execution.text.diffs.lost_text import describe_large_loss
 from server.operations.approvals.diff import collapse_whitespace, unified_diff
 from server.operations.approvals.fields import SHOWN_SEPARATELY, field_label, flatten_fields, is_dropped_field
@@ -123,7 +123,7 @@ class ApprovalScreen(RequestScreen):
         risks += risks_of_kind(RiskKind.RATING, self._rating_warnings())
         if subject.get("target", {}).get("mode") == "take_over":
             risks.append(Risk(RiskKind.TAKE_OVER, subject.get("replaces", {}).get("title", self.slug)))
-        for name in subject.get("revision", {}).get("changed") or ():
+        for name in fields_changed_by_people(subject.get("revision", {})):
             risks.append(Risk(RiskKind.CORRECTED, _NOT_KEPT.get(name) or field_label(name)))
         risks += risks_of_kind(RiskKind.KEPT_DRAFT, self.kept_drafts)
         risks += risks_of_kind(RiskKind.LOST_TEXT, self._describe_lost_text())
