@@ -76,6 +76,17 @@ def upkeep_notes(revision: Mapping[str, Any]) -> list[str]:
     return notes
 
 
+def with_terms_after_upkeep(values: Mapping[str, Any], revision: Mapping[str, Any]) -> dict[str, Any]:
+    """Apply Remit's merges and deletions to the proposed terms, so that the editor's changes are what remains."""
+    proposed = dict(values)
+    for removal in revision.get(TERM_REMOVALS, ()):
+        names = proposed.get(removal["field"]) or ()
+        kept = [name for name in names if name.rpartition(">")[2].strip().casefold() != removal["name"].casefold()]
+        if len(kept) < len(names):
+            proposed[removal["field"]] = list(dict.fromkeys(filter(None, (*kept, removal["heir"]))))
+    return proposed
+
+
 def corrected_fields(revision: Mapping[str, Any]) -> tuple[str, ...]:
     """Name the fields that the editor changed, as a proposal names them."""
     changed = (name for name in fields_changed_by_people(revision) if name not in _NOT_CORRECTIONS)

@@ -133,6 +133,16 @@ async def test_an_audit_does_not_report_a_merge(ids, office):
     assert "changed since" in (await office.room.desk.asks("audit", as_json=False)).stdout
 
 
+async def test_a_next_version_must_keep_an_editors_tag_but_not_that_of_a_merge(ids, office):
+    first = {"article_id": "crema", "title": "Crema", "tags": ["Expresso"]}
+    draft = await office.post_id(await office.article(**first))
+    foam = (await office.room.write("tags", name="Foam"))["id"]
+    await office.room.write(f"posts/{draft}", tags=[ids["expresso"], foam])
+    await office.tidy("merge_terms", **EXPRESSO)
+    second = await office.article(**first | {"version": 2, "tags": ["Foam"]})
+    assert not BLAMES_EDITOR.search(await office.page(second))
+
+
 async def test_a_next_version_still_stops_at_an_editors_tags_after_a_merge(ids, office):
     first = {"article_id": "crema", "title": "Crema", "tags": ["Expresso"]}
     post_id = await office.post_id(await office.apply(await office.article(**first)))

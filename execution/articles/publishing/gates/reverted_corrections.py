@@ -24,7 +24,7 @@ from execution.articles.text.corrections import COVER, ValueChange, lost_correct
 from execution.core.command import SagaState, StepContext, parse_params
 from execution.core.decisions.stale_gates import pivot_done
 from execution.core.definition import CheckFinding
-from execution.core.editor_changes import corrected_fields, latest_revision
+from execution.core.editor_changes import corrected_fields, latest_revision, with_terms_after_upkeep
 from execution.core.kinds import DRAFT_KEPT
 from execution.core.outcomes import CannotTell, Unprepared
 from execution.core.states import RejectionReason
@@ -138,6 +138,7 @@ async def _changes(
     if article.writes("categories") and not article.categories:  # the site gave the draft its default category
         names = zip(revision["values"].get("categories", ()), revision.get("categories", ()), strict=False)
         before["categories"] = [name for number, name in names if number in (article.default_categories or ())]
+    before = with_terms_after_upkeep(before, revision)
     after = {**revision["values"], **revised_subject({"revision": revision})}
     if "attached" in revision:
         after["content"] = revision["attached"][0]

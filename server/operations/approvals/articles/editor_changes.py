@@ -19,7 +19,7 @@ from execution.articles.text.json_ld.page_text import readable
 from execution.articles.text.lint import running_shortcodes
 from execution.articles.text.notices import notice_listing, quote_excerpt
 from execution.core.command import SagaState, parse_params
-from execution.core.editor_changes import TERM_REMOVALS, UNAPPLIED, corrected_fields, latest_revision
+from execution.core.editor_changes import UNAPPLIED, corrected_fields, latest_revision, with_terms_after_upkeep
 from execution.engine.gates import approval_subject
 from execution.store.commands.groups import load_document
 from execution.store.connection import Connection
@@ -38,7 +38,7 @@ def read_editor_changes(at: Installation, conn: Connection, saga: SagaState) -> 
         return {}
     signed = approval_subject(saga.approvals[-1])
     revised = with_revision(signed)
-    proposed = _after_upkeep({**signed, **_values_kept_by_edit(signed)}, latest_revision(saga))
+    proposed = with_terms_after_upkeep({**signed, **_values_kept_by_edit(signed)}, latest_revision(saga))
     changes: dict[str, ValueChange] = {}
     for name in (*TEXT_FIELDS, *TERM_FIELDS, COVER):
         if name in names and name != "content":
@@ -48,16 +48,6 @@ def read_editor_changes(at: Installation, conn: Connection, saga: SagaState) -> 
             before = content_as_saved(at, conn, saga, signed["content_ref"])
             changes |= {} if GONE in (before, after) else {name: ValueChange(before, after)}
     return changes
-
-
-def _after_upkeep(proposed: dict[str, Any], revision: Mapping[str, Any]) -> dict[str, Any]:
-    """Apply Remit's merges and deletions to the proposed terms, so that the editor's changes are what remains."""
-    for removal in revision.get(TERM_REMOVALS, ()):
-        names = proposed.get(removal["field"]) or ()
-        kept = [name for name in names if name.rpartition(">")[2].strip().casefold() != removal["name"].casefold()]
-        if len(kept) < len(names):
-            proposed[removal["field"]] = list(dict.fromkeys(filter(None, (*kept, removal["heir"]))))
-    return proposed
 
 
 def read_footnote_change(conn: Connection, saga: SagaState) -> ValueChange | None:
