@@ -30,6 +30,8 @@ REDIRECTS_MOVES: Final = "redirects_moves"
 """Not a field, but reported with them: the site redirects this page's former URLs, and those of the pages below it."""
 FURTHER_FIELDS: Final = "further_fields"
 """Not a field either: a mapping of the post's other fields that a person can set in its editor, such as `sticky`."""
+SITE_FIELDS: Final = "site_fields"
+"""A key in the `Receipt.data` of a gate that resolves proposed values. It holds `Article.fields` as JSON text."""
 ALTERED: Final = "altered"
 """A key in a draft's receipt: a JSON list of the custom fields that a finished request stored with other values."""
 

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import json
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final, Protocol
+from typing import Any, Final, Protocol
 
+from execution.core.editor_changes import TAG_IDS
 from execution.core.outcomes import CannotTell, Receipt
 from execution.core.request import Prepared
 
@@ -41,6 +44,14 @@ class SiteTerms(Protocol):
     def create_tag(self, name: str) -> Prepared:
         """Prepare the creation of a tag. The site refuses a second tag of that name, so repeating it is safe."""
         ...
+
+
+def known_term_ids(draft: Receipt | None, revision: Mapping[str, Any]) -> dict[str, dict[str, int]]:
+    """Return `Article.term_ids`. Once the draft has a term, its name stands for that term."""
+    known: dict[str, dict[str, int]] = json.loads(str(draft.data.get(TERM_IDS, "{}"))) if draft else {}
+    if "tags" in revision.get("changed", ()):
+        known["tags"] = revision.get(TAG_IDS, {})
+    return known
 
 
 def tag_receipt(term_id: int) -> Receipt:

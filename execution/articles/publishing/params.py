@@ -16,9 +16,9 @@ from typing import Any, Final
 
 from execution.articles.ports.categories import NewCategory
 from execution.articles.ports.custom_fields import proposed_added_fields
-from execution.articles.ports.post_fields import VISIBILITY
+from execution.articles.ports.post_fields import SITE_FIELDS, VISIBILITY
 from execution.articles.ports.search import seo_fields
-from execution.articles.ports.terms import TERM_IDS
+from execution.articles.ports.terms import known_term_ids
 from execution.articles.ports.wordpress import Article
 from execution.articles.publishing.content.inline_images import UploadedImage, with_uploaded_images
 from execution.articles.publishing.content.picture_markup import with_pictures
@@ -26,10 +26,10 @@ from execution.articles.publishing.content.pictures import featured_item
 from execution.articles.text.escaping import escape_text
 from execution.bundled.frozen_params import frozen_fields, frozen_json, params_digest
 from execution.core.command import StepContext
-from execution.core.editor_changes import SCHEDULE, TAG_IDS, fields_changed_by_people
+from execution.core.editor_changes import SCHEDULE, fields_changed_by_people
 from execution.core.frozen import fast_init
 from execution.core.identity import BusinessKey, marker
-from execution.core.outcomes import REPLACES_VERSION, FailureClass, Receipt, Unprepared
+from execution.core.outcomes import REPLACES_VERSION, FailureClass, Unprepared
 from execution.ports import Artifacts, Ports
 
 REF: Final = "artifact://sha256/"
@@ -40,8 +40,6 @@ TERMS: Final = "CHECK_TERMS"
 ATTACH_TAGS: Final = "ATTACH_NEW_TAGS"
 CHECK_FIELDS: Final = "CHECK_POST_FIELDS"
 FIND_POST: Final = "FIND_EXISTING_POST"
-SITE_FIELDS: Final = "site_fields"
-"""A key in the `Receipt.data` of a gate that resolves proposed values. It holds `Article.fields` as JSON text."""
 SAVE_REVISION: Final = "save_revision"
 """A key in the `Receipt.data` of FIND_EXISTING_POST; see `Article.save_revision`."""
 RAW_DESCRIPTION: Final = "raw_description"
@@ -303,14 +301,6 @@ async def article_of(ports: Ports, context: StepContext) -> Article:
     if params.edit is None:
         return article
     return replace(article, expected=guarded_stamps(params, (*(article.only or ()), *article.fields)))
-
-
-def known_term_ids(draft: Receipt | None, revision: Mapping[str, Any]) -> dict[str, dict[str, int]]:
-    """Return `Article.term_ids`. Once the draft has a term, its name stands for that term."""
-    known: dict[str, dict[str, int]] = json.loads(str(draft.data.get(TERM_IDS, "{}"))) if draft else {}
-    if "tags" in revision.get("changed", ()):
-        known["tags"] = revision.get(TAG_IDS, {})
-    return known
 
 
 def _overwrites_post(context: StepContext) -> bool:

@@ -10,12 +10,10 @@ from itertools import islice
 from typing import Any, Final
 
 from execution.articles.ports.live_post import LivePost
+from execution.articles.ports.post_fields import SITE_FIELDS
 from execution.articles.ports.term_history import TAXONOMIES
-from execution.articles.ports.terms import WRITTEN_TERMS
-from execution.articles.publishing.params import ATTACH_TAGS, DRAFT, SITE_FIELDS, known_term_ids
-from execution.articles.publishing.planning.edit_undo import receipt_of
-from execution.articles.publishing.site.replaced_post import load_replaced_post
-from execution.articles.publishing.site.target import PUBLISH
+from execution.articles.ports.terms import TERM_IDS, WRITTEN_TERMS, known_term_ids
+from execution.articles.replaced_values import load_replaced_post
 from execution.core.calls.attachments import full_receipt
 from execution.core.calls.changes import Change, ChangeAction
 from execution.core.calls.signed_changes import signed_changes
@@ -82,8 +80,9 @@ def upkeep_terms(conn: Connection, saga: SagaState) -> UpkeepTerms:
 
 def article_terms(conn: Connection, saga: SagaState) -> ArticleTerms:
     """Both are empty for a withdrawal. Releases up to 0.14.0 did not record the terms that they wrote."""
-    written = _written_terms(receipt_of(saga, PUBLISH))
-    written |= _written_terms(receipt_of(saga, ATTACH_TAGS))
+    written: dict[str, list[int]] = {}
+    for receipt in _receipts(saga):
+        written |= _written_terms(receipt)
     if not written:
         return ArticleTerms(before=frozenset(), after=frozenset())
     earlier = _earlier_fields(conn, saga)
@@ -96,6 +95,10 @@ def article_terms(conn: Connection, saga: SagaState) -> ArticleTerms:
     )
 
 
+def _receipts(saga: SagaState) -> list[Receipt]:
+    return [parse_receipt(row.receipt) for row in saga.members if row.receipt]
+
+
 def _written_terms(receipt: Receipt) -> dict[str, list[int]]:
     return dict(json.loads(str(receipt.data.get(WRITTEN_TERMS, "{}"))))
 
@@ -104,9 +107,10 @@ def waiting_terms(saga: SagaState) -> _Ids:
     """Return the existing terms that a waiting article would write."""
     revision = latest_revision(saga)
     terms: dict[str, Any] = dict((parse_params(saga.root.params)["plan"].get("edit") or {}).get("writes", {}))
-    for receipt in (parse_receipt(row.receipt) for row in saga.members if row.receipt):
+    for receipt in _receipts(saga):
         terms |= json.loads(str(receipt.data.get(SITE_FIELDS, "{}")))
-    terms |= {name: ids.values() for name, ids in known_term_ids(receipt_of(saga, DRAFT), revision).items()}
+    draft = next((each for each in _receipts(saga) if TERM_IDS in each.data), None)
+    terms |= {name: ids.values() for name, ids in known_term_ids(draft, revision).items()}
     if "categories" in revision.get("changed", ()):
         terms["categories"] = revision["values"]["categories"]
     return _ids(terms.get(name, ()) for name in TAXONOMIES)

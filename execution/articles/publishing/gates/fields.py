@@ -13,13 +13,12 @@ from typing import Any, Final
 
 from execution.articles.ports.categories import PRIMARY_CATEGORY
 from execution.articles.ports.custom_fields import added_field_label
-from execution.articles.ports.post_fields import FOOTNOTES, META
+from execution.articles.ports.post_fields import FOOTNOTES, META, SITE_FIELDS
 from execution.articles.ports.site_structure import SiteEntry, SiteStructure
 from execution.articles.ports.wordpress import WordPress
 from execution.articles.publishing.params import (
     CHECK_FIELDS,
     DRAFT,
-    SITE_FIELDS,
     PublishMode,
     PublishParams,
     proposed_seo,

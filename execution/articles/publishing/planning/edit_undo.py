@@ -22,8 +22,8 @@ from execution.articles.ports.site_parts import TERM_KINDS, part_kind
 from execution.articles.publishing.params import ATTACH_TAGS, FIND_POST, REF, PublishParams
 from execution.articles.publishing.planning.edit_plan import PlanWhole, check_base, frozen_edit, plan_as_whole
 from execution.articles.publishing.planning.edit_summary import describe_change, label_of, read_of, value_pairs
-from execution.articles.publishing.site.replaced_post import load_replaced_post
 from execution.articles.publishing.site.target import PUBLISH
+from execution.articles.replaced_values import load_replaced_post
 from execution.articles.text.escaping import escape_text
 from execution.catalog import Plan, PreviousVersion
 from execution.core.calls.undo import HIDES_POST, NOT_UNDOABLE

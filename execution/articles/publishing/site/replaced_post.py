@@ -9,11 +9,9 @@ from _remit.error_codes import ErrorCode
 from execution.articles.ports.post_fields import TEXTS, VISIBILITY, changed_fields
 from execution.articles.ports.term_history import TERM_FIELDS
 from execution.articles.ports.wordpress import Article, WordPress
-from execution.core.calls.readings import CURRENT, Reading, from_document, to_document
+from execution.core.calls.readings import CURRENT, Reading, to_document
 from execution.core.outcomes import CannotTell, FailureClass, Unprepared
 from execution.core.request import Prepared, WrappedRequest
-from execution.store.commands.saved_values import load_saved_values
-from execution.store.connection import Connection
 
 _ALWAYS_SAVED: Final = (*TEXTS, *VISIBILITY, "categories", "tags", "featured_media", "meta_description")
 
@@ -47,9 +45,3 @@ async def _saving(
     saving = WrappedRequest(request)
     saving.before = to_document({CURRENT: Reading.of({name: values.get(name) for name in names})})
     return saving
-
-
-def load_replaced_post(conn: Connection, command_id: str) -> Mapping[str, Any] | None:
-    """Return the saved fields, or None if they were never saved or have been erased."""
-    readings = from_document(load_saved_values(conn, command_id).before)
-    return readings[CURRENT].value if readings else None

@@ -19,9 +19,9 @@ from execution.articles.publishing.planning.edit_summary import (
     value_pairs,
 )
 from execution.articles.publishing.planning.edit_undo import Reversal, as_left_by_edit, receipt_of, recorded_stamps
-from execution.articles.publishing.site.replaced_post import load_replaced_post
 from execution.articles.publishing.site.target import PUBLISH
 from execution.articles.publishing.steps.draft_revision import revised_subject
+from execution.articles.replaced_values import load_replaced_post
 from execution.core.calls.undo import NOT_UNDOABLE, NOTHING_TO_UNDO, SAVED_DAYS
 from execution.core.command import Command, SagaState
 from execution.proposal import IntakeRefused
