@@ -17,4 +17,4 @@ async def observed_changes(at: Installation, view: CommandView) -> dict[str, Any
     if not found:
         return None
     parts = await asyncio.to_thread(lambda: [Diff(each.heading, diff_lines(each.diff)) for each in found])
-    return {"parts": parts, "caveat": CAVEAT, "advice": advice_of(found)}
+    return {"parts": parts, "wording": (), "caveat": CAVEAT, "advice": advice_of(found)}
