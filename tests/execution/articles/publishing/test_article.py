@@ -301,7 +301,8 @@ async def test_the_pivot_of_a_first_version_publishes_the_draft_with_the_approve
 async def test_later_version_updates_the_live_post_with_a_version_check() -> None:
     world = later()
     await prepare(world, PUBLISH_WORDPRESS_POST)
-    assert world.site.calls[-1] == ("update", {"post_id": "41", "expected_version": "v-live", "article": ARTICLE})
+    article = replace(ARTICLE, follows_upkeep=True)
+    assert world.site.calls[-1] == ("update", {"post_id": "41", "expected_version": "v-live", "article": article})
 
 
 @pytest.mark.parametrize(
@@ -330,7 +331,8 @@ async def test_the_pivot_after_a_withdrawal_publishes_the_old_post_again() -> No
     world = World(withdrawn, receipts={CREATE_WORDPRESS_DRAFT.name: DRAFT})
     world.site.sees["observe_draft"] = SEEN
     await prepare(world, PUBLISH_WORDPRESS_POST)
-    assert world.site.calls[-1] == ("publish", {"post_id": "41", "expected_version": "v-live", "article": ARTICLE})
+    article = replace(ARTICLE, follows_upkeep=True)
+    assert world.site.calls[-1] == ("publish", {"post_id": "41", "expected_version": "v-live", "article": article})
 
 
 async def test_rebased_expected_version_overrides_the_planned_one() -> None:
