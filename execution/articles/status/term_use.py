@@ -67,7 +67,8 @@ def upkeep_terms(conn: Connection, saga: SagaState) -> UpkeepTerms:
     results = [full_receipt(saga, parse_receipt(row.receipt)).data for row in saga.members if row.receipt]
     changes = signed_changes(results).changes
     removed = terms_with_action(changes, ChangeAction.DELETE)
-    named = frozenset(data[key] for data in results for key in ("term_id", "default_term_id") if _has_id(data, key))
+    values = (data.get(key) for data in results for key in ("term_id", "default_term_id"))
+    named = frozenset(value for value in values if isinstance(value, int))
     is_creation = any(each.action is ChangeAction.CREATE and each.kind in ("category", "tag") for each in changes)
     original_id = undoes(saga.root) if is_creation else None
     return UpkeepTerms(
@@ -124,10 +125,6 @@ def _earlier_fields(conn: Connection, saga: SagaState) -> Mapping[str, Any]:
         return saved
     post = LivePost.from_json(read)
     return {"categories": post.category_ids, "tags": post.tag_ids, **saved}
-
-
-def _has_id(data: Mapping[str, Any], key: str) -> bool:
-    return isinstance(data.get(key), int)
 
 
 def _ids(lists: Iterable[Iterable[int]]) -> _Ids:
