@@ -127,8 +127,9 @@ async def test_an_audit_does_not_report_a_merge(ids, office):
     await office.tidy("merge_terms", **EXPRESSO)
     await office.tidy("delete_term", kind="category", term="Brews")
     audit = await office.room.desk.asks("audit", as_json=False)
-    assert audit.code == 0, audit.stdout
-    assert "4 still there" in audit.stdout
+    assert "Audited 4 commands" in audit.stdout
+    assert "4 still there" in audit.stdout  # the site also has other tests' posts, which are orphans here
+    assert "changed since" not in audit.stdout
     await office.room.write(f"posts/{ids['other']}", tags=[])
     assert "changed since" in (await office.room.desk.asks("audit", as_json=False)).stdout
 
