@@ -10,7 +10,7 @@ import json
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from itertools import chain
-from typing import Any, Final
+from typing import Any
 
 from execution.catalog import PreviousVersion
 from execution.core.command import Command, SagaState, parse_receipt
@@ -18,12 +18,9 @@ from execution.core.editor_changes import corrected_title
 from execution.core.kinds import kind_of
 from execution.core.outcomes import VERSION_SET_BY
 from execution.core.states import EffectClass, State
-from execution.store.batches.lockstep import read_each
 from execution.store.commands import registry
 from execution.store.connection import Connection
 from execution.store.objects import history as object_history
-
-_EARLIER_VERSIONS_MAX: Final = 10
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,13 +67,6 @@ def load_previous_version(conn: Connection, tenant: str, workflow: str, *, whole
     """Read only the `previous` of an object's history."""
     previous = _previous_version(conn, object_history.landed_pivots(conn, tenant, workflow))
     return _with_finished_steps(conn, previous) if whole and previous.command_id else previous
-
-
-def load_earlier_versions(conn: Connection, root: Command) -> list[SagaState]:
-    """Return the other recent proposals of a command's object, newest first."""
-    roots = object_history.newest_roots(conn, root.tenant, root.workflow_id, _EARLIER_VERSIONS_MAX)
-    ids = [each.command_id for each in roots if each.command_type == root.command_type]
-    return list(read_each(conn, [each for each in ids if each != root.command_id], registry.load_saga))
 
 
 def load_version_left_by(conn: Connection, saga: SagaState) -> PreviousVersion:

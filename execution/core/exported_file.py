@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 EXPORTED_ROWS: Final = "exported_rows"
 
@@ -15,3 +15,11 @@ class ExportedFile:
     content: bytes
     rows: int
     note: str
+
+
+class ExportResult(dict[str, Any]):
+    """What an agent learns of an export. The file is stored beside this result."""
+
+    def __init__(self, file: ExportedFile) -> None:
+        super().__init__({EXPORTED_ROWS: file.rows} | ({"note": file.note} if file.note else {}))
+        self.file = file

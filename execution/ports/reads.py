@@ -6,7 +6,6 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from execution.core.exported_file import EXPORTED_ROWS, ExportedFile
 from execution.ports import Ports
 
 DEFAULT_SCOPE: Final = "default"
@@ -30,14 +29,6 @@ class ReadFailed(Exception):
         self.detail = detail
         self.retryable = retryable
         self.retry_after_s = retry_after_s
-
-
-class ExportResult(dict[str, Any]):
-    """What an agent learns of an export. The file is stored beside this result."""
-
-    def __init__(self, file: ExportedFile) -> None:
-        super().__init__({EXPORTED_ROWS: file.rows} | ({"note": file.note} if file.note else {}))
-        self.file = file
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,6 +22,7 @@ from execution.admission.reads import check_authority, prefetch_authority, read_
 from execution.bus.signals import FAST_POLL_S, NEW_READ
 from execution.core.calls.media import join_media, split_media
 from execution.core.calls.refusals import MASK
+from execution.core.exported_file import ExportResult
 from execution.core.outcomes import CannotTell, FailureClass, Unprepared
 from execution.core.stale_reads.digests import pack_digests
 from execution.engine.context_switches import end_waiting_if_switch
@@ -36,7 +37,6 @@ from execution.ports import Ports
 from execution.ports.reads import (
     BASE_VERSION,
     RESULT_BYTES_MAX,
-    ExportResult,
     ReadCaller,
     ReadFailed,
     ReadOperation,

@@ -12,6 +12,7 @@ from typing import Any, Final
 from _remit.error_codes import ErrorCode
 from execution.catalog import Place
 from execution.core.decisions.outage import BUSY
+from execution.core.exported_file import ExportResult
 from execution.core.outcomes import FailureClass, Unprepared
 from execution.intents.connectors.definition import Call, Read, with_setup_name
 from execution.intents.connectors.export import Export, as_file
@@ -21,7 +22,7 @@ from execution.intents.model import Unavailable
 from execution.intents.redaction import secrets_of
 from execution.intents.user_code import UserCodeError, call_user_code
 from execution.ports import Ports
-from execution.ports.reads import ExportResult, ReadFailed, ReadOperation, ReadRequest
+from execution.ports.reads import ReadFailed, ReadOperation, ReadRequest
 from execution.views.waits.conditions import Condition
 from server.intents.connectors.arguments import ToolModel
 from server.intents.connectors.export_turns import export_turn

@@ -13,7 +13,7 @@ from html import unescape
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
-from execution.admission.history import load_earlier_versions
+from execution.admission.earlier_versions import load_earlier_versions
 from execution.articles.ports.wordpress import Article
 from execution.articles.publishing.content.pictures import library_label
 from execution.articles.publishing.params import DRAFT, PublishParams, article_of, new_categories, new_tags

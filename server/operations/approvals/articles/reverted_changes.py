@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from execution.admission.history import load_earlier_versions
+from execution.admission.earlier_versions import load_earlier_versions
 from execution.articles.text.corrections import COVER, ValueChange, lost_corrections
 from execution.core.command import SagaState
 from execution.core.decisions.stale_gates import pivot_done
