@@ -398,7 +398,7 @@ def status_result(
     """Build the status result. `server.gateway.truncation.fit_to_size_limit` then limits its size."""
     steps, cursor = _page_of_steps(view.steps, page) if detailed else (_active_steps(view.steps), None)
     failures = view.message_parts.failures
-    changes = {
+    changes: dict[str, object] = {
         "say_to_user": keep_failures(shorten(view.say_to_user, SENTENCE_CHARS_MAX), failures),
         "failures": failures,
         "problems": _notices_for_agent(view.problems, detailed),
@@ -413,6 +413,8 @@ def status_result(
         "cursor": cursor,
         "truncated": f"{len(view.steps)} steps in pages; pass cursor for the next" if cursor else None,
     }
+    if deduplicated:  # it has no room for the approver of the earlier command, whose status names them
+        changes["approval"] = _approval_result(view).model_copy(update={"approved_by": None})
     return full_status(view).model_copy(update=changes)
 
 
