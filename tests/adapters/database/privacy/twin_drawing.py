@@ -8,6 +8,7 @@ secret, because a test of one for equality is allowed.
 import random
 from dataclasses import dataclass, replace
 
+from adapters.database.privacy.masks import PSEUDONYM
 from tests.adapters.database.privacy.twin_data import DOCUMENT_TABLES, LAST_ID, SETTINGS_TABLES, secret
 
 PG = ("pg",)
@@ -524,6 +525,8 @@ class _Drawing:
             return flow
         if not flow.is_text:
             value = self.dialect.text(value) if self.dialect.name == "pg" or self.chance.random() < 0.3 else value
+        if self.table == "person" and any(each.startswith("carrier: whole row") for each in self.features):
+            value = f"regexp_replace({value}, '{PSEUDONYM.pattern}', 'pseudonym')"
         for _ in range(self.chance.choice((1, 1, 1, 2))):
             value = self.function(value)
         return replace(flow, value=value, is_text=True, row="")
