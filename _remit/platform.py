@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import cache
 from pathlib import Path
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 try:
     import fcntl
@@ -51,7 +51,6 @@ _IN_MODIFY: Final = 0x2  # inotify(7)
 _IN_ATTRIB: Final = 0x4  # includes the link count, so it reports a deletion
 _IN_USE_RETRIES: Final = 100
 _IN_USE_PAUSE_S: Final = 0.05
-_Result = TypeVar("_Result")
 
 
 def seconds_since_boot() -> float:
@@ -103,7 +102,7 @@ def share_file(descriptor: int) -> None:
         fcntl.flock(descriptor, fcntl.LOCK_SH)
 
 
-def retry_while_in_use(operation: Callable[[], _Result]) -> _Result:
+def retry_while_in_use[Result](operation: Callable[[], Result]) -> Result:
     """Windows refuses to replace a file that another process is reading, and to open one that is being replaced."""
     for _ in range(0 if POSIX else _IN_USE_RETRIES):
         with suppress(PermissionError):

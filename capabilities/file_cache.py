@@ -9,9 +9,6 @@ import os
 from collections.abc import Callable
 from functools import lru_cache
 from pathlib import Path
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
 def file_stamp(path: Path) -> tuple[int, ...]:
@@ -23,7 +20,7 @@ def file_stamp(path: Path) -> tuple[int, ...]:
     return found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns
 
 
-def cache_until_changed(*, files_max: int) -> Callable[[Callable[[Path], T]], Callable[[Path], T]]:
+def cache_until_changed[T](*, files_max: int) -> Callable[[Callable[[Path], T]], Callable[[Path], T]]:
     """Cache a file reader's immutable result until the file changes.
 
     Exceptions are not cached. `files_max` limits the number of cached files.

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from enum import StrEnum
 from pathlib import Path
-from typing import Final, Protocol, TypeAlias
+from typing import Final, Protocol
 
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
@@ -56,7 +56,7 @@ class Algorithm(StrEnum):
     ES256 = "ES256"
 
 
-PublicKey: TypeAlias = Ed25519PublicKey | EllipticCurvePublicKey
+type PublicKey = Ed25519PublicKey | EllipticCurvePublicKey
 
 
 class HasPrivateKey(Protocol):

@@ -14,9 +14,9 @@ import re
 from collections.abc import Callable
 from contextlib import suppress
 from decimal import Decimal, InvalidOperation
-from typing import Final, NoReturn, TypeAlias
+from typing import Final, NoReturn
 
-JsonValue: TypeAlias = "bool | int | float | str | list[JsonValue] | dict[str, JsonValue] | None"
+type JsonValue = bool | int | float | str | list[JsonValue] | dict[str, JsonValue] | None
 
 BYTES_MAX: Final = 65_536
 DEPTH_MAX: Final = 32

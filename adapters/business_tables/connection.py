@@ -17,7 +17,7 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import lru_cache
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import sqlalchemy as sa
 from sqlalchemy.exc import (
@@ -52,7 +52,6 @@ THREADS_MAX: Final = 4
 
 Work = Callable[[sa.Connection], WriteOutcome]
 Row = sa.Row[Any]
-T = TypeVar("T")
 
 
 class Database:
@@ -101,7 +100,7 @@ class Database:
         text = canonical([operation, fields])
         return SqlWrite(self.engine, self._threads, self.bounds, hashlib.sha256(text.encode()).hexdigest(), work)
 
-    async def read(self, query: Callable[[sa.Connection], T]) -> T | CannotTell:
+    async def read[T](self, query: Callable[[sa.Connection], T]) -> T | CannotTell:
         """Run a query on its own connection."""
 
         def run_query() -> T:

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import quote
 
 from _remit.error_codes import ErrorCode
@@ -37,7 +37,6 @@ from execution.core.quiescence import Bounds
 from execution.core.request import Prepared
 from execution.intents.excerpts import excerpt
 
-T = TypeVar("T")
 BOUNDS: Final = Bounds(max_run_s=10, max_run_source="GitHub's documentation: Troubleshooting the REST API, Timeouts")
 COMPARED_FILES_MAX: Final = 300
 """GitHub lists no more files in a comparison."""
@@ -185,7 +184,7 @@ class RepositoryChanges(MergeConditionsReader):
         return self._system.write("PUT", f"{self.path}/pulls/{number}/merge", json_body(fields), judge=judge)
 
 
-def known(found: T | CannotTell) -> T:
+def known[T](found: T | CannotTell) -> T:
     """Return the result of a read. Raises Unprepared if it failed."""
     if isinstance(found, CannotTell):
         raise unprepared_error(found)

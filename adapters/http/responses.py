@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from email.utils import parsedate_to_datetime
-from typing import Final, TypeAlias
+from typing import Final
 
 from _remit.error_codes import ErrorCode
 from capabilities.strict_json import JsonValue, StrictJsonError, loads
@@ -22,7 +22,7 @@ DAY_S: Final = 86_400.0
 _UNIX_TIME: Final = re.compile(r"\d{9,11}")
 _DELTA_SECONDS: Final = re.compile(r"\d{1,9}(\.\d{1,6})?")
 
-JsonObject: TypeAlias = dict[str, JsonValue]
+type JsonObject = dict[str, JsonValue]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

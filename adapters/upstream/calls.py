@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Protocol
 from urllib.parse import urlencode
 
 from _remit.error_codes import ErrorCode
@@ -23,19 +23,18 @@ SCOPE_NEEDED: Final = ErrorCode.SCOPE_NOT_CONFIGURED
 METHOD_KEEPING_REDIRECTS: Final = (307, 308)
 READ_S: Final = 10.0
 Classifier = Callable[[CallResponse], WriteOutcome]
-Call_contra = TypeVar("Call_contra", contravariant=True)
 
 
-class Upstream(Protocol[Call_contra]):
+class Upstream[Call](Protocol):
     """One external system. Its methods raise Unprepared if they get no response, and none of them sends a write."""
 
-    async def read(self, call: Call_contra) -> CallResponse:
+    async def read(self, call: Call) -> CallResponse:
         """Make a call that changes nothing. It may be repeated."""
 
-    async def prepare(self, call: Call_contra, classify: Classifier) -> Prepared:
+    async def prepare(self, call: Call, classify: Classifier) -> Prepared:
         """Build a write. The engine sends it at most once, and `classify` decides what its response proves."""
 
-    async def is_up(self, call: Call_contra) -> bool:
+    async def is_up(self, call: Call) -> bool:
         """Test whether the system could take this write now."""
 
     async def aclose(self) -> None: ...

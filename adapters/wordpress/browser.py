@@ -12,7 +12,7 @@ import re
 from collections.abc import AsyncIterator, Awaitable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import SplitResult, parse_qsl, quote, unquote, urlsplit
 
 from _remit.error_codes import ErrorCode
@@ -41,7 +41,6 @@ from execution.core.host_obstacles import HOST_ADVICE, HOST_OUTAGES, USERS_BLOCK
 from execution.core.outcomes import CannotTell
 from execution.ports.reads import ReadFailed
 
-T = TypeVar("T")
 Row = dict[str, Any]
 POSTS_PER_PAGE: Final = 20
 SCANNED_MAX: Final = 2_000
@@ -504,7 +503,7 @@ class WordPressBrowser:
         return _LISTS_POSTS if _raise_if_read_failed(role) == "posts" else ""
 
 
-async def _together(reads: Iterable[Awaitable[T]]) -> list[T]:
+async def _together[T](reads: Iterable[Awaitable[T]]) -> list[T]:
     """Run reads at the same time. All have ended when the first failure is raised."""
     results: list[T] = []
     for result in await asyncio.gather(*reads, return_exceptions=True):
@@ -564,7 +563,7 @@ def _comparable(title: str) -> str:
     return fold(plain_text(title)).text.casefold().replace("×", "x")
 
 
-def _raise_if_read_failed(found: T | CannotTell) -> T:
+def _raise_if_read_failed[T](found: T | CannotTell) -> T:
     if not isinstance(found, CannotTell):
         return found
     if found.code == ErrorCode.NOT_AUTHORISED:

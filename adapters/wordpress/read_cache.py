@@ -5,12 +5,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable
 from enum import Enum
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from execution.core.outcomes import CannotTell
 from execution.core.read_scope import current_read_scope, forget_read_objects
 
-T = TypeVar("T")
 ENTRIES_MAX: Final = 256
 
 
@@ -42,7 +41,7 @@ class ReadCache:
         if len(entries) > ENTRIES_MAX:
             del entries[next(iter(entries))]
 
-    async def get_or_read(self, keep: Keep, key: Hashable, read: Callable[[], Awaitable[T]]) -> T:
+    async def get_or_read[T](self, keep: Keep, key: Hashable, read: Callable[[], Awaitable[T]]) -> T:
         """A failed read is not remembered."""
         value: T | None = self.get(keep, key)
         if value is not None:

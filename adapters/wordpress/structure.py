@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from adapters.wordpress.custom_fields import added_schemas, writable_value
@@ -31,7 +31,6 @@ from execution.articles.ports.terms import TermMatch
 from execution.core.host_obstacles import USERS_BLOCKED
 from execution.core.outcomes import CannotTell, FailureClass, Unprepared
 
-T = TypeVar("T")
 _REVISION_TEXTS: Final = "title,content,excerpt"
 """WordPress leaves a text out of a revision or autosave if only its `raw` part is asked for."""
 _REVISIONS_READ_MAX: Final = 5
@@ -209,7 +208,7 @@ class WordPressStructure:
             return CannotTell(code=ErrorCode.GONE)
         return _parse_document(row, lambda post: _parse_versions([post])[0])
 
-    async def _get_optional(
+    async def _get_optional[T](
         self, path: str, query: Mapping[str, str], parse: Callable[[Any], T]
     ) -> T | CannotTell | None:
         """A firewall may refuse such a route in any way, and that must not stop a change that does not need it."""
@@ -237,11 +236,11 @@ class WordPressStructure:
         found = await self._get_and_parse("/wp-json/", {"_fields": "namespaces"}, _translation_plugin)
         return "" if isinstance(found, CannotTell) and found.code in NOT_OFFERED else found
 
-    async def _get_and_parse(self, path: str, query: Mapping[str, str], parse: Callable[[Any], T]) -> T | CannotTell:
+    async def _get_and_parse[T](self, path: str, query: Mapping[str, str], parse: Callable[[Any], T]) -> T | CannotTell:
         return _parse_document(await self.read.document(path, query), parse)
 
 
-def _parse_document(value: object, parse: Callable[[Any], T]) -> T | CannotTell:
+def _parse_document[T](value: object, parse: Callable[[Any], T]) -> T | CannotTell:
     try:
         return value if isinstance(value, CannotTell) else parse(value)
     except AttributeError, LookupError, TypeError, ValueError:

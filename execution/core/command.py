@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from itertools import takewhile, zip_longest
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from execution.core.events import canonical
 from execution.core.frozen import fast_init
@@ -220,7 +220,7 @@ class Attempt:
         return None if self.quiescent_after_s is None else self.fenced_at_ms + int(self.quiescent_after_s * 1000)
 
 
-ApproverSignature: TypeAlias = tuple[str, str]
+type ApproverSignature = tuple[str, str]
 """An approver (`operator:NAME`) and their signature."""
 
 

@@ -16,7 +16,7 @@ import re
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from execution.core.calls.readings import Readings
 from execution.core.command import StepContext
@@ -26,7 +26,6 @@ from execution.core.request import Prepared
 from execution.core.retry import RetryPolicy
 from execution.core.states import EffectClass, ResendPolicy
 
-P = TypeVar("P")
 _NAME: Final = re.compile(r"[A-Z][A-Z0-9_]{2,63}")
 APPROVAL_TTL_S: Final = 72 * 3_600.0
 """How long a request waits for approval by default."""
@@ -50,10 +49,10 @@ class ThreeWayComparison:
     ours: Mapping[str, str]
 
 
-Forward = Callable[[P, StepContext], Awaitable[Prepared]]
-Compare = Callable[[P, StepContext], Awaitable[ThreeWayComparison | CannotTell]]
-Observe = Callable[[P, StepContext], Awaitable[LookupResult]]
-Verify = Callable[[P, StepContext, Receipt], Awaitable[LookupResult]]
+type Forward[P] = Callable[[P, StepContext], Awaitable[Prepared]]
+type Compare[P] = Callable[[P, StepContext], Awaitable[ThreeWayComparison | CannotTell]]
+type Observe[P] = Callable[[P, StepContext], Awaitable[LookupResult]]
+type Verify[P] = Callable[[P, StepContext, Receipt], Awaitable[LookupResult]]
 
 
 class OnRefused(StrEnum):
@@ -82,7 +81,7 @@ class LookupContract:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Action(Generic[P]):
+class Action[P]:
     """A write to an external system, and the lookup that tells whether it happened.
 
     observe: the lookup; None if the system has none (SMTP), so that unknown outcomes go to review. verify: a different
@@ -158,7 +157,7 @@ def _no_evidence(context: StepContext) -> Mapping[str, str]:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class StepDefinition(Generic[P]):
+class StepDefinition[P]:
     """A forward action and its compensation. `name` is the command type.
 
     requires: command types that must succeed first (None means all earlier parts).
@@ -212,7 +211,7 @@ class CheckFinding:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CheckGate(Generic[P]):
+class CheckGate[P]:
     """A gate that reads and validates. Its findings open a review.
 
     check: returns the findings, or a Receipt to pass and record what it read for later steps (`StepContext.receipts`).
@@ -235,7 +234,7 @@ class CheckGate(Generic[P]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ApprovalGate(Generic[P]):
+class ApprovalGate[P]:
     """A gate that waits for a signed approval of exactly the request that the step `guards` would send.
 
     subject: what is shown and hashed with the request's digest. Texts under its key "attached" go to the content store
@@ -255,7 +254,7 @@ class ApprovalGate(Generic[P]):
     when = staticmethod(lambda params: True)  # applies to every proposal
 
 
-Part = StepDefinition[P] | CheckGate[P] | ApprovalGate[P]
+type Part[P] = StepDefinition[P] | CheckGate[P] | ApprovalGate[P]
 
 _RANK: Final = {
     EffectClass.COMPENSABLE: 0,
@@ -266,7 +265,7 @@ _RANK: Final = {
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class SagaDefinition(Generic[P]):
+class SagaDefinition[P]:
     """An ordered list of steps and gates.
 
     deadline_s limits the whole saga, approval_ttl_s an approval request and max_lateness_s the delay of a scheduled

@@ -9,16 +9,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import MISSING, fields
 from functools import update_wrapper
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance
 
-T = TypeVar("T", bound="DataclassInstance")
 _SET: Final = object.__setattr__
 
 
-def fast_init(cls: type[T]) -> type[T]:
+def fast_init[T: "DataclassInstance"](cls: type[T]) -> type[T]:
     """Give a frozen, keyword-only dataclass an equivalent constructor that is several times faster."""
     declared, standard = fields(cls), cls.__init__
     if hasattr(cls, "__slots__") or hasattr(cls, "__post_init__") or not all(f.kw_only and f.init for f in declared):
@@ -37,7 +36,7 @@ def fast_init(cls: type[T]) -> type[T]:
     return cls
 
 
-def fast_replace(row: T, changes: Mapping[str, Any]) -> T:
+def fast_replace[T: "DataclassInstance"](row: T, changes: Mapping[str, Any]) -> T:
     """`dataclasses.replace` without running the constructor. Raises TypeError for an unknown field."""
     known = row.__dict__
     values = known.copy()

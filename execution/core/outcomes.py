@@ -13,11 +13,10 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 
-T = TypeVar("T")
 REPLACES_VERSION: Final = "replaces_version"
 """A key in the `Receipt.data` of a step that writes to the pivot's object again. Its value is the pivot's version, and
 the receipt's own version becomes the one that later commands expect."""
@@ -254,7 +253,7 @@ def explanation_fields(source: ExplainedOutcome | Unprepared) -> dict[str, Any]:
     return {"message": source.message, "system_code": source.system_code, "for_operator": source.for_operator}
 
 
-def require_value(found: T | None, code: str) -> T:
+def require_value[T](found: T | None, code: str) -> T:
     """Return a required value, such as a configured system or an earlier receipt. Raises Unprepared if it is None."""
     if found is None:
         raise Unprepared(FailureClass.PERMANENT, code)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 from operator import attrgetter
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from execution.core.calls.attachments import SALT, Attachment, AttachmentKind, document_digest, unsealed_plan
 from execution.core.calls.member_order import ordered_json
@@ -19,7 +19,6 @@ from execution.core.frozen import fast_init, fast_replace
 from execution.core.states import TERMINAL, Blocker, Phase, State
 from execution.core.transitions import Trigger, next_state
 
-T = TypeVar("T")
 _ATTEMPT_ID, _APPROVAL_ID, _REVIEW_ID = map(attrgetter, ("attempt_id", "approval_id", "review_id"))
 
 
@@ -328,7 +327,7 @@ class UnitOfWork:
         return self.saga
 
 
-class _RowChanges(Generic[T]):
+class _RowChanges[T]:
     """Tracks the new and changed attempts, approvals or reviews."""
 
     __slots__ = ("_before", "_id", "_put", "now")

@@ -13,7 +13,7 @@ from contextlib import asynccontextmanager, nullcontext
 from dataclasses import dataclass, field
 from functools import partial
 from types import MappingProxyType
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from execution.bus.signals import Signals
 from execution.catalog import Catalog
@@ -52,7 +52,6 @@ from execution.store.sql.deferred import write_then_check
 from execution.store.sql.locking import Locks, unit_locks
 from execution.store.writer import Store
 
-T = TypeVar("T")
 Change = Callable[[UnitOfWork], None]
 COMMIT_TRIES: Final = 20
 """How often a change is reapplied after a concurrent commit."""
@@ -219,7 +218,7 @@ class LeasedSaga:
             raise LeaseLost(root_id)
         self.saga = saga
 
-    async def with_heartbeat(self, work: Awaitable[T]) -> T:
+    async def with_heartbeat[T](self, work: Awaitable[T]) -> T:
         """Await slow work while renewing the lease. Losing the lease does not interrupt the work.
 
         A cancelled renewal may still have committed. The next commit is then stale and reloads the saga.

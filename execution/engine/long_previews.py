@@ -7,7 +7,6 @@ from collections.abc import Awaitable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
 
 from _remit.progress import Activity, tracking
 from _remit.timeouts import Interruptible
@@ -19,14 +18,12 @@ from execution.store.commands import preview_progress
 from execution.store.commands.preview_progress import REPORT_INTERVAL_S, PreviewProgress
 from execution.store.errors import StoreError
 
-T = TypeVar("T")
-
 
 class PreviewStopped(Exception):
     """The command was withdrawn, or another worker took it over, while its preview ran."""
 
 
-async def run_preview(leased: LeasedSaga, command_id: str, work: Awaitable[T]) -> T:
+async def run_preview[T](leased: LeasedSaga, command_id: str, work: Awaitable[T]) -> T:
     """Await work that only reads, and so may be stopped at any point. Raises PreviewStopped."""
     env = leased.env
     with tracking() as activity:

@@ -9,7 +9,7 @@ import asyncio
 import json
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from typing import Any
 
 from execution.core import nested
 from execution.core.attempt_evidence import landed_receipt
@@ -26,8 +26,6 @@ from execution.engine.finished_steps import look_up_finished_step
 from execution.engine.performer import Performer
 from execution.engine.scheduling.throttle import SystemPaused, Throttle
 from execution.ports import Clock, Ports
-
-_T = TypeVar("_T")
 
 
 def step_context(
@@ -188,7 +186,7 @@ class Observer:
             sighting=sighting,
         )
 
-    async def read(self, system: str, tenant: str, work: Callable[[], Awaitable[_T]]) -> _T | CannotTell:
+    async def read[T](self, system: str, tenant: str, work: Callable[[], Awaitable[T]]) -> T | CannotTell:
         """Run another kind of read within the system's rate limit."""
         if not await self._acquire_permit(system, tenant):
             return CannotTell(code="system_closed")

@@ -11,7 +11,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from _remit.progress import CeilingReached, NoProgress, progress_limit
@@ -47,7 +47,6 @@ from execution.engine.scheduling.slow_systems import Patience
 from execution.ports import Ports, Severity, SupportsProbe, Symptom
 from execution.store.errors import StoreUnavailable
 
-T = TypeVar("T")
 _LOG: Final = logging.getLogger("remit.performer")
 GRACE_S: Final = 1.0
 """How much longer than its own deadline an exchange may take before it is cut off here."""
@@ -63,11 +62,11 @@ class _AdapterError:
     was_silent: bool = False
 
 
-async def _call_with_deadline(what: str, work: Awaitable[T], deadline_s: float) -> T | _AdapterError | Unprepared:
+async def _call_with_deadline[T](what: str, work: Awaitable[T], deadline_s: float) -> T | _AdapterError | Unprepared:
     return await _call_adapter(what, work, timeout(deadline_s))
 
 
-async def _call_adapter(
+async def _call_adapter[T](
     what: str, work: Awaitable[T], limit: AbstractAsyncContextManager[object]
 ) -> T | _AdapterError | Unprepared:
     try:
@@ -102,7 +101,7 @@ class Performer:
     ceiling_s: float = CEILING_S
     _patience: Patience = field(default_factory=Patience, init=False, repr=False, compare=False)
 
-    async def _call_while_progressing(
+    async def _call_while_progressing[T](
         self, what: str, work: Awaitable[T], context: StepContext | None = None
     ) -> T | _AdapterError | Unprepared:
         root_id = None if context is None else context.root_id
@@ -191,7 +190,7 @@ class Performer:
         """A check gate's findings."""
         return await self.read(gate.check(self.ports, context), context)
 
-    async def read(self, work: Awaitable[T], context: StepContext | None = None) -> T | CannotTell:
+    async def read[T](self, work: Awaitable[T], context: StepContext | None = None) -> T | CannotTell:
         """Run a read that precedes the fence."""
         found = await self._call_while_progressing("check", work, context)
         if isinstance(found, Unprepared) and found.code == TOO_LARGE:

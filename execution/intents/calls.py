@@ -17,7 +17,7 @@ import hashlib
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 from uuid import UUID
 
 from _remit.error_codes import ErrorCode
@@ -64,7 +64,6 @@ from execution.intents.redaction import REDACTED, contains_secret, redact, secre
 from execution.intents.user_code import UserCodeError, call_user_code, catch_user_errors, is_running
 from execution.ports import Ports
 
-T = TypeVar("T")
 LAG_S: Final = 5.0
 """How long a write may stay invisible to its lookup, unless the step declares `lag_s`."""
 AnyContext = Context[Any, Any]
@@ -572,13 +571,13 @@ def _shows_switch(finding: tuple[CheckFinding, ...] | Receipt) -> bool:
     return any(each.code == CONTEXT_SWITCHED for each in finding)
 
 
-def _sanitize_outcome(outcome: T, secrets: Sequence[str], fallback_id: str) -> T:
+def _sanitize_outcome[T](outcome: T, secrets: Sequence[str], fallback_id: str) -> T:
     # Redaction comes first, because a secret that was cut in two would no longer be recognized.
     redacted = redact(outcome, secrets, fallback_id)
     return truncate_outcome(redacted, secrets)
 
 
-def _seal_if_erasable(outcome: T, context: command.StepContext) -> T:
+def _seal_if_erasable[T](outcome: T, context: command.StepContext) -> T:
     """Keep a result's values out of the journal if the command is erasable."""
     if reported_progress(outcome):
         # A batch's result has only counts, and sealing it would make a saga load one document for each batch.

@@ -6,7 +6,7 @@ import json
 import re
 from collections.abc import Collection
 from dataclasses import replace
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from execution.core.calls.media import MEDIA_BYTES_MAX, Block, ToolOutput, join_media, split_media
 from execution.core.calls.refusals import ATTACHMENT_MASK
@@ -14,7 +14,6 @@ from execution.core.outcomes import ExplainedOutcome
 from execution.intents.redaction import contains_secret, mask_secrets, without_credentials
 from execution.ports.reads import RESULT_BYTES_MAX
 
-T = TypeVar("T")
 MESSAGE_CHARS_MAX: Final = 1_000
 OUTPUT_BYTES_MAX: Final = 64 * 1024
 _DEPTH_MAX: Final = 64
@@ -35,7 +34,7 @@ def safe_code(code: object, secrets: Collection[str]) -> str:
     return text.lower() if re.fullmatch(r"[\w.-]{1,64}", text, re.ASCII) and not contains_secret(text, secrets) else ""
 
 
-def truncate_outcome(outcome: T, secrets: Collection[str]) -> T:
+def truncate_outcome[T](outcome: T, secrets: Collection[str]) -> T:
     """Make the message and the output of a write's or lookup's outcome safe to store."""
     found: Any = outcome
     if isinstance(found, ExplainedOutcome) and (found.message or found.system_code):

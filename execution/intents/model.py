@@ -10,7 +10,7 @@ from copy import deepcopy
 from dataclasses import KW_ONLY, dataclass, field, replace
 from enum import StrEnum
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeVar, get_args
+from typing import TYPE_CHECKING, Any, Final, Literal, get_args
 
 from pydantic import BaseModel, GetCoreSchemaHandler
 
@@ -25,8 +25,6 @@ from execution.core.retry import RetryPolicy
 if TYPE_CHECKING:
     from execution.ports.artifacts import Artifacts
 
-ArgsT = TypeVar("ArgsT")
-ClientT = TypeVar("ClientT")
 RESULT_BYTES_MAX: Final = 16_384
 _LONE_SURROGATE: Final = re.compile(r"[\ud800-\udfff]")
 KEY_LIFETIME_S: Final = 23 * 3_600.0
@@ -194,7 +192,7 @@ def _no_loops(step: str) -> list[Result]:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Context(Generic[ArgsT, ClientT]):
+class Context[ArgsT, ClientT]:
     """The argument of every action, lookup and check. Annotate it as `Context[YourArguments, YourClient]`.
 
     Attributes:

@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache, lru_cache
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 from urllib.parse import quote, quote_plus, unquote, unquote_plus
 from weakref import WeakKeyDictionary
 
@@ -31,7 +31,6 @@ from execution.secrets.credentials import (
     mask_new_text,
 )
 
-T = TypeVar("T")
 REDACTED: Final = "code_redacted"
 _LOG: Final = logging.getLogger("remit.intents")
 _SECRET_LENGTH_MIN: Final = 8  # a shorter one occurs in ordinary values by chance
@@ -112,7 +111,7 @@ def masks_in(value: object) -> list[str]:
     return re.findall("|".join(map(re.escape, MASKS)), _as_text(value))
 
 
-def without_credentials(value: T, secrets: Collection[str]) -> T:
+def without_credentials[T](value: T, secrets: Collection[str]) -> T:
     """Mask the credentials in a JSON value that are recognized by their form, if the tool does that."""
     if not isinstance(secrets, _SecretsAndPatterns):
         return value
@@ -196,7 +195,7 @@ def _secret_encodings(secret: str) -> Iterator[str]:
                 yield encode(raw)[first : len(raw) * 4 // 3].decode()
 
 
-def safe_fields(fields: Mapping[str, T], secrets: Collection[str]) -> dict[str, T]:
+def safe_fields[T](fields: Mapping[str, T], secrets: Collection[str]) -> dict[str, T]:
     """Return the result fields that contain no secret, with credentials masked."""
     masked = without_credentials(dict(fields), secrets)
     kept = {name: value for name, value in masked.items() if not _contains_known_secret([name, value], secrets)}
@@ -206,7 +205,7 @@ def safe_fields(fields: Mapping[str, T], secrets: Collection[str]) -> dict[str, 
     return kept
 
 
-def redact(outcome: T, secrets: Collection[str], fallback_id: str) -> T:
+def redact[T](outcome: T, secrets: Collection[str], fallback_id: str) -> T:
     """Remove secrets from a receipt, or from the outcome of a write or lookup. The kind of outcome never changes."""
     if not secrets and not isinstance(secrets, _SecretsAndPatterns):
         return outcome

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Final
 
 from capabilities import base64url
 from capabilities.keys import OperatorPublicKey, _is_valid_signature
@@ -82,7 +82,7 @@ def intent_of(definition_name: str) -> str:
     return _BUILT_IN_INTENTS.get(definition_name, definition_name.lower())
 
 
-Approvers: TypeAlias = Mapping[str, Approver]
+type Approvers = Mapping[str, Approver]
 """Keyed by `operator:NAME`."""
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from capabilities.access_limits import NO_LIMITS, AccessLimits, common_names
@@ -23,7 +23,7 @@ OUTSIDE_ACCESS: Final = ErrorCode.OUTSIDE_ACCESS
 TABLES_FACT: Final = "tables"
 TABLES_PARAMETER: Final = "tables"
 """Among a command's parameters, the tables that its token may change, for each system with such a limit."""
-LimitsSource: TypeAlias = Callable[[Command], Awaitable[AccessLimits]]
+type LimitsSource = Callable[[Command], Awaitable[AccessLimits]]
 """Returns the current limits of the person who is responsible for a command."""
 _NO_WORKAROUND: Final = "Tell the user, and do not look for a workaround."
 

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import Any, Protocol, TypeVar
-
-T = TypeVar("T")
+from typing import Any, Protocol
 
 
 class JournalReader(Protocol):
     """Runs a function of a store connection on one snapshot."""
 
-    def read(self, work: Callable[[Any], T], /) -> Awaitable[T]: ...
+    def read[T](self, work: Callable[[Any], T], /) -> Awaitable[T]: ...
 
 
 class JournalCipher(Protocol):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from sqlalchemy import URL, Column, Connection, MetaData, PrimaryKeyConstraint, String, Table, inspect, select, text
 from sqlalchemy.exc import DatabaseError
@@ -33,7 +33,6 @@ from execution.store.incarnation import is_lost
 from execution.store.sql.driver_errors import not_writable_error, to_store_error, unwritable_file
 from execution.store.writer import Store
 
-T = TypeVar("T")
 REVISIONS: Final = tuple(f"{number:04}" for number in range(1, 26))
 """All migrations, oldest first. A test compares them with the files. Each release must add one, even an empty one."""
 HEAD: Final = REVISIONS[-1]
@@ -161,7 +160,7 @@ def is_used(conn: Connection) -> bool:
     return any(conn.scalar(select(1).select_from(schema.METADATA.tables[name]).limit(1)) for name in names)
 
 
-async def read_without_migrating(target: str | Path, work: Callable[[Connection], T]) -> T | None:
+async def read_without_migrating[T](target: str | Path, work: Callable[[Connection], T]) -> T | None:
     """Run the read-only `work` on a journal of any schema version, without migrating it.
 
     Return None if there is no journal. Raises StoreUnusable or StoreUnavailable.

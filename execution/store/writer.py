@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
-from typing import Any, TypeVar
+from typing import Any
 
 from sqlalchemy import Connection, Engine
 from sqlalchemy.ext.asyncio import AsyncEngine
@@ -19,8 +19,6 @@ from execution.store.batches.executors import Executor, ThreadExecutor
 from execution.store.batches.jobs import StoreJob
 from execution.store.batches.outage_log import OutageLog
 from execution.store.batches.readers import ReaderPool
-
-T = TypeVar("T")
 
 
 class Store:
@@ -43,7 +41,7 @@ class Store:
         """
         return self._submit(unit, reading=False)
 
-    def transact(self, work: Callable[[Connection], T], *, locks: Collection[str] | None = None) -> Awaitable[T]:
+    def transact[T](self, work: Callable[[Connection], T], *, locks: Collection[str] | None = None) -> Awaitable[T]:
         """Run the function in the writer's transaction, and return its value once committed.
 
         An exception rolls back its writes and is re-raised here. The function must not commit, and must be quick
@@ -54,15 +52,15 @@ class Store:
         """
         return self._submit(work, reading=False, locks=locks)
 
-    def hot(self, work: Callable[[Connection], T]) -> Awaitable[T]:
+    def hot[T](self, work: Callable[[Connection], T]) -> Awaitable[T]:
         """Read after every commit that has been acknowledged. On SQLite this uses the writer's thread."""
         return self._submit(work, reading=True)
 
-    async def read(self, work: Callable[[Connection], T]) -> T:
+    async def read[T](self, work: Callable[[Connection], T]) -> T:
         """Read in one snapshot on a separate connection, concurrently with the writer."""
         return await (self.hot(work) if self._reader is None else self._reader.read(work))
 
-    def read_for_fence(self, work: Callable[[Connection], T]) -> Awaitable[T]:
+    def read_for_fence[T](self, work: Callable[[Connection], T]) -> Awaitable[T]:
         """Like `hot`, but on PostgreSQL it does not queue behind a backlog of sagas being loaded."""
         return self.hot(work) if self._hot is self._executor else self.read(work)
 

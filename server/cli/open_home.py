@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from server.app import open_installation
 from server.configuration.loader import Config
 from server.runtime.installation import Installation
-
-T = TypeVar("T")
 
 
 class OpenHome:
@@ -22,7 +20,7 @@ class OpenHome:
         self._last_work: asyncio.Future[Callable[[Installation], Awaitable[Any]]]
         self._holder: asyncio.Task[Any]
 
-    def run_first(self, work: Callable[[Installation], Awaitable[T]]) -> T:
+    def run_first[T](self, work: Callable[[Installation], Awaitable[T]]) -> T:
         """Open the home, run `work`, and leave the home open. Raises what `open_installation` raises."""
 
         async def open_and_run() -> T:
@@ -37,7 +35,7 @@ class OpenHome:
 
         return self._runner.run(open_and_run())
 
-    def run_last(self, work: Callable[[Installation], Awaitable[T]]) -> T:
+    def run_last[T](self, work: Callable[[Installation], Awaitable[T]]) -> T:
         """Run `work`, and close the home."""
 
         async def run_and_close() -> T:
@@ -52,7 +50,7 @@ class OpenHome:
         """Close the home, if it is still open."""
         self._runner.close()
 
-    async def _hold(self, first_work: Callable[[Installation], Awaitable[T]], result: asyncio.Future[T]) -> Any:
+    async def _hold[T](self, first_work: Callable[[Installation], Awaitable[T]], result: asyncio.Future[T]) -> Any:
         async with open_installation(self._config) as at:
             result.set_result(await first_work(at))
             last_work = await self._last_work

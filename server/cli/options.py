@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from contextvars import ContextVar
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from server.operations.access.signing import ActingOperator
     from server.runtime.installation import Installation
 
-T = TypeVar("T")
 
 _open_home: Final[ContextVar[OpenHome | None]] = ContextVar("open_home", default=None)
 
@@ -51,7 +50,7 @@ OperatorOption = Annotated[
 ]
 
 
-def with_installation(
+def with_installation[T](
     home: Path | None, work: Callable[[Installation], Awaitable[T]], *, urgent: bool = False, plain_logs: bool = False
 ) -> T:
     """Run `work` with the home's journal open. Does not import MCP or read credentials.
@@ -76,7 +75,7 @@ def with_installation(
 
 
 @contextmanager
-def keeping_home_open(home: Path | None, work: Callable[[Installation], Awaitable[T]]) -> Iterator[T]:
+def keeping_home_open[T](home: Path | None, work: Callable[[Installation], Awaitable[T]]) -> Iterator[T]:
     """Yield the result of `work`, and keep the home open for the next `with_installation` in the block.
 
     A home that only urgent commands can open is closed again, so that the next one decides whether to report that.

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
 from urllib.parse import urlsplit
 
 from server.configuration.listeners import HttpSection, TokenEndpointSection
 from server.configuration.settings import Settings
-
-Listener = TypeVar("Listener", HttpSection, TokenEndpointSection)
 
 
 def with_connectors(settings: Settings) -> Settings:
@@ -43,6 +40,8 @@ def _with_team_url(settings: Settings) -> Settings:
     return settings.model_copy(update=sections)
 
 
-def _with_public_url(section: Listener, origin: str, path: str) -> Listener:
+def _with_public_url[Listener: (HttpSection, TokenEndpointSection)](
+    section: Listener, origin: str, path: str
+) -> Listener:
     hosts = (*section.allowed_hosts, urlsplit(origin).netloc)
     return section.model_copy(update={"public_url": section.public_url or origin + path, "allowed_hosts": hosts})

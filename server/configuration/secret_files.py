@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, TypeAlias
+from typing import Final
 
 from _remit import files
 from capabilities.keyfile import SCRIPT_START, is_script
@@ -26,7 +26,7 @@ from server.configuration.loader import (
     load_settings_as_written,
 )
 
-Setting: TypeAlias = tuple[str, ...]
+type Setting = tuple[str, ...]
 """A key or a table of remit.toml, such as `("intent", "github", "token_file")`."""
 
 _FILE_VARIABLES: Final = (DATABASE_URL_FILE_VARIABLE, TOKEN_FILE_VARIABLE)

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
-_Result = TypeVar("_Result")
 _Receive = Callable[[], Awaitable[Mapping[str, Any]]]
 
 
-async def unless_disconnected(receive: _Receive, work: Coroutine[Any, Any, _Result]) -> _Result | None:
+async def unless_disconnected[Result](receive: _Receive, work: Coroutine[Any, Any, Result]) -> Result | None:
     """Return the work's result, or cancel it and return None. The request's body must have been read."""
     working = asyncio.create_task(work)
     leaving = asyncio.create_task(_disconnect(receive))

@@ -99,7 +99,7 @@ class _ServerWithoutSignals(uvicorn.Server):
         self._exiting = asyncio.Event()
 
     @contextlib.contextmanager
-    def capture_signals(self) -> Generator[None, None, None]:
+    def capture_signals(self) -> Generator[None]:
         yield
 
     async def main_loop(self) -> None:

@@ -250,7 +250,7 @@ class McpRequestGuard:
         return self._published and self._published.for_host(request.headers["host"])
 
     @contextmanager
-    def _concurrency_slot(self, agent: str) -> Generator[None, None, None]:
+    def _concurrency_slot(self, agent: str) -> Generator[None]:
         """Hold one of the agent's concurrency slots, so that it cannot starve others."""
         if not self._places.take(agent):
             raise _busy_error()
@@ -301,7 +301,7 @@ class McpRequestGuard:
     @asynccontextmanager
     async def _body_within_memory_budget(
         self, request: Request, bytes_max: int, within_s: float
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """The whole body. Its bytes count as held until the block ends."""
         declared = request.headers.get("content-length")
         if declared is not None and int(declared) > bytes_max:

@@ -18,7 +18,7 @@ from concurrent.futures import Future
 from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import anyio
 from anyio.streams.memory import MemoryObjectReceiveStream, MemoryObjectSendStream
@@ -35,7 +35,6 @@ _CHUNK_BYTES: Final = 65_536
 
 log = logging.getLogger("remit.mcp")
 
-T = TypeVar("T")
 Incoming = SessionMessage | Exception
 
 
@@ -137,7 +136,7 @@ async def _write_messages(from_server: MemoryObjectReceiveStream[SessionMessage]
             await out(message.message.model_dump_json(by_alias=True, exclude_unset=True))
 
 
-async def read_lines(descriptor: int, bytes_max: int = MESSAGE_BYTES_MAX) -> AsyncGenerator[bytes, None]:
+async def read_lines(descriptor: int, bytes_max: int = MESSAGE_BYTES_MAX) -> AsyncGenerator[bytes]:
     """Lines of a pipe, each at most `bytes_max` long. Cancellable, unlike a thread that reads. Raises LineTooLong."""
     reader = asyncio.StreamReader(limit=bytes_max)
     async with _feed_reader(descriptor, reader):
@@ -153,7 +152,7 @@ async def read_lines(descriptor: int, bytes_max: int = MESSAGE_BYTES_MAX) -> Asy
 
 
 @asynccontextmanager
-async def _feed_reader(descriptor: int, reader: asyncio.StreamReader) -> AsyncGenerator[None, None]:
+async def _feed_reader(descriptor: int, reader: asyncio.StreamReader) -> AsyncGenerator[None]:
     """Feed the reader from the event loop, or from a thread for what it cannot poll: files and Windows pipes."""
     mode = os.fstat(descriptor).st_mode
     if platform.POSIX and (stat.S_ISFIFO(mode) or stat.S_ISSOCK(mode) or os.isatty(descriptor)):
@@ -179,7 +178,7 @@ async def _copy_to_reader(descriptor: int, reader: asyncio.StreamReader) -> None
     reader.feed_eof()
 
 
-async def _in_daemon_thread(call: Callable[[], T]) -> T:
+async def _in_daemon_thread[T](call: Callable[[], T]) -> T:
     """Run blocking I/O. Unlike with `asyncio.to_thread`, a call that never returns does not prevent exit."""
     result: Future[T] = Future()
     result.set_running_or_notify_cancel()

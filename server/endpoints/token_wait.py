@@ -7,7 +7,7 @@ import shutil
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from mcp_types import CallToolResult
 
@@ -16,7 +16,6 @@ from capabilities.errors import CredentialError, KeyFileError
 from capabilities.keyfile import read_token_file
 from server.gateway.errors import GatewayRefused, standard_refusal
 
-_Result = TypeVar("_Result")
 RENEWAL_S_MAX: Final = 10.0
 """How long a call waits for `remit up` to replace a token."""
 _POLL_S: Final = 0.1
@@ -34,7 +33,7 @@ class TokenWait:
         self._file = file
         self._not_replaced: str | None = None
 
-    async def call(self, send: Callable[[], Awaitable[_Result]]) -> _Result:
+    async def call[Result](self, send: Callable[[], Awaitable[Result]]) -> Result:
         """Make a call, and again if its token had expired and was then replaced. Raises GatewayRefused."""
         token = self.current()
         result = await send()

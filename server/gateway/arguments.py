@@ -13,7 +13,7 @@ import re
 import unicodedata
 from collections.abc import Mapping, Sized
 from functools import cache
-from typing import Annotated, Any, Final, Literal, TypeVar
+from typing import Annotated, Any, Final, Literal
 
 from pydantic import (
     AfterValidator,
@@ -531,10 +531,7 @@ class QueryCommandStatus(StrictArguments):
     tag: Reference | None = Field(default=None, description="List the posts that have the tag with this name or ID.")
 
 
-A = TypeVar("A", bound=StrictArguments)
-
-
-def parse_arguments(model: type[A], given: Mapping[str, Any], *, is_proposal: bool = False) -> A:
+def parse_arguments[A: StrictArguments](model: type[A], given: Mapping[str, Any], *, is_proposal: bool = False) -> A:
     """Normalize and validate the arguments of a call. Raises GatewayRefused."""
     arguments = normalize_arguments(model, given)
     check_nesting(arguments)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from capabilities.details import GrantAction, grant_action_named
 from execution import catalog
@@ -24,8 +24,6 @@ from server.gateway.requests import ProposalCall, ToolRequest
 from server.gateway.texts.instructions import GENERAL_INSTRUCTIONS, INSTRUCTIONS, SERVICES_TOO
 from server.gateway.texts.tool_texts import PROPOSE, PROVISION, ToolText, publish_schema
 
-A = TypeVar("A", ProposePublish, ProposeProvisioning)
-
 
 @dataclass(frozen=True, slots=True)
 class ProposeTool:
@@ -39,7 +37,9 @@ class ProposeTool:
     editing: Editing = field(default_factory=Editing, kw_only=True)
 
 
-def _built_in_tool(text: ToolText, model: type[A], proposal: Callable[[A], Proposal]) -> ProposeTool:
+def _built_in_tool[A: (ProposePublish, ProposeProvisioning)](
+    text: ToolText, model: type[A], proposal: Callable[[A], Proposal]
+) -> ProposeTool:
     def build_proposal_call(given: Mapping[str, Any]) -> ProposalCall:
         arguments = parse_arguments(model, given, is_proposal=True)
         return ProposalCall(proposal(arguments), arguments.wait_seconds, arguments.preview)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from execution.core.plans.references import Reference
 from execution.proposal import Proposal
@@ -49,4 +49,4 @@ class UndoCall:
     rows: tuple[str, ...] = ()
 
 
-ToolRequest: TypeAlias = ProposalCall | PlanCall | UndoCall
+type ToolRequest = ProposalCall | PlanCall | UndoCall

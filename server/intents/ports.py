@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Final, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Final, Protocol, cast
 
 from _remit.error_codes import ErrorCode
 from adapters.http.oauth import AccessTokens
@@ -44,8 +44,6 @@ if TYPE_CHECKING:
     from adapters.web.page_status import PageStatusChecker
     from adapters.wordpress import WordPressSite
 
-A = TypeVar("A")
-Sql = TypeVar("Sql", "SqlPublications", "SqlMonitoring", "SqlServices")
 
 BY_HASH: Final = "artifact://sha256/"
 
@@ -107,7 +105,7 @@ def build_adapters(at: Installation, *, requires_scripts: bool = False) -> Exter
     config, settings, notify = at.config, at.config.settings, at.config.settings.notify
     building = config if requires_scripts else with_stand_ins(config)
 
-    def with_secret_rotation(build: Callable[[], A], *secrets: SecretReader) -> A:
+    def with_secret_rotation[A](build: Callable[[], A], *secrets: SecretReader) -> A:
         return rotating_adapter(build, config.proxy_password, *secrets)
 
     sites = {
@@ -333,7 +331,7 @@ def _create_table(config: Config, section: str, table: SqlPublications | SqlMoni
         raise ConfigError(where, f"the tables could not be created: {code}", advice_for_code(code, section)) from None
 
 
-def _sql_adapter(
+def _sql_adapter[Sql: ("SqlPublications", "SqlMonitoring", "SqlServices")](
     config: Config, section: str, url: ConfigSecret, made: Callable[..., Sql], bounds: Bounds | None
 ) -> Sql:
     """Build a SQL adapter. Raises ConfigError if the URL is invalid."""

@@ -16,7 +16,7 @@ import logging
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, Generic, TypeVar, cast
+from typing import Any, Final, cast
 
 from execution.intents.clients import SecretPending
 from execution.intents.model import Unavailable
@@ -24,7 +24,6 @@ from server.configuration.loader import ConfigError, ConfigSecret, SecretScriptE
 from server.intents.scripted_secrets import as_unavailable
 from server.observability.logs import hide_in_logs
 
-A = TypeVar("A")
 SecretReader = Callable[[], ConfigSecret | None]
 RETIRED_MAX: Final = 4
 """Replaced adapters stay open for this many rotations, so that their requests can finish."""
@@ -33,7 +32,7 @@ _REQUIRE_SECRETS: Final = "_require_secrets"
 log = logging.getLogger("remit.server")
 
 
-def rotating_adapter(build: Callable[[], A], *readers: SecretReader) -> A:
+def rotating_adapter[A](build: Callable[[], A], *readers: SecretReader) -> A:
     """Return the adapter that `build` makes, rebuilt whenever one of the secrets changes. Raises ConfigError."""
     rotation = _AdapterRotation(build, readers)
     return cast(A, _Forwarder(rotation.current, rotation.require_secrets, aclose=rotation.aclose))
@@ -45,7 +44,7 @@ def sub_adapter(adapter: object, attribute: str) -> Any:
     return _Forwarder(partial(getattr, adapter, attribute), require_secrets)
 
 
-class _AdapterRotation(Generic[A]):
+class _AdapterRotation[A]:
     def __init__(self, build: Callable[[], A], readers: tuple[SecretReader, ...]) -> None:
         self._build, self._readers = build, readers
         self._secrets: tuple[ConfigSecret, ...] | None = None

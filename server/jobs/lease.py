@@ -5,21 +5,20 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from execution.store.connection import Connection
 from execution.store.errors import StoreError, StoreUnavailable
 from server.jobs import schedule
 from server.runtime.installation import Installation
 
-T = TypeVar("T")
 LEASE_MS: Final = 30_000
 RENEW_S: Final = 10.0
 RELEASE_S: Final = 2.0
 """How long a stopping process tries to hand the lease back."""
 
 
-async def while_leased(at: Installation, activity: str, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+async def while_leased[T](at: Installation, activity: str, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
     """Run the work under the activity's lease. Raises StoreUnavailable if another process has or takes the lease.
 
     A paused holder can briefly overlap with its successor, so the work must be safe even then.

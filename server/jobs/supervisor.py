@@ -5,14 +5,14 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from execution.store.batches.outage_log import OutageLog
 from execution.store.errors import StoreUnavailable
 
 AGAIN_S: Final = 60.0
 """Delay before a failed job is restarted."""
-Duty: TypeAlias = Callable[[], Coroutine[Any, Any, None]]
+type Duty = Callable[[], Coroutine[Any, Any, None]]
 """A background job that runs until cancelled."""
 
 log = logging.getLogger("remit.server")

@@ -97,7 +97,7 @@ class PostRow:
     date_gmt: str
 
     @classmethod
-    def read(cls, columns: list[str]) -> "PostRow":
+    def read(cls, columns: list[str]) -> PostRow:
         post_id, status, slug, title, content, author, modified_gmt, date_gmt = columns
         return cls(
             post_id=int(post_id),
@@ -122,7 +122,7 @@ class ImageRow:
     processed: bool
 
     @classmethod
-    def read(cls, columns: list[str], uploads: Path) -> "ImageRow":
+    def read(cls, columns: list[str], uploads: Path) -> ImageRow:
         media_id, slug, file, alt, processed = columns
         path = uploads / _unhex(file)
         stored = path.is_file() and hashlib.sha256(path.read_bytes()).hexdigest()

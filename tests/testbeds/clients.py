@@ -41,20 +41,20 @@ def node_program() -> str:
     return os.path.realpath(shutil.which("node"))
 
 
-def conformance(url: str, revision: str, expected: Path, results: Path) -> "subprocess.CompletedProcess[str]":
+def conformance(url: str, revision: str, expected: Path, results: Path) -> subprocess.CompletedProcess[str]:
     """Run the conformance suite's scenarios of a revision against a server."""
     suite = cache() / "node" / "node_modules" / "@modelcontextprotocol" / "conformance" / "dist" / "index.js"
     words = ["server", "--url", url, "--requirements", revision, "--expected-failures", str(expected)]
     return _run(["node", str(suite), *words, "--output-dir", str(results)])
 
 
-def inspector(*words: str, environment: Mapping[str, str] | None = None) -> "subprocess.CompletedProcess[str]":
+def inspector(*words: str, environment: Mapping[str, str] | None = None) -> subprocess.CompletedProcess[str]:
     """Run the Inspector's command line."""
     script = cache() / "node" / "node_modules" / ".bin" / "mcp-inspector"
     return _run(["node", str(script), "--cli", *words], environment)
 
 
-def _run(words: Sequence[str], environment: Mapping[str, str] | None = None) -> "subprocess.CompletedProcess[str]":
+def _run(words: Sequence[str], environment: Mapping[str, str] | None = None) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         words, capture_output=True, text=True, timeout=RUN_MAX_S, stdin=subprocess.DEVNULL, env=environment
     )

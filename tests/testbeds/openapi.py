@@ -20,7 +20,7 @@ class Contract:
     document: Mapping[str, Any]
 
     @classmethod
-    def of(cls, name: str) -> "Contract":
+    def of(cls, name: str) -> Contract:
         """The document of that name beside this file."""
         return cls(json.loads(Path(__file__).with_name(name).read_text()))
 

@@ -3,23 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from adapters.database.connection.errors import Errors, Obstacle, translate
 from adapters.database.settings import Settings
 from remit import LoginBackoff, Unavailable
 
 _SETUP: Final = "`remit wrap NAME --database URL`"
-_Connection = TypeVar("_Connection")
 
 
-def guarded_login(
-    connect: Callable[[], Awaitable[_Connection]],
+def guarded_login[Connection](
+    connect: Callable[[], Awaitable[Connection]],
     settings: Settings,
     *,
     is_writer: bool,
     strongest_url: Callable[[Settings], Awaitable[str | None]] | None = None,
-) -> Callable[[], Awaitable[_Connection]]:
+) -> Callable[[], Awaitable[Connection]]:
     """Return a `connect` that raises Unavailable. Open connections stay usable while it backs off.
 
     If the URL names no TLS mode, the first login has the result of `strongest_url` remembered.
@@ -43,7 +42,7 @@ def guarded_login(
         if url is not None and settings.can_learn_protection:  # another login may have been faster
             settings.remember_protection(url)
 
-    async def connect_across_rotation() -> _Connection:
+    async def connect_across_rotation() -> Connection:
         tried = password.get() if password else ""
         try:
             return await connect()
@@ -53,7 +52,7 @@ def guarded_login(
                 raise
         return await connect()
 
-    async def log_in() -> _Connection:
+    async def log_in() -> Connection:
         backoff.raise_if_waiting()
         try:
             await learn_protection()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from abc import abstractmethod
 from collections.abc import Callable, Coroutine
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from weakref import WeakKeyDictionary
 
 from adapters.database.connection.client import Database
@@ -16,7 +16,6 @@ _PROBE_TIMEOUT_S: Final = 3.0
 _CANCEL_INTERVAL_S: Final = 0.2
 _PAUSE_AFTER_TIMEOUT_S: Final = 30.0
 _NEXT_PROBE_AT: Final = WeakKeyDictionary[Database, float]()
-_Found = TypeVar("_Found")
 
 
 class ReplicaLag(Part):
@@ -36,7 +35,7 @@ async def replica_lag_s(client: Database) -> float | None:
     return max(await ReplicaLag.of(client.settings.kind)().lags_s(client), default=None)
 
 
-async def probe(server: Database | None, read: Callable[[Database], Coroutine[Any, Any, _Found]]) -> _Found | None:
+async def probe[Found](server: Database | None, read: Callable[[Database], Coroutine[Any, Any, Found]]) -> Found | None:
     """Return what `read` finds, or None if it fails. A server that does not respond is left alone for a while."""
     clock = asyncio.get_running_loop().time
     if server is None or clock() < _NEXT_PROBE_AT.get(server, 0):

@@ -16,13 +16,10 @@ import asyncio
 import types
 from collections.abc import Callable, Coroutine, Generator, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from adapters.database.connection.session import Request, Row, Rows, Session, Statement
 from remit import Rejected
-
-_T = TypeVar("_T")
-_Key = TypeVar("_Key")
 
 
 async def ask(session: Session, sql: str, parameters: Sequence[Any] | None = None) -> Rows:
@@ -49,9 +46,9 @@ async def results_of(session: Session, request: Request) -> list[Rows]:
     return request.results
 
 
-async def together(
-    session: Session, coroutines: Iterable[Coroutine[Any, Any, _T]], *, is_isolated: bool = False
-) -> list[_T]:
+async def together[T](
+    session: Session, coroutines: Iterable[Coroutine[Any, Any, T]], *, is_isolated: bool = False
+) -> list[T]:
     """Return the results of the coroutines in their order. With `is_isolated`, no failed query aborts the transaction.
 
     Raises the Rejected of the first coroutine that has one, as a loop would. Any other error is raised at once, and so
@@ -72,12 +69,14 @@ async def together(
     return [branch.result for branch in branches]
 
 
-async def together_by_key(session: Session, coroutines: Mapping[_Key, Coroutine[Any, Any, _T]]) -> dict[_Key, _T]:
+async def together_by_key[Key, T](session: Session, coroutines: Mapping[Key, Coroutine[Any, Any, T]]) -> dict[Key, T]:
     """Like `together`, with each result under its coroutine's key."""
     return dict(zip(coroutines, await together(session, coroutines.values()), strict=True))
 
 
-async def both(session: Session, first: Coroutine[Any, Any, _Key], second: Coroutine[Any, Any, _T]) -> tuple[_Key, _T]:
+async def both[Key, T](
+    session: Session, first: Coroutine[Any, Any, Key], second: Coroutine[Any, Any, T]
+) -> tuple[Key, T]:
     """Like `together` for two results of different types."""
     results: list[Any] = await together(session, [first, second])
     return results[0], results[1]
@@ -113,7 +112,7 @@ class _Wait:
     session: Session
     requests: Sequence[Request]
 
-    def __await__(self) -> Generator[_Wait, None, None]:
+    def __await__(self) -> Generator[_Wait]:
         yield self
 
 
@@ -154,7 +153,7 @@ class _Branch:
                 raise
 
     @types.coroutine
-    def _run(self, interruption: BaseException | None) -> Generator[Any, None, None]:
+    def _run(self, interruption: BaseException | None) -> Generator[Any]:
         """Do what `await` does, but keep a `_Wait` from reaching the event loop."""
         while True:
             try:

@@ -7,7 +7,7 @@ from abc import abstractmethod
 from collections.abc import Awaitable, Callable, Hashable, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import Final
 
 from adapters.database.connection.abandoned import Abandoned
 from adapters.database.connection.control import Transaction
@@ -23,7 +23,6 @@ _SERVER_TIMEOUT_MARGIN_S: Final = 1.0
 IDLE_WITH_LOCKS_S_MAX: Final = 80.0
 """How long the server waits for the next request while rows are locked, however long the whole write may take."""
 _SILENT: Final = "A connection to the database went silent, or a pooler had none free."
-_T = TypeVar("_T")
 
 
 class ServerSession(Session):
@@ -146,7 +145,7 @@ class ServerSession(Session):
             self.loss = Unavailable(cause=_SILENT)
             self._disconnect()
 
-    async def _open(self, send: Callable[[], Awaitable[_T]]) -> _T:
+    async def _open[T](self, send: Callable[[], Awaitable[T]]) -> T:
         """Make the first request. `send` must return as soon as the server has run the opening statements."""
         if self._failure:
             raise self._failure
@@ -163,7 +162,7 @@ class ServerSession(Session):
         self._is_open = True
         return response
 
-    async def _on_live_connection(self, send: Callable[[], Awaitable[_T]]) -> _T:
+    async def _on_live_connection[T](self, send: Callable[[], Awaitable[T]]) -> T:
         """Replace a connection that is dead, or whose server has become a standby."""
         if self.connection.is_reused:
             with suppress(*driver_errors(self.settings), OSError, Unavailable):  # TimeoutError is an OSError

@@ -176,13 +176,13 @@ class Session(Part):
 
     def stream(
         self, sql: str, parameters: Sequence[Any] | None = None
-    ) -> AbstractAsyncContextManager[AsyncGenerator[Row, None]]:
+    ) -> AbstractAsyncContextManager[AsyncGenerator[Row]]:
         """Like `run` for a statement that returns rows, in bounded memory. Run nothing else inside the block.
 
         Leaving the block before the last row can cancel the statement, which aborts the transaction.
         """
 
-        async def rows() -> AsyncGenerator[Row, None]:
+        async def rows() -> AsyncGenerator[Row]:
             async with self.stream_all([(sql, parameters)]) as source:
                 async for _, row in source:
                     yield row
@@ -191,10 +191,10 @@ class Session(Part):
 
     def stream_all(
         self, statements: Sequence[Statement]
-    ) -> AbstractAsyncContextManager[AsyncGenerator[tuple[int, Row], None]]:
+    ) -> AbstractAsyncContextManager[AsyncGenerator[tuple[int, Row]]]:
         """Like `stream` for several statements. Each row comes after the index of its statement."""
 
-        async def rows() -> AsyncGenerator[tuple[int, Row], None]:
+        async def rows() -> AsyncGenerator[tuple[int, Row]]:
             if not statements:
                 return
             with self.translating(*statements):
@@ -251,7 +251,7 @@ class Session(Part):
         """Append each statement's result as it arrives."""
 
     @abstractmethod
-    def _stream_all(self, statements: Sequence[Statement]) -> AsyncGenerator[tuple[int, Row], None]: ...
+    def _stream_all(self, statements: Sequence[Statement]) -> AsyncGenerator[tuple[int, Row]]: ...
 
     @abstractmethod
     async def _commit(self) -> None: ...

@@ -185,7 +185,7 @@ def _refuse_locks_and_output(text: Fragment) -> None:
         raise Rejected(ErrorCode.READ_ONLY, "A read cannot use INTO.")
 
 
-async def _rows(session: MysqlSession, sql: str, chars_max: int) -> AsyncGenerator[Row, None]:
+async def _rows(session: MysqlSession, sql: str, chars_max: int) -> AsyncGenerator[Row]:
     """Yield the column names and then the rows."""
     shown = partial(_shown, chars_max=chars_max)
     with session.translating(sql):

@@ -177,7 +177,7 @@ class MysqlSession(ServerSession):
         """Return the number and the message of each warning of the last statement."""
         return [(int(number), message) for _, number, message in (await self.run(SHOW_WARNINGS)).rows]
 
-    async def columns_and_rows(self, sql: str) -> AsyncGenerator[Row, None]:
+    async def columns_and_rows(self, sql: str) -> AsyncGenerator[Row]:
         """Run an agent's text in a request of its own. Yield the column names and then the rows, as they arrive."""
         await self._run_all([], [])
         with self._request():
@@ -195,7 +195,7 @@ class MysqlSession(ServerSession):
                     result = await _result(cursor)
                     results.append(result)
 
-    async def _stream_all(self, statements: Sequence[Statement]) -> AsyncGenerator[tuple[int, Row], None]:
+    async def _stream_all(self, statements: Sequence[Statement]) -> AsyncGenerator[tuple[int, Row]]:
         index = 0
         with self._request():
             async with aclosing(self._cursors(statements, SSCursor)) as cursors:
@@ -236,7 +236,7 @@ class MysqlSession(ServerSession):
         except UnicodeDecodeError:
             raise Rejected(ErrorCode.INVALID_VALUE, "The database returned text that is not valid UTF-8.") from None
 
-    async def _cursors(self, statements: Sequence[Statement], kind: type[Cursor]) -> AsyncGenerator[Cursor, None]:
+    async def _cursors(self, statements: Sequence[Statement], kind: type[Cursor]) -> AsyncGenerator[Cursor]:
         """Yield a cursor at each statement's result. The writer's transaction is aborted unless all are read."""
         unwanted = len(self._deferred)
         pending = [*self._deferred, *statements]

@@ -68,7 +68,7 @@ class Pipeline:
         type_ids = tuple(map(result.ftype, range(result.nfields)))
         return Rows(columns, rows, -1 if count is None else count, type_ids=type_ids)
 
-    async def rows(self) -> AsyncGenerator[Row, None]:
+    async def rows(self) -> AsyncGenerator[Row]:
         """Like `result`, but yield each row as it arrives."""
         self._libpq.set_single_row_mode()
         while (result := await self._next()) is not None and result.status == ExecStatus.SINGLE_TUPLE:

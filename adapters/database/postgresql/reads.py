@@ -118,7 +118,7 @@ async def _screened_columns(session: Session, sql: str) -> Rows:
 async def _whole_result(session: Session, sql: str, described: Rows, settings: Settings) -> Result:
     """Stream the rows, because the server would compute all those of a FETCH before it sends the first."""
 
-    async def source() -> AsyncGenerator[Row, None]:
+    async def source() -> AsyncGenerator[Row]:
         async with session.stream(_whole_query(sql, described.type_ids)) as stream:
             async for row in stream:
                 if row[0] != "t":

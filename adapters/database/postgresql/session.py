@@ -203,7 +203,7 @@ class PostgresqlSession(ServerSession):
             results.append(result)
         await self._pipeline.end_group()
 
-    async def _stream_all(self, statements: Sequence[Statement]) -> AsyncGenerator[tuple[int, Row], None]:
+    async def _stream_all(self, statements: Sequence[Statement]) -> AsyncGenerator[tuple[int, Row]]:
         await self._send(statements)
         for index in range(len(statements)):
             async with aclosing(self._pipeline.rows()) as rows:

@@ -18,7 +18,7 @@ DATABASE_WARNED: Final = "The database warned: "
 Result = dict[str, Any]
 
 
-async def bounded_result(source: AsyncGenerator[Row, None], settings: Settings) -> Result:
+async def bounded_result(source: AsyncGenerator[Row], settings: Settings) -> Result:
     """Return the first rows of a source that yields the column names and then the rows. Say if there are more."""
     async with aclosing(source) as rows:
         return await _first_rows(await anext(rows), rows, settings.read_rows_max)
@@ -39,12 +39,12 @@ def binary_text(value: bytes, chars_max: int = VALUE_CHARS_MAX) -> str:
     return f"X'{value[:chars_max].hex().upper()}'"
 
 
-async def _rows_of(found: Rows) -> AsyncGenerator[Row, None]:
+async def _rows_of(found: Rows) -> AsyncGenerator[Row]:
     for row in (found.columns, *found.rows):
         yield row
 
 
-async def _first_rows(columns: Row, rows: AsyncGenerator[Row, None], rows_max: int) -> dict[str, Any]:
+async def _first_rows(columns: Row, rows: AsyncGenerator[Row], rows_max: int) -> dict[str, Any]:
     kept: list[list[str | None]] = []
     room = RESULT_BYTES_MAX - json_size(columns)
     notes = {}

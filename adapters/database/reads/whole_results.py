@@ -30,7 +30,7 @@ class ValueKind(Enum):
     ANY = auto()
 
 
-async def whole_rows(source: AsyncGenerator[Row, None]) -> list[Row]:
+async def whole_rows(source: AsyncGenerator[Row]) -> list[Row]:
     """Return all the rows. Raises Rejected at the first one that is beyond a limit."""
     rows: list[Row] = []
     size = 0

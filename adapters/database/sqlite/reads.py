@@ -59,7 +59,7 @@ class SqliteReader(Reader):
         return result | {"rows": rows}
 
 
-async def _rows(session: Session, sql: str, row_factory: Callable[[object, Row], Row]) -> AsyncGenerator[Row, None]:
+async def _rows(session: Session, sql: str, row_factory: Callable[[object, Row], Row]) -> AsyncGenerator[Row]:
     """Yield the column names and then the rows. Values are cut as they are read, so a batch of rows stays small."""
     assert isinstance(session, SqliteSession)
     session.driver.row_factory = row_factory  # type: ignore[assignment]  # sqlite3 takes any callable

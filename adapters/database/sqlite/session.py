@@ -186,7 +186,7 @@ class SqliteSession(Session):
             columns = tuple(column[0] for column in cursor.description or ())
             results.append(Rows(columns, rows, len(rows) if columns else cursor.rowcount))
 
-    async def _stream_all(self, statements: Sequence[Statement]) -> AsyncGenerator[tuple[int, Row], None]:
+    async def _stream_all(self, statements: Sequence[Statement]) -> AsyncGenerator[tuple[int, Row]]:
         for index, statement in enumerate(statements):
             cursor = await self.cursor(*with_parameters(statement))
             while batch := await cursor.fetchmany(_BATCH_ROWS):

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from adapters.database.connection.rounds import both, together
 from adapters.database.connection.session import Session
@@ -45,7 +45,6 @@ from adapters.database.write.verification import (
 from remit import ErrorCode, Rejected
 
 Steps = list[list[RowChange]]
-_T = TypeVar("_T")
 
 
 def writer_source(session: Session, found: Forecast) -> RowSource:
@@ -53,12 +52,12 @@ def writer_source(session: Session, found: Forecast) -> RowSource:
     return RowSource(session, found.catalog, sees_hidden=True, locks=True, budget=Budget(chars=2 * LISTED_CHARS_MAX))
 
 
-async def run(
+async def run[T](
     source: RowSource,
     found: Forecast,
     baseline: Baseline,
-    read_outcome: Callable[[Steps], Coroutine[Any, Any, _T]],
-) -> tuple[Steps, _T]:
+    read_outcome: Callable[[Steps], Coroutine[Any, Any, T]],
+) -> tuple[Steps, T]:
     """Run the statements without committing, and return the changes of each that is listed. Raises Rejected.
 
     `read_outcome` shares the round trip of the last checks, and its result is returned too.

@@ -4,18 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from typing import TypeVar
 
 from adapters.kubernetes.connection.client import PARALLEL_READS_MAX
 
-_Item = TypeVar("_Item")
-_Result = TypeVar("_Result")
 
-
-async def in_parallel(read: Callable[[_Item], Awaitable[_Result]], items: Sequence[_Item]) -> list[_Result]:
+async def in_parallel[Item, Result](read: Callable[[Item], Awaitable[Result]], items: Sequence[Item]) -> list[Result]:
     """Read each item, a few at a time. The first error cancels the other reads, and is raised."""
     waiting = enumerate(items)
-    results: dict[int, _Result] = {}
+    results: dict[int, Result] = {}
 
     async def read_waiting() -> None:
         for index, item in waiting:

@@ -23,7 +23,7 @@ def creation_request(manifest: Object) -> Request:
     return Request(Verb.APPLY, manifest, "helm" if is_released else MANAGER)
 
 
-async def update_requests(api: Api, kind: Kind, manifest: Object, stored: Object) -> AsyncGenerator[Request, None]:
+async def update_requests(api: Api, kind: Kind, manifest: Object, stored: Object) -> AsyncGenerator[Request]:
     """Yield the ways to send a manifest for an existing object. A later one is for when the earlier is invalid.
 
     A merge can be invalid although the manifest is not: it may keep `value` beside a new `valueFrom`.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Final
 
 from adapters.kubernetes.connection.parallel import in_parallel
 from adapters.kubernetes.drafting.drafts import Draft, KubeCall, earlier_drafts
@@ -25,7 +25,7 @@ _POD_KINDS: Final = tuple(
 )
 _INGRESS: Final = Kind(api_version="networking.k8s.io/v1", name="Ingress", plural="ingresses", is_namespaced=True)
 
-_Key: TypeAlias = tuple[str, str]
+type _Key = tuple[str, str]
 """A kind's label and an object's name."""
 
 

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import lru_cache, wraps
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
-F = TypeVar("F", bound=Callable[..., Any])
 ENTRIES_MAX: Final = 8
 CHARS_MAX: Final = 150_000
 
 
-def document_cache(function: F) -> F:
+def document_cache[F: Callable[..., Any]](function: F) -> F:
     """Cache a pure function of texts, unless they are large. Callers share the result and must not modify it."""
     cached = lru_cache(maxsize=ENTRIES_MAX)(function)
 

@@ -7,23 +7,21 @@ from __future__ import annotations
 
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from execution.core.plans.selection import JOB, NEEDS, AgentWrite, Stay, StayReason
 
-_Key = TypeVar("_Key", bound=Hashable)
 
-
-def find_stays(
-    jobs: Sequence[Sequence[_Key]], later: Mapping[_Key, Sequence[_Key]], refused: Collection[_Key]
-) -> dict[_Key, tuple[StayReason | None, _Key]]:
+def find_stays[Key: Hashable](
+    jobs: Sequence[Sequence[Key]], later: Mapping[Key, Sequence[Key]], refused: Collection[Key]
+) -> dict[Key, tuple[StayReason | None, Key]]:
     """Return each write that stays, with the reason and the write that causes it. A refused one has no reason here.
 
     `jobs` are in the order of their undos. `later` has the next writes to the same fields, newest first. A write that
     is in no job stays in any case.
     """
     undone = {write for job in jobs for write in job}
-    stays: dict[_Key, tuple[StayReason | None, _Key]] = {}
+    stays: dict[Key, tuple[StayReason | None, Key]] = {}
     while True:  # a plan can be blocked by a job that comes between its calls
         count = len(stays)
         for job in (each for each in jobs if each[0] in undone):

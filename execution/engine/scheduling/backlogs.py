@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Final, TypeVar
+from typing import Final
 
 from execution.core.command import Command, SagaState
 from execution.core.lanes import Lane, WorkKind, lane_of
@@ -25,7 +25,6 @@ from execution.engine.scheduling.throttle import ThrottleRules
 from execution.ports import Clock
 from execution.store.commands.due_work import DueWork
 
-T = TypeVar("T")
 QUEUED_MAX: Final = 20_000
 """The limit for each lane. A later sweep finds the rest."""
 START_EVERY_S: Final = 1.0
@@ -246,7 +245,7 @@ class Backlogs:
         return entry
 
 
-def _decrement(counts: Counter[T], key: T) -> None:
+def _decrement[T](counts: Counter[T], key: T) -> None:
     counts[key] -= 1
     if not counts[key]:
         del counts[key]

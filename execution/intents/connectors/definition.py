@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, MutableMapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field
-from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 from pydantic import BaseModel
 
@@ -13,7 +13,7 @@ from execution.core.calls.changes import ChangeList
 from execution.core.calls.choices import Choice
 from execution.core.calls.findings import Finding
 from execution.core.plans.readiness import Startup
-from execution.intents.model import ArgsT, ClientT, Context, DefinitionError, Result
+from execution.intents.model import Context, DefinitionError, Result
 
 if TYPE_CHECKING:  # only previews need it
     from execution.core.calls.footprint import Footprint
@@ -24,7 +24,6 @@ Fact = str | int | Sequence[str]
 STATE_BYTES_MAX: Final = 65_536
 MEMO_CHARS_MAX: Final = 4_000_000
 WRITE_TIMEOUT_S_MAX: Final = 3_600
-_T = TypeVar("_T")
 _Function = Callable[[Any], Any]
 _NAME_CHARS_MAX: Final = 24
 
@@ -47,7 +46,7 @@ class Done:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Call(Context[ArgsT, ClientT]):
+class Call[ArgsT, ClientT](Context[ArgsT, ClientT]):
     """The argument of a connector's functions. It is a `Context` with more attributes.
 
     In an undo, `args` are those of the original write, and `key` is the undo's own. A read has no `key`.
@@ -433,7 +432,7 @@ class Connector:
         """Its write tools."""
         return self._tools_of(Write)
 
-    def _tools_of(self, kind: type[_T]) -> list[_T]:
+    def _tools_of[T](self, kind: type[T]) -> list[T]:
         return [tool for tool in self.tools if isinstance(tool, kind)]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from _remit.progress import Activity, report_progress, tracking, untracked
 from execution.core.outcomes import Unprepared
@@ -13,10 +13,9 @@ from execution.intents.user_code import UserCodeError
 
 CHECK_INTERVAL_S: Final = 4.0
 """Two intervals and the check must fit into the engine's limit on time without progress."""
-_T = TypeVar("_T")
 
 
-async def preview_while_system_is_up(preview: Awaitable[_T], check: Callable[[], Awaitable[object]] | None) -> _T:
+async def preview_while_system_is_up[T](preview: Awaitable[T], check: Callable[[], Awaitable[object]] | None) -> T:
     """Return the preview. While it is silent, each `check` that the system passes counts as its progress."""
     if check is None:
         return await preview

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from sqlalchemy import JSON, ColumnElement, Connection, Row, case, exists, func, literal, or_, select, union_all
 
@@ -22,7 +22,7 @@ from execution.store.commands import registry
 from execution.store.commands.registry import PAGE_MAX, ROOTS
 from execution.store.sql.rows import REVIEW
 
-Conditions: TypeAlias = tuple[ColumnElement[bool], ...]
+type Conditions = tuple[ColumnElement[bool], ...]
 APPROVAL: Final = "APPROVAL"
 """The kind of a pending item that is an approval instead of a review."""
 ALIKE_MAX: Final = 100

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 from types import TracebackType
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from sqlalchemy import Connection
 from sqlalchemy.exc import DBAPIError, IntegrityError
@@ -23,7 +23,6 @@ from execution.store.sql import locking
 from execution.store.sql.driver_errors import can_retry, corruption_error, to_store_error
 from execution.store.sql.statements import control_later, execute_control
 
-T = TypeVar("T")
 TRIES_MAX: Final = 4
 """How often a batch is run before its jobs fail with `StoreUnavailable`."""
 SAVE: Final = "SAVEPOINT member"
@@ -34,7 +33,7 @@ Function = Callable[[Connection], Any]
 
 
 @dataclass(frozen=True, slots=True)
-class PrefetchingWork(Generic[T]):
+class PrefetchingWork[T]:
     """A function whose first queries PostgreSQL answers in one round trip, with those of the rest of its batch.
 
     To find them, `rehearsal` (by default `work`) is run as if every table were empty, so it must only read. `work` then
@@ -53,7 +52,7 @@ class PrefetchingWork(Generic[T]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class AdmissionWork(PrefetchingWork[T]):
+class AdmissionWork[T](PrefetchingWork[T]):
     """A function whose writes can all be deferred (see `deferred`). `counters` names the lock of its shared limits."""
 
     counters: str

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar, cast
+from typing import Any, cast
 
 from sqlalchemy import Connection, Result, ScalarResult, SelectBase
 from sqlalchemy.util import await_, greenlet_spawn
@@ -19,11 +19,8 @@ from execution.store.connection import Statement
 from execution.store.sql.selects import compile_select
 from execution.store.sql.statements import Pipeline
 
-Item = TypeVar("Item")
-T = TypeVar("T")
 
-
-def read_each(conn: Connection, items: Iterable[Item], read: Callable[[Connection, Item], T]) -> list[T]:
+def read_each[Item, T](conn: Connection, items: Iterable[Item], read: Callable[[Connection, Item], T]) -> list[T]:
     """Return `read(conn, item)` for each item, or raise the first error.
 
     `read` must only query, through the connection that it is given. It may call `read_each` itself.
@@ -48,7 +45,7 @@ def _fetch(conn: Connection | _ItemConnection, queries: Sequence[Statement]) -> 
     return fetch_combined(conn, queries)
 
 
-class _Reader(Generic[Item, T]):
+class _Reader[Item, T]:
     """One item's function. It runs in a greenlet, so that it can wait inside a query."""
 
     result: T

@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import lru_cache
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from sqlalchemy import Connection
 from sqlalchemy.exc import NoResultFound
@@ -19,7 +19,6 @@ from execution.store.errors import CommandNotFound
 from execution.store.sql import bulk
 from execution.store.sql.statements import fetch_each
 
-T = TypeVar("T")
 Results = dict[Statement, list[Any]]
 _PLACEHOLDER: Final = re.compile("%[%s]")
 
@@ -97,7 +96,7 @@ def prefetched(conn: Connection, queries: Callable[[], Sequence[Statement]]) -> 
         yield
 
 
-def prefetching(
+def prefetching[T](
     work: Callable[[Connection], T], queries: Callable[[Connection], Sequence[Statement]]
 ) -> PrefetchingWork[T]:
     """Return the work with a list of its queries, for a function that would make other ones on empty tables."""

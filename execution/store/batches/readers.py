@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Final, TypeVar
+from typing import Final
 
 from sqlalchemy import URL, Connection, Engine
 from sqlalchemy.exc import DBAPIError
@@ -20,7 +20,6 @@ from execution.store.drivers.sqlite_readers import SqliteReaders
 from execution.store.errors import StoreClosed, StoreUnavailable
 from execution.store.sql.driver_errors import corruption_error, to_store_error
 
-T = TypeVar("T")
 QUEUED_MAX_S: Final = 30.0
 
 
@@ -34,7 +33,7 @@ class ReaderPool:
         self._running: set[asyncio.Task[object]] = set()
         self._closed = False
 
-    async def read(self, work: Callable[[Connection], T]) -> T:
+    async def read[T](self, work: Callable[[Connection], T]) -> T:
         """Return the function's result. Once started, it runs to completion even if the caller is cancelled."""
         if self._closed:
             raise StoreClosed("the store is closed")
@@ -52,7 +51,7 @@ class ReaderPool:
             await asyncio.wait(self._running)
         await self._pool.close()
 
-    async def _read(self, work: Callable[[Connection], T], is_abandoned: Callable[[], bool]) -> T:
+    async def _read[T](self, work: Callable[[Connection], T], is_abandoned: Callable[[], bool]) -> T:
         now_s = asyncio.get_running_loop().time
         start_by_s = now_s() + QUEUED_MAX_S
         try:
@@ -80,7 +79,7 @@ class _ThreadPool:
         self._threads = ThreadPoolExecutor(READERS_MAX, "remit-reader")
         self._writer = BatchWriter(self.engine)
 
-    async def read(self, work: Callable[[Connection], T]) -> T:
+    async def read[T](self, work: Callable[[Connection], T]) -> T:
         loop = asyncio.get_running_loop()
         result: asyncio.Future[T] = loop.create_future()
         job = StoreJob(work, result, reading=True)

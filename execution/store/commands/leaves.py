@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import groupby
-from typing import Final, TypeVar
+from typing import Final
 
 from sqlalchemy import Connection, bindparam, delete, func, select, update
 
@@ -17,7 +17,6 @@ from execution.store import schema
 from execution.store.sql.driver_errors import corruption_error
 from execution.store.sql.statements import CompiledQuery, insert_new
 
-T = TypeVar("T")
 BLOCK: Final = 256
 ENTRY_BYTES: Final = 1 + HASH_BYTES
 BLOCKS_READ: Final = 16
@@ -92,7 +91,7 @@ def count_leaves(conn: Connection) -> int:
     return int(conn.execute(select(func.coalesce(func.sum(func.length(L.packed)), 0))).scalar_one()) // ENTRY_BYTES
 
 
-def _group_by_block(placed: Iterable[tuple[int, T]]) -> Iterator[tuple[int, list[T]]]:
+def _group_by_block[T](placed: Iterable[tuple[int, T]]) -> Iterator[tuple[int, list[T]]]:
     ordered = sorted(placed, key=lambda each: each[0])
     for block, members in groupby(ordered, key=lambda each: each[0] // BLOCK):
         yield block, [member for _, member in members]

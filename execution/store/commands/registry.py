@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, fields
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from sqlalchemy import (
     ColumnElement,
@@ -41,7 +41,6 @@ from execution.store.sql.statements import CompiledQuery
 if TYPE_CHECKING:
     from execution.store.commands.search_query import TextQuery
 
-T = TypeVar("T")
 C: Final = schema.COMMANDS.c
 ROOTS: Final = C.parent_id.is_(None)
 UNFINISHED: Final = C.state.in_(sorted(frozenset(State) - TERMINAL))
@@ -437,7 +436,7 @@ def _select_locks(conn: Connection, where: ColumnElement[bool]) -> tuple[Resourc
     return tuple(ResourceLock(tenant=tenant, resource=resource, owner=owner) for tenant, resource, owner in found)
 
 
-def _select_rows(
+def _select_rows[T](
     conn: Connection,
     mapped: RowMapping[T],
     where: ColumnElement[bool],

@@ -17,7 +17,7 @@ import re
 import sqlite3
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from sqlalchemy import URL, Connection, Engine, create_engine, event, make_url
 from sqlalchemy.exc import ArgumentError
@@ -32,7 +32,6 @@ from execution.store.errors import StoreUnavailable, StoreUnusable
 from execution.store.sql import statements
 from execution.store.sql.driver_errors import corruption_error
 
-T = TypeVar("T")
 BUSY_TIMEOUT: Final = "PRAGMA busy_timeout=30000"
 """How long a process waits for another one's write; the worst wait measured with four writers was 1.2 s."""
 READERS_MAX: Final = 4
@@ -135,7 +134,7 @@ def reader_engine(url: URL) -> AsyncEngine:
     return engine
 
 
-async def read_snapshot(reader: AsyncEngine, work: Callable[[Connection], T]) -> T:
+async def read_snapshot[T](reader: AsyncEngine, work: Callable[[Connection], T]) -> T:
     """Run `work` in one read transaction, so that all of its queries see the same data."""
     async with reader.connect() as conn:
         # `statements.fetch` uses the driver's cursor, which does not make SQLAlchemy begin a transaction.

@@ -28,7 +28,7 @@ from asyncio import Task
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, field, fields, replace
 from enum import Enum, StrEnum, auto
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 from weakref import WeakKeyDictionary
 
 from sqlalchemy import Connection, Engine, func, select, update
@@ -40,7 +40,6 @@ from execution.store.drivers.high_water import HighWaterFile, HighWaterRecord
 from execution.store.errors import StoreUnavailable
 from execution.store.sql.statements import fetch, insert_new
 
-T = TypeVar("T")
 ROLL_CALL_MS: Final = 30_000
 """How long sends wait for a worker that does not answer the roll call."""
 ACTIVE_MS: Final = 60_000
@@ -146,7 +145,7 @@ GUARDS: Final[WeakKeyDictionary[Engine, HistoryGuard]] = WeakKeyDictionary()
 
 
 @dataclass(frozen=True, slots=True)
-class UnguardedWork(Generic[T]):
+class UnguardedWork[T]:
     """A transaction that runs even on a journal that needs recovery."""
 
     work: Callable[[Connection], T]

@@ -10,13 +10,12 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final
 
 from sqlalchemy import URL
 
 from execution.store.errors import StoreUnusable
 
-T = TypeVar("T")
 _LOCATION: Final = frozenset({"host", "hostaddr", "port", "service", "options"})
 log = logging.getLogger("remit.store")
 
@@ -51,7 +50,7 @@ def current_url(url: URL) -> URL:
     return url if source is None else source.current
 
 
-def connect(url: URL, attempt: Callable[[], T]) -> T:
+def connect[T](url: URL, attempt: Callable[[], T]) -> T:
     """Call `attempt`, which connects to `current_url(url)`. If it fails and the login has changed, call it again."""
     from psycopg import OperationalError
 
@@ -64,7 +63,7 @@ def connect(url: URL, attempt: Callable[[], T]) -> T:
     return attempt()
 
 
-async def connect_async(url: URL, attempt: Callable[[], Awaitable[T]]) -> T:
+async def connect_async[T](url: URL, attempt: Callable[[], Awaitable[T]]) -> T:
     """Like `connect`, for an asynchronous connection."""
     from psycopg import OperationalError
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 import psycopg
 from psycopg.abc import PQGen
@@ -18,7 +18,6 @@ from execution.store.connection import Statement
 from execution.store.drivers.round_trip import PreparedStatements, RoundTrip, StatementResult
 from execution.store.sql.statements import Pipeline
 
-T = TypeVar("T")
 _POLL_S: Final = 0.1
 """How often psycopg wakes up while it waits for the server."""
 _ONE_QUERY: Final = re.compile(r"\s*(SELECT|INSERT|UPDATE|DELETE|WITH)\b[^;]*")
@@ -51,7 +50,7 @@ class PipelinedConnection(psycopg.Connection[Any], Pipeline):
         self.prepared = PreparedStatements(limit=0)
         self.known_rows: Callable[[Statement], Sequence[Any] | None] | None = None
 
-    def wait(self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
+    def wait[T](self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
         return super().wait(with_timeout(self, gen, self.timeout_s), *args, **kwargs)
 
     def send(self, statements: Sequence[Statement] = (), then: Callable[[], object] | None = None) -> list[Any]:
@@ -155,7 +154,7 @@ def _first_cause(error: psycopg.Error) -> psycopg.Error:
     return error
 
 
-def with_timeout(conn: psycopg.BaseConnection[Any], exchange: PQGen[T], timeout_s: float) -> PQGen[T]:
+def with_timeout[T](conn: psycopg.BaseConnection[Any], exchange: PQGen[T], timeout_s: float) -> PQGen[T]:
     """Run one exchange with the server, and close the connection if the server stays silent for `timeout_s`."""
     try:
         waiting, silent_s = next(exchange), 0.0

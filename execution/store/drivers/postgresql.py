@@ -11,7 +11,7 @@ import json
 import re
 from collections.abc import Mapping
 from contextlib import ExitStack, suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import parse_qsl, quote, urlencode
 
 import psycopg
@@ -32,7 +32,6 @@ from execution.store.drivers.pool import ConnectionPool
 from execution.store.errors import StoreUnusable
 from execution.store.sql import bulk, statements
 
-T = TypeVar("T")
 IDLE_TIMEOUT_MS: Final = 5_000
 """The server ends a write transaction whose client is silent for this long, which releases its locks."""
 READ_IDLE_TIMEOUT_MS: Final = 300_000
@@ -153,7 +152,7 @@ def server_time_s(conn: Connection) -> float:
 
 
 class _AsyncJournalConnection(psycopg.AsyncConnection[Any]):
-    async def wait(self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
+    async def wait[T](self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
         return await super().wait(with_timeout(self, gen, RESPONSE_TIMEOUT_S), *args, **kwargs)
 
 

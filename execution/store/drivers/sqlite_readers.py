@@ -10,15 +10,13 @@ import sqlite3
 from collections.abc import Callable
 from contextlib import suppress
 from contextvars import copy_context
-from typing import Any, TypeVar
+from typing import Any
 
 import aiosqlite
 from sqlalchemy import URL, Connection, Engine
 from sqlalchemy.exc import DBAPIError, SQLAlchemyError
 
 from execution.store.drivers.engine import snapshot_engine
-
-T = TypeVar("T")
 
 
 class SqliteReaders:
@@ -28,7 +26,7 @@ class SqliteReaders:
         self.engine = snapshot_engine(url)
         self._idle: list[_Reader] = []
 
-    async def read(self, work: Callable[[Connection], T]) -> T:
+    async def read[T](self, work: Callable[[Connection], T]) -> T:
         """Return the function's result."""
         reader = self._idle.pop() if self._idle else await _Reader(self.engine).open()
         is_usable = True
@@ -67,7 +65,7 @@ class _Reader(aiosqlite.Connection):
         await self
         return self
 
-    async def read(self, work: Callable[[Connection], T]) -> T:
+    async def read[T](self, work: Callable[[Connection], T]) -> T:
         return await self._on_thread(lambda: self._in_snapshot(work))
 
     async def discard(self) -> None:
@@ -75,7 +73,7 @@ class _Reader(aiosqlite.Connection):
             await self._on_thread(self._journal.invalidate)
         await self.close()
 
-    async def _on_thread(self, function: Callable[[], T]) -> T:
+    async def _on_thread[T](self, function: Callable[[], T]) -> T:
         result: T = await self._execute(copy_context().run, function)  # type: ignore[no-untyped-call]  # it is untyped
         return result
 
@@ -85,7 +83,7 @@ class _Reader(aiosqlite.Connection):
         assert isinstance(driver, sqlite3.Connection)
         return driver
 
-    def _in_snapshot(self, work: Callable[[Connection], T]) -> T:
+    def _in_snapshot[T](self, work: Callable[[Connection], T]) -> T:
         try:
             self._journal.begin()
             return work(self._journal)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from functools import cache
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from sqlalchemy import ColumnElement, Connection, Select, and_, bindparam, literal_column, or_, select, true
 
@@ -26,7 +26,7 @@ _OLDER_MAX: Final = 100
 _FILTERED_OBJECTS_MAX: Final = 8
 
 
-Unfinished: TypeAlias = Sequence[tuple[Command, set[str]]]
+type Unfinished = Sequence[tuple[Command, set[str]]]
 """Proposals and plans, each with its objects."""
 
 

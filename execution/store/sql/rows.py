@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import fields
 from enum import StrEnum
 from operator import attrgetter
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from sqlalchemy import Boolean, Row, Table
 
@@ -27,7 +27,6 @@ from execution.core.transitions import Trigger
 from execution.store import schema
 from execution.store.sql.driver_errors import corruption_error
 
-T = TypeVar("T")
 Values = tuple[Any, ...]
 """The columns of one row, in a statement's order."""
 
@@ -71,7 +70,7 @@ IMMUTABLE: Final = frozenset(
 """Columns of a command that are written once. An update does not carry them, so that their indexes stay untouched."""
 
 
-class RowMapping(Generic[T]):
+class RowMapping[T]:
     """How one dataclass is stored: `columns` all in order, `mutable` those that an update carries."""
 
     def __init__(

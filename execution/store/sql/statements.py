@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from importlib import import_module
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from sqlalchemy import (
     ARRAY,
@@ -40,8 +40,6 @@ from execution.core.command import Command
 from execution.store import schema
 from execution.store.connection import Statement
 from execution.store.sql import bulk, rows
-
-_T = TypeVar("_T")
 
 COLUMN_SETS_MAX: Final = 256
 """The maximum number of column sets that get their own cached UPDATE."""
@@ -493,9 +491,9 @@ def _is_pipelined(conn: Connection) -> bool:
     return isinstance(driver, Pipeline)
 
 
-def _call_pipeline(
-    conn: Connection, method: Callable[[Sequence[Statement]], _T], statements: Sequence[Statement]
-) -> _T:
+def _call_pipeline[T](
+    conn: Connection, method: Callable[[Sequence[Statement]], T], statements: Sequence[Statement]
+) -> T:
     """Call a method of the pipeline, and raise the driver's errors as SQLAlchemy's."""
     try:
         return method(statements)

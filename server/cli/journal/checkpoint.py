@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from contextlib import nullcontext
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, TypeVar
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from execution.integrity.inclusion import ProvenEvents
     from server.runtime.installation import Installation
 
-T = TypeVar("T")
 
 checkpoint = new_command_group("Sign a journal checkpoint, or create and check proofs.", alone=True)
 
@@ -145,7 +144,7 @@ def _show_proof(output: Output, proven: ProvenEvents, *, listed: bool) -> None:
     output.show(data, text_line(told, "bold green"), shown)
 
 
-async def _explain_contradiction(work: Awaitable[T]) -> T:
+async def _explain_contradiction[T](work: Awaitable[T]) -> T:
     from server.jobs.journal.checkpoints import JournalMismatch
 
     try:

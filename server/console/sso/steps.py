@@ -5,7 +5,7 @@ from __future__ import annotations
 import hmac
 import re
 from collections import OrderedDict
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -17,8 +17,6 @@ from server.machine import new_secret
 COOKIE: Final = "__Host-remit-sso"
 STEP_S: Final = 600
 STEPS_MAX: Final = 5_000
-
-T = TypeVar("T")
 
 
 def browser_of(request: Request) -> str:
@@ -32,7 +30,7 @@ def remember_browser(response: Response, browser: str) -> None:
     response.set_cookie(COOKIE, browser, secure=True, httponly=True, samesite="lax")
 
 
-class Steps(Generic[T]):
+class Steps[T]:
     """One step of all sign-ins, by random ID."""
 
     def __init__(self, clock: Clock) -> None:

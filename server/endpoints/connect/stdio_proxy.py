@@ -20,7 +20,7 @@ from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 import httpx2
 import mcp_types
@@ -78,7 +78,6 @@ _COMPACT: Final = re.compile(r"[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+")
 _TRACE: Final = ("traceparent", "tracestate")
 _UNSENT: Final = (httpx2.ConnectError, httpx2.ConnectTimeout, httpx2.PoolTimeout, httpx2.UnsupportedProtocol)
 
-Answer = TypeVar("Answer", mcp_types.CallToolResult, mcp_types.ListToolsResult, mcp_types.DiscoverResult, Task)
 
 log = logging.getLogger("remit.connect")
 
@@ -514,7 +513,9 @@ def _parse_response(response: httpx2.Response, body: bytes) -> Mapping[str, Any]
     raise NoGatewayResponse(f"HTTP {status} with an unreadable body")
 
 
-def _parse_tool_result(told: GatewayResponse, form: type[Answer]) -> Answer:
+def _parse_tool_result[Answer: (mcp_types.CallToolResult, mcp_types.ListToolsResult, mcp_types.DiscoverResult, Task)](
+    told: GatewayResponse, form: type[Answer]
+) -> Answer:
     """Validate the result's shape. Raises the matching error if it differs."""
     found = _gateway_refusal(told.document)
     if found is not None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from capabilities.token import Claims
 from execution.ports import Clock
@@ -13,7 +13,6 @@ from execution.store.writer import Store
 from execution.views.waits.access_end import WARNING_MS, describe_end, renewal_advice
 from server.gateway.results import CommandList, CommandStatus, ReadResult
 
-_Result = TypeVar("_Result", CommandList, CommandStatus, ReadResult)
 _REREAD_MS: Final = 600_000
 
 
@@ -26,7 +25,7 @@ class AccessNotes:
         self._notes: dict[str, str] = {}
         self._cleared_ms = 0
 
-    async def add_to(self, result: _Result, claims: Claims) -> _Result:
+    async def add_to[Result: (CommandList, CommandStatus, ReadResult)](self, result: Result, claims: Claims) -> Result:
         """Return the result, with the reminder in its `note` if one is due."""
         if abs(self._clock.now_ms() - self._cleared_ms) > _REREAD_MS:
             self._notes.clear()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, TypeAlias
+from typing import Any
 
 from capabilities.token import Capability
 from execution.catalog import Catalog
@@ -39,7 +39,7 @@ class NotRead(Exception):
     """A dry run has no result. The message is a sentence that says why."""
 
 
-Reader: TypeAlias = Callable[[DryRun], Awaitable[dict[str, Any]]]
+type Reader = Callable[[DryRun], Awaitable[dict[str, Any]]]
 
 
 async def checked_preview(catalog: Catalog, proposal: Proposal, preview: Preview, read: Reader) -> Preview:

@@ -13,7 +13,7 @@ import logging
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from execution.core.command import Command
 from execution.core.events import canonical
@@ -75,7 +75,7 @@ VISIBLE_MAX: Final = 5_000
 
 log = logging.getLogger("remit.attention")
 
-Topic: TypeAlias = Callable[[Connection, Settings, int, int], tuple[Alert, int] | None]
+type Topic = Callable[[Connection, Settings, int, int], tuple[Alert, int] | None]
 """Returns the alert for a time range and the time at which the next one continues, or None if nothing is new."""
 
 

@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from _remit import platform
 from _remit.error_codes import ErrorCode
@@ -40,7 +40,6 @@ from server.jobs import schedule
 from server.jobs.lease import while_leased
 from server.runtime.installation import Installation
 
-T = TypeVar("T")
 EVERY_MS: Final = 86_400_000
 TURN_S: Final = 600.0
 """How often a worker checks whether it should archive."""
@@ -166,7 +165,7 @@ async def load_content(at: Installation, sha256: str) -> Artifact | None:
     return found
 
 
-async def _read_from_archive(archive: Path, work: Callable[[Connection], T]) -> T | None:
+async def _read_from_archive[T](archive: Path, work: Callable[[Connection], T]) -> T | None:
     """Read from an archive. Return None if it is missing or unreadable, so that the rest can still be shown."""
     try:
         return await read_without_migrating(archive, work)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from itertools import islice
-from typing import Final, TypeAlias
+from typing import Final
 
 from execution.catalog import Catalog
 from execution.core.calls.changes import ChangeAction
@@ -21,7 +21,7 @@ from server.runtime.installation import Installation
 
 _OBJECTS_MAX: Final = 500
 _WRITES_PER_OBJECT_MAX: Final = 50
-_ObjectsByName: TypeAlias = Mapping[str, ChangedObject]
+type _ObjectsByName = Mapping[str, ChangedObject]
 
 
 async def later_changes(at: Installation, originals: Sequence[SagaState]) -> list[Command]:

@@ -15,7 +15,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from _remit import files
 from execution.store.access import people
@@ -53,7 +53,6 @@ from server.permissions.agent_owners import AgentOwners, agent_of
 from server.permissions.operators import KEY_SUFFIX, KEYS_FOLDER, operators_with_role
 from server.permissions.person_limits import bot_agent
 
-T = TypeVar("T")
 _OWN_SECTIONS: Final = ("operator", "client", "webhook")
 _TEAM_SECTIONS: Final = (*_OWN_SECTIONS, "team", "sso", "policy")
 _WEBHOOK_FILES: Final = "secrets/webhook-*"
@@ -139,7 +138,7 @@ def _take_backup_settings(copy: Path, later: Config) -> None:
         edit_config(copy, edit_document)
 
 
-def _read_journal(config: Config, work: Callable[[Connection], T]) -> T | None:
+def _read_journal[T](config: Config, work: Callable[[Connection], T]) -> T | None:
     try:
         return asyncio.run(read_without_migrating(config.journal, work))
     except StoreError, ConfigError:

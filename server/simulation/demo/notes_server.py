@@ -13,12 +13,11 @@ import sys
 from collections.abc import Awaitable, Callable
 from functools import wraps
 from pathlib import Path
-from typing import Final, ParamSpec
+from typing import Final
 
 from mcp.server.mcpserver import MCPServer
 from mcp_types import CallToolResult, TextContent, ToolAnnotations
 
-P = ParamSpec("P")
 HOLD_MAX_S: Final = 60.0
 
 
@@ -31,7 +30,7 @@ def build_server(folder: Path) -> MCPServer:
             raise PermissionError(errno.EACCES, "outside the folder")
         return found
 
-    def tool(*, read_only: bool) -> Callable[[Callable[P, str]], Callable[P, Awaitable[CallToolResult]]]:
+    def tool[**P](*, read_only: bool) -> Callable[[Callable[P, str]], Callable[P, Awaitable[CallToolResult]]]:
         def register(function: Callable[P, str]) -> Callable[P, Awaitable[CallToolResult]]:
             @wraps(function)
             async def run(*args: P.args, **kwargs: P.kwargs) -> CallToolResult:

@@ -10,17 +10,15 @@ import sys
 import tempfile
 from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from server.exits import CommandFailed, ExitCode
 from server.simulation.demo.context import DemoRun
 from server.simulation.demo.narration import Narrator
 from server.simulation.demo.processes import DemoProcesses
 
-T = TypeVar("T")
 
-
-def run_script(script: Callable[[DemoRun], Awaitable[T]], keep: Path | None, teller: Narrator) -> tuple[T, float]:
+def run_script[T](script: Callable[[DemoRun], Awaitable[T]], keep: Path | None, teller: Narrator) -> tuple[T, float]:
     """Return the script's result and its duration in seconds. The home is temporary unless `keep` names it."""
     if keep is not None and keep.exists() and (not keep.is_dir() or any(keep.iterdir())):
         raise CommandFailed(
@@ -34,7 +32,7 @@ def run_script(script: Callable[[DemoRun], Awaitable[T]], keep: Path | None, tel
             raise KeyboardInterrupt from None
 
 
-async def _run_timed_script(script: Callable[[DemoRun], Awaitable[T]], play: DemoRun) -> tuple[T, float]:
+async def _run_timed_script[T](script: Callable[[DemoRun], Awaitable[T]], play: DemoRun) -> tuple[T, float]:
     loop, task = asyncio.get_running_loop(), asyncio.current_task()
     assert task is not None
     for number in (signal.SIGTERM, signal.SIGHUP):

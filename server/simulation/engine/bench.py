@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import weakref
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from execution.store import schema
 from execution.store.commands import artifacts
@@ -13,8 +13,6 @@ from execution.store.opening import open_store
 from execution.store.sql.statements import CompiledQuery
 from server.simulation.engine.scenario import IMAGE
 from server.simulation.engine.seeded_machine import EPOCH_MS
-
-T = TypeVar("T")
 
 
 class SimulationDatabase:
@@ -48,7 +46,7 @@ class SimulationDatabase:
     def _driver_connection(self) -> Any:
         return self._looking.connection.driver_connection
 
-    def read(self, work: Callable[[Connection], T]) -> T:
+    def read[T](self, work: Callable[[Connection], T]) -> T:
         """Read the database from outside the simulated processes."""
         try:
             return work(self._looking)

@@ -15,10 +15,8 @@ from collections import deque
 from collections.abc import Callable, Coroutine
 from contextvars import Context, ContextVar, copy_context
 from random import Random
-from typing import Any, Final, TypeVar, TypeVarTuple
+from typing import Any, Final
 
-T = TypeVar("T")
-Ts = TypeVarTuple("Ts")
 STEPS_MAX: Final = 200_000
 """The callback limit per schedule. Exceeding it indicates a livelock."""
 
@@ -89,7 +87,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         """Seconds of virtual time."""
         return self._now
 
-    def call_soon(
+    def call_soon[*Ts](
         self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> asyncio.Handle:
         """Run the callback in the process that its context belongs to."""
@@ -98,13 +96,13 @@ class VirtualLoop(asyncio.BaseEventLoop):
         self._process_of_context(context).ready.append(handle)
         return handle
 
-    def call_later(
+    def call_later[*Ts](
         self, delay: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> asyncio.TimerHandle:
         """Run the callback after that many virtual seconds."""
         return self.call_at(self._now + max(0.0, delay), callback, *args, context=context)
 
-    def call_at(
+    def call_at[*Ts](
         self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> asyncio.TimerHandle:
         """Run the callback at that virtual time; timers of the same instant come in the seed's order."""
@@ -123,7 +121,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         self._tasks.append(task)
         return task
 
-    def run_in_executor(self, executor: Any, func: Callable[[*Ts], T], *args: *Ts) -> asyncio.Future[T]:
+    def run_in_executor[T, *Ts](self, executor: Any, func: Callable[[*Ts], T], *args: *Ts) -> asyncio.Future[T]:
         """Run the function at once, because a thread would not be deterministic."""
         future = self.create_future()
         future.set_result(func(*args))
@@ -155,11 +153,13 @@ class VirtualLoop(asyncio.BaseEventLoop):
         self._processes.append(made)
         return made
 
-    def spawn(self, process: SimulatedProcess, coro: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def spawn[T](self, process: SimulatedProcess, coro: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Run the coroutine as that process."""
         return self.create_task(coro, context=process.context)
 
-    def schedule_external(self, delay: float, callback: Callable[[*Ts], object], *args: *Ts) -> asyncio.TimerHandle:
+    def schedule_external[*Ts](
+        self, delay: float, callback: Callable[[*Ts], object], *args: *Ts
+    ) -> asyncio.TimerHandle:
         """Schedule an external event, outside all simulated processes."""
         return self.call_later(delay, callback, *args, context=self.world.context)
 
@@ -183,7 +183,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
 
     # -- running ---------------------------------------------------------------------------------------------------
 
-    def run(self, finished: asyncio.Future[T]) -> T:
+    def run[T](self, finished: asyncio.Future[T]) -> T:
         """Run until the future is done. Raises Deadlock or TooManySteps."""
         self._runs = True
         asyncio._set_running_loop(self)

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from random import Random
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from _remit.progress import awaiting_response
 from execution.core.events import canonical
@@ -22,7 +22,6 @@ from execution.core.outcomes import CannotTell, FailureClass, Landed, Lost, Rece
 from execution.core.quiescence import Bounds
 from server.simulation.engine.loop import SimulatedProcess, VirtualLoop, current_process
 
-T = TypeVar("T")
 SOURCE: Final = "the model ends it"
 READ_GIVES_UP_S: Final = 4.0
 HALVED: Final = "01234567"
@@ -191,7 +190,7 @@ class SimulatedNetwork:
             return None
         return outage.error
 
-    async def read(self, history: Callable[[float], T], hopeless: bool = False) -> T | CannotTell:
+    async def read[T](self, history: Callable[[float], T], hopeless: bool = False) -> T | CannotTell:
         """Read the state at some instant between (start − staleness) and the end of the read."""
         started, worse = self.loop.time(), self.happens_by_chance(self.trouble.read)
         latency = self.rng.random() * (READ_GIVES_UP_S if worse else HASTE_S)

@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Final, TypeVar
+from typing import Final
 
 from capabilities.strict_json import JsonValue
 from server.simulation.sandbox.accounts import RestError
@@ -14,7 +14,6 @@ from server.simulation.sandbox.wire import Request, Response
 
 API: Final = "/wp-json/wp/v2"
 TRASHED: Final = "__trashed"
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,7 +54,7 @@ def crashed_response() -> Response:
     return Response(status=200, body=b"", headers={"Content-Type": "text/html; charset=UTF-8"})
 
 
-def page_of(rows: Sequence[T], request: Request) -> Sequence[T]:
+def page_of[T](rows: Sequence[T], request: Request) -> Sequence[T]:
     """Return one page of rows."""
     size = int(request.query.get("per_page", "10"))
     start = int(request.query.get("offset", "0")) + size * (int(request.query.get("page", "1")) - 1)

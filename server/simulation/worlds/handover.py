@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from random import Random
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from adapters.kubernetes import connector
 from adapters.kubernetes.drafting.deployers import is_remit
@@ -56,7 +56,6 @@ _REVOCATION: Final = RevocationScope(tenant=SIM, kind=RevocationKind.AGENT, valu
 _EVENT_WITHIN_COMMITS: Final = 8
 _CRASH_RATE: Final = 0.6
 _THINK_S: Final = 2.0
-_Operation = TypeVar("_Operation", bound=ConditionalWrite)
 
 
 class HandoverWorld(ScheduledWorld):
@@ -108,7 +107,7 @@ class HandoverSchedule(WatchedSchedule):
     def _new_clients(self) -> dict[str, Clients]:
         return {f"propose_{_SYSTEM}": ConnectorClients(_SYSTEM, self._connector, _PLACES)}
 
-    def _observed(self, operation: _Operation) -> _Operation:
+    def _observed[Operation: ConditionalWrite](self, operation: Operation) -> Operation:
         """Give each function that may write a client that knows its attempt."""
         assert operation.complete is not None
         complete = partial(self._run, operation.complete)

@@ -7,7 +7,7 @@ import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from sqlalchemy import Connection
 
@@ -22,7 +22,6 @@ from execution.store.commands.registry import load_saga
 from execution.store.commands.units import apply_unit
 from execution.store.writer import Store
 
-T = TypeVar("T")
 NOW: Final = 1_796_045_854_000
 LATER: Final = NOW + 60_000
 DIGEST: Final = "d" * 64
@@ -245,7 +244,7 @@ def child(module: str, *arguments: str | Path) -> subprocess.Popen[str]:
     return subprocess.Popen(line, stdout=subprocess.PIPE, text=True)
 
 
-def run_sync(store: Store, work: Callable[[Connection], T]) -> T:
+def run_sync[T](store: Store, work: Callable[[Connection], T]) -> T:
     """A read or write beside the store's writer, on the same engine."""
     with store.engine.begin() as conn:
         return work(conn)

@@ -6,13 +6,11 @@ uncommitted changes are not saved.
 
 from collections.abc import Collection
 from pathlib import Path
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from pydantic import BaseModel, TypeAdapter
 
 from server.simulation.engine.report import release_under_test
-
-Found = TypeVar("Found")
 
 
 class OtherCommit(SystemExit):
@@ -28,7 +26,7 @@ class Line(BaseModel):
     found: Any
 
 
-class Kept(Generic[Found]):
+class Kept[Found]:
     """The parts of one proof. Without a file nothing is kept."""
 
     def __init__(self, file: Path | None, proof: str, kind: type[Found]) -> None:

@@ -19,7 +19,7 @@ def clients() -> None:
 class OlderAgent:
     """A process with an older client in it."""
 
-    def __init__(self, process: "subprocess.Popen[str]") -> None:
+    def __init__(self, process: subprocess.Popen[str]) -> None:
         self._process = process
         self.began = self._read()
 

@@ -21,10 +21,10 @@ async def behaving(server: RawServer, reader: asyncio.StreamReader, writer: asyn
     await writer.drain()
 
 
-def leads_to(*found: str | OSError) -> Callable[[str], "asyncio.Future[tuple[str, ...]]"]:
+def leads_to(*found: str | OSError) -> Callable[[str], asyncio.Future[tuple[str, ...]]]:
     """A look-up that answers this to every name."""
 
-    def look_up(name: str) -> "asyncio.Future[tuple[str, ...]]":
+    def look_up(name: str) -> asyncio.Future[tuple[str, ...]]:
         answer: asyncio.Future[tuple[str, ...]] = asyncio.get_running_loop().create_future()
         if isinstance(found[0], OSError):
             answer.set_exception(found[0])

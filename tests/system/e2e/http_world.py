@@ -65,7 +65,7 @@ class Reachable:
     """A gateway over HTTP. `url` has no path."""
 
     url: str
-    process: "subprocess.Popen[bytes]"
+    process: subprocess.Popen[bytes]
     log: IO[bytes]
 
     @property
@@ -197,7 +197,7 @@ def _read_log(log: IO[bytes]) -> str:
     return os.pread(log.fileno(), os.fstat(log.fileno()).st_size, 0).decode()
 
 
-def address_of(process: "subprocess.Popen[bytes]", log: IO[bytes]) -> str:
+def address_of(process: subprocess.Popen[bytes], log: IO[bytes]) -> str:
     """Where a gateway listens, once it says so in its log."""
     deadline_s = time.monotonic() + START_MAX_S
     while time.monotonic() < deadline_s:

@@ -176,7 +176,7 @@ class WorkerProcess:
         self._log = home.path.parent / "worker.log"
         self._process: subprocess.Popen[bytes] | None = None
 
-    def __enter__(self) -> "WorkerProcess":
+    def __enter__(self) -> WorkerProcess:
         self.start()
         return self
 

@@ -100,7 +100,7 @@ async def test_kept_demo_home_is_usable_and_deduplicates_the_article(told: Told)
 
 
 @pytest.fixture
-def begun(tmp_path: Path) -> Iterator["subprocess.Popen[str]"]:
+def begun(tmp_path: Path) -> Iterator[subprocess.Popen[str]]:
     """A story whose sandbox and worker run already."""
     words = [*DEMO, "--keep", str(tmp_path / "home")]
     process = subprocess.Popen(
@@ -123,7 +123,7 @@ def begun(tmp_path: Path) -> Iterator["subprocess.Popen[str]"]:
     ("number", "moment"), [(signal.SIGINT, "the worker is process"), (signal.SIGTERM, "call 1: propose_publish")]
 )
 def test_interrupted_demo_stops_all_its_processes(
-    begun: "subprocess.Popen[str]", tmp_path: Path, number: signal.Signals, moment: str
+    begun: subprocess.Popen[str], tmp_path: Path, number: signal.Signals, moment: str
 ) -> None:
     assert begun.stdout is not None
     heard = []
@@ -139,7 +139,7 @@ def test_interrupted_demo_stops_all_its_processes(
     assert running(str(tmp_path)) == []
 
 
-def test_killed_demo_leaves_no_process_running(begun: "subprocess.Popen[str]", tmp_path: Path) -> None:
+def test_killed_demo_leaves_no_process_running(begun: subprocess.Popen[str], tmp_path: Path) -> None:
     assert begun.stdout is not None
     assert any("call 1: propose_publish" in line for line in begun.stdout)
     assert len(running(str(tmp_path))) > 2

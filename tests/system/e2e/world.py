@@ -59,7 +59,7 @@ class Home:
     path: Path
 
     @classmethod
-    def made(cls, path: Path) -> "Home":
+    def made(cls, path: Path) -> Home:
         home = cls(path)
         assert home.remit("init", "--operator", "olivia").code == 0
         return home
@@ -113,7 +113,7 @@ class Home:
         return [*launching(), *self.serving(*options)[len(REMIT) :]]
 
     @property
-    def sandbox(self) -> "Sandbox":
+    def sandbox(self) -> Sandbox:
         ports = json.loads((self.path / "sandbox" / "state.ports.json").read_text())
         return Sandbox(ports["url"])
 
@@ -200,7 +200,7 @@ async def agent(
 class Served:
     """A `remit serve` process with its pipes in the hands of the test."""
 
-    def __init__(self, process: "subprocess.Popen[bytes]", log: IO[bytes]) -> None:
+    def __init__(self, process: subprocess.Popen[bytes], log: IO[bytes]) -> None:
         self.process = process
         self._log = log
         self._read = b""

@@ -124,7 +124,7 @@ class Play:
     def nobody() -> Any:
         raise refusal_error("no_token")
 
-    def at(self, process: Process) -> "Play":
+    def at(self, process: Process) -> Play:
         """The same agent at another process's gateway; what it records stands here."""
         there = replace(self.world, first=process)
         return Play(there, self.situation, self.rows, self.public, self.taken_ms)

@@ -27,7 +27,7 @@ class Reality:
     media: tuple[Mapping[str, Any], ...] = ()
 
     @classmethod
-    def of(cls, effects: Mapping[str, Any], rows: list[dict[str, Any]]) -> "Reality":
+    def of(cls, effects: Mapping[str, Any], rows: list[dict[str, Any]]) -> Reality:
         posts = {str(post["id"]): post for post in effects["posts"]}
         return cls(posts, effects["writes"], tuple(effects["messages"]), tuple(rows), tuple(effects["media"]))
 

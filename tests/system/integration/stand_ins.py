@@ -82,7 +82,7 @@ class System:
             _step(_plain(self.name)),
         )
 
-    async def _write(self, ports: Ports, context: StepContext) -> "Request":
+    async def _write(self, ports: Ports, context: StepContext) -> Request:
         return Request(partial(self.ask, context), Landed(receipt=Receipt(resource_id="1")))
 
     async def _look(self, ports: Ports, context: StepContext) -> LookupResult:

@@ -212,7 +212,7 @@ class World:
     publish: PublishSettings
     settings: EngineSettings
     first: Process
-    changes: "NotedExecutor"
+    changes: NotedExecutor
     table: sqlite3.Connection
     customers: sqlite3.Connection
     opened: list[Process] = field(default_factory=list)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from dataclasses import replace
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from adapters.database.statement.clauses import Assignment, Statement
 from adapters.database.statement.text import Fragment, Token
@@ -12,7 +12,6 @@ from adapters.database.statement.text import Fragment, Token
 _NOT_A_PLAIN_SEARCH: Final = frozenset(
     {"group", "having", "limit", "offset", "fetch", "left", "right", "full", "except", "table", "with"}
 )
-_Parsed = TypeVar("_Parsed", Statement, Assignment)
 
 
 def tests_absence(condition: Fragment) -> bool:
@@ -47,7 +46,7 @@ def spliced(statement: Statement, name: str, sql: str) -> Statement:
             return token._replace(start=token.start + shift, end=token.end + shift)
         return token
 
-    def with_moved_tokens(parsed: _Parsed) -> _Parsed:
+    def with_moved_tokens[Parsed: (Statement, Assignment)](parsed: Parsed) -> Parsed:
         fragments: dict[str, Any] = {
             field: Fragment(source, tuple(map(moved, value.tokens)), value.kind)
             for field, value in vars(parsed).items()

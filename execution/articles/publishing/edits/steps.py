@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.post_fields import TEXTS, changed_fields
@@ -34,11 +34,10 @@ from execution.core.definition import ApprovalGate, CheckFinding, CheckGate, Ste
 from execution.core.outcomes import BASE_CHANGED, CannotTell, Receipt
 from execution.ports import Ports
 
-T = TypeVar("T")
-_Function = Callable[[Ports, StepContext], Awaitable[T]]
+type _Function[T] = Callable[[Ports, StepContext], Awaitable[T]]
 
 
-def _either(for_part: _Function[T], for_post: _Function[T]) -> _Function[T]:
+def _either[T](for_part: _Function[T], for_post: _Function[T]) -> _Function[T]:
     def run(ports: Ports, context: StepContext) -> Awaitable[T]:
         return (for_part if part_edits.is_part_edit(context.params) else for_post)(ports, context)
 

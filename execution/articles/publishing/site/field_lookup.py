@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import math
 from collections.abc import Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import parse_qs, unquote, urlsplit
 
 from _remit.error_codes import ErrorCode
@@ -16,7 +16,6 @@ from execution.core.host_obstacles import USERS_BLOCKED
 from execution.core.outcomes import CannotTell, FailureClass, Unprepared
 from execution.text.phrases import with_agent_advice, with_remedy
 
-T = TypeVar("T")
 CANDIDATES_SHOWN_MAX: Final = 5
 _SCALARS: Final = {"integer": (int,), "number": (int, float), "boolean": (bool,)}
 
@@ -30,7 +29,7 @@ class FieldRefused(Exception):
         self.message = message
 
 
-def require_read_result(found: T | CannotTell) -> T:
+def require_read_result[T](found: T | CannotTell) -> T:
     """Return the result of a read. Raises Unprepared if it failed, so that the engine runs the gate again."""
     if isinstance(found, CannotTell):
         raise Unprepared(FailureClass.TRANSIENT, found.code, retry_after_s=found.retry_after_s)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from server.intents.declared.expressions import (
     Expression,
@@ -26,10 +26,9 @@ KEPT_NULLS: Final = "$kept_nulls"
 _NULL: Final = "${`null`}"
 _BODIES: Final = ("arguments", "json_body", "form")
 _MEMBER: Final = re.compile(r"(.+)\.(\w+)")
-Call = TypeVar("Call", bound=WriteTable)
 
 
-def with_earlier_nulls(call: Call, step: StepTable, scope: Scope) -> Call:
+def with_earlier_nulls[Call: WriteTable](call: Call, step: StepTable, scope: Scope) -> Call:
     """Return a call that reverses the step, with a null in each field that the step sent and that was null before."""
     if call is step:
         return call

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from typing import Generic, TypeVar
 
 from server.simulation.engine.loop import VirtualLoop
 
-T = TypeVar("T")
 
-
-class StateHistory(Generic[T]):
+class StateHistory[T]:
     """A history of immutable states. `now` is the current one."""
 
     def __init__(self, loop: VirtualLoop, first: T) -> None:
