@@ -30,6 +30,7 @@ CRM = {
     "servers": [{"url": "http://127.0.0.1:9"}],
     "paths": {"/contacts": {"get": {"operationId": "list_contacts", "responses": {"200": {"description": "OK"}}}}},
 }
+FIRST_COMMANDS = ["make demo", ".venv/bin/remit demo database", "make test", "pipx install ."]
 WRAP_MYSQL = "remit wrap store --database mysql://owner@db.example.org/store"
 OTHER_WRAPS = (
     "remit wrap app --database app.db",
@@ -42,12 +43,12 @@ OTHER_WRAPS = (
 @pytest.mark.behaviour("readme.commands")
 async def test_every_way_in_gives_the_client_its_tools(cluster, postgres, mysql_servers, tmp_path):
     shown = (block.splitlines() for language, block in blocks("README.md") if language == "sh")
-    targets, publishing, (wrap_postgresql, up), (wrap_client, plain_up), undoing = shown
-    assert [line.split()[:2] for line in targets] == [["make", "demo"], ["make", "test"], ["pipx", "install"]]
+    first, (wrap_postgresql, up), *publishing, (wrap_client, plain_up), undoing = shown
+    assert [line.partition("#")[0].strip() for line in first] == FIRST_COMMANDS
     assert re.findall(r"`remit demo (\w+)`", text("README.md")) == ["database"]
     assert "database" in get_args(get_type_hints(demo)["name"])
     connecting, starting, *_ = printed("daily-articles.md")
-    assert publishing == [*connecting, *starting]
+    assert publishing == [connecting, starting]
     assert plain_up == starting[-1]
     guide = "\n".join(block for _, block in blocks("docs/guides/bad-night.md"))
     assert all(line.replace("nightly", "night") in guide for line in undoing)

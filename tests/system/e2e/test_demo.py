@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import select
 import signal
 import subprocess
@@ -20,6 +21,7 @@ from server.simulation.demo.context import demo_article
 from server.simulation.demo.narration import Narrator
 from server.simulation.demo.scoreboard import EXPECTED, DemoCounts, unexpected_counts
 from server.simulation.demo.story import DemoOutcome, print_scoreboard
+from tests.repo.tree import text
 from tests.stage import starter
 from tests.system.e2e.world import Home, agent, answer, environment
 
@@ -223,3 +225,7 @@ def test_database_demo_stops_a_forgotten_where_survives_a_kill_and_undoes() -> N
     assert done.returncode == 0, done.stdout + done.stderr
     for shown in ("599", "+credit: 25", "kill -9", "has credit 25", "+credit: 0", "has credit 0"):
         assert shown in done.stdout
+    (excerpt,) = re.findall(r"(?ms)^```text\n(.*?)^```", text("README.md"))
+    printed = iter(done.stdout.splitlines())
+    for line in excerpt.splitlines():
+        assert any(line.removesuffix("…") in each for each in printed), line

@@ -17,10 +17,11 @@ from tests.system.e2e.world import Home
 @pytest.mark.behaviour("readme.transcript")
 def test_the_readme_transcript_publishes_only_the_article_of_its_token(terminal):
     replay, home = Replay(terminal), Home(terminal.folder / "remit-home")
-    replay.run("remit init")
-    replay.run("remit up")
+    init, up, *session = steps(README)
+    replay.run(*init)
+    replay.run(*up)
     site = tomllib.loads((home.path / "remit.toml").read_text())["site"]["blog"]["url"]
-    for command, shown in steps(README):
+    for command, shown in session:
         if "propose_publish" in command:
             replay.run(command.replace('"hello"', '"other"'), ["code: resource_not_granted"])
         if command.startswith("remit approve"):
