@@ -21,7 +21,6 @@ from execution.core.definition import (
     ApprovalGate,
     CheckGate,
     OnRefused,
-    P,
     SagaDefinition,
     StepDefinition,
 )
@@ -79,7 +78,7 @@ def step_of(definition: SagaDefinition[Any], saga: SagaState, row: Command) -> S
     return part
 
 
-def gate_of(definition: SagaDefinition[P], name: str) -> ApprovalGate[P] | None:
+def gate_of[P](definition: SagaDefinition[P], name: str) -> ApprovalGate[P] | None:
     """The approval of that name, or that guards the step of that name."""
     for part in definition.parts:
         if isinstance(part, ApprovalGate) and name in (part.name, part.guards, *part.covers):
